@@ -1,4 +1,5 @@
-//! Executes the procedures in `/deploy/docs` verbatim, as on the host of `master-1`.
+//! Executes the procedures in `/deploy/docs` verbatim, as on the host of `master-1`, but without systemd.
+//! [`machines::guide`](crate::machines::guide) runs them on real installations.
 
 use crate::command_timeout::CommandTimeout;
 use crate::master::Master;
@@ -34,48 +35,44 @@ impl<'a> Operator<'a> {
     ///
     /// Panics if the runbook does not exist or a command fails.
     pub fn follow(&mut self, title: &str) -> String {
-        let heading = format!("\n## {title}\n");
-        let section = PAGES.iter().find_map(|page| page.split_once(&heading)?.1.split("\n## ").next());
+        let heading = format!("# {title}\n");
+        let section = PAGES.iter().find_map(|page| page.split_once(&heading)?.1.split("\n##").next());
         let block = section.and_then(|section| section.split("```").nth(1));
         // The first line names the block's language.
         let lines = block.expect("a page should contain this runbook").lines().skip(1);
         lines.map(|line| self.execute(line)).collect()
     }
 
+    /// Starts the master. Under systemd, `barque recover` and `barque restore` do this themselves.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the master does not listen in time.
+    pub fn start_server(&mut self) {
+        let server = Master::restart(self.installation, "master-1");
+        let port = processes::port_of(&server.grpc);
+        let listens = wait::blocking(TIMEOUT, || TcpStream::connect(("127.0.0.1", port)).is_ok());
+        assert!(listens, "the master did not become ready");
+        self.server = Some(server);
+    }
+
     fn execute(&mut self, line: &str) -> String {
-        let command_text = line.split('#').next().unwrap_or_default().trim_end();
-        let Some(verb) =
-            command_text.strip_prefix("systemctl ").and_then(|rest| rest.strip_suffix(" barque-server"))
-        else {
-            return self.run(line);
-        };
-        self.server = None;
-        match verb {
-            "stop" => {}
-            "start" | "restart" => {
-                let server = Master::restart(self.installation, "master-1");
-                let port = processes::port_of(&server.grpc);
-                // An operator would not run the next command instantly.
-                let listens = wait::blocking(TIMEOUT, || TcpStream::connect(("127.0.0.1", port)).is_ok());
-                assert!(listens, "the master did not become ready");
-                self.server = Some(server);
-            }
-            _ => panic!("unsupported systemctl command: {line}"),
+        if line == "systemctl stop barque-server" {
+            self.server = None;
+            return String::new();
         }
-        String::new()
+        self.run(line)
     }
 
     fn run(&self, line: &str) -> String {
-        let data_dir = self.installation.master("master-1").data_dir;
-        let etc = self.installation.scratch_dir();
-        let line = line
-            .replace("/var/lib/barque/server", &data_dir.display().to_string())
-            .replace("/etc/barque", &etc.display().to_string());
+        let home = self.installation.scratch_dir();
+        let line = line.replace("/mnt/shared/barque", &home.join("backups").display().to_string());
         let bin_dir =
             binary::path().parent().expect("the binary should have a parent directory").display().to_string();
         let client = command_line::command(self.installation);
         let mut shell = Command::new("sh");
         shell.args(["-euc", &line]).envs(client.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        shell.current_dir(home);
         shell.env("PATH", format!("{bin_dir}:{}", std::env::var("PATH").unwrap_or_default()));
         shell.env("BARQUE_SERVER_CONFIG", Master::config_of(self.installation, "master-1"));
         let output = shell.output_with_timeout().expect("sh should start");

@@ -94,6 +94,7 @@ async fn recovers_from_sole_survivor_without_stopping_tasks() {
     // The data of master-3 is kept, so that it can reappear later.
     let mut operator = Operator::new(&installation);
     assert!(operator.follow("Recover from a surviving master").contains("master-3"));
+    operator.start_server();
 
     let tasks_after: Vec<String> =
         workload::steady(&first, "web", 2).await.iter().map(workload::id).collect();
@@ -146,6 +147,7 @@ async fn restores_old_backup_under_running_agents() {
     processes::kill_now(inst.master("master-1").pid);
     let mut operator = Operator::new(inst);
     operator.follow("Create the backup key");
+    operator.start_server();
     let (kept, ended) = (run(inst), run(inst));
     let dry_run = operator.follow("Create and verify a backup");
     let listed = json(inst, &["backup", "ls"]);
@@ -171,7 +173,10 @@ async fn restores_old_backup_under_running_agents() {
     let mut wrong_key = master_command(inst, &["restore", backup_name, "--dry-run"]);
     wrong_key.env("BARQUE_BACKUP_KEY", "open");
     assert!(run_failing(wrong_key).contains("encrypted with another key"));
+    let missing = run_failing(master_command(inst, &["restore", "/missing/backup"]));
+    assert!(missing.contains("/missing/backup: No such file"), "{missing}");
     operator.follow("Restore from a backup");
+    operator.start_server();
     assert!(run_failing(master_command(inst, &["restore"])).contains("is not empty"));
 
     // The task is RUNNING in the backup, but the agent reports that it has stopped.

@@ -1,7 +1,7 @@
 //! `barque authority`: manages the installation's certificate authority (CA). All commands work offline,
 //! except revocation, which calls the masters.
 
-use crate::error::Error;
+use crate::error::{Error, at};
 use barque_identity::{CertificateAuthority as Issuer, Identity, JoinToken, Role, Rotation};
 use clap::{Args, Subcommand};
 use std::fs::{self, OpenOptions};
@@ -53,6 +53,17 @@ pub(crate) enum Own {
         #[arg(long, default_value_t = 365, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..=3650))]
         days: u32,
     },
+    /// Create the CA unless it exists, and write new credentials to files; for containers, which lack a shell
+    Provision {
+        #[command(flatten)]
+        of: File,
+        /// File that receives a join token for agents, valid for one hour (`join_token_file`)
+        #[arg(long, value_name = "FILE")]
+        token_file: PathBuf,
+        /// File that receives credentials for the operator `admin`, valid for one year (BARQUE_IDENTITY)
+        #[arg(long, value_name = "FILE")]
+        operator_file: PathBuf,
+    },
     /// Print the CA certificate for AWS clients to trust (AWS_CA_BUNDLE)
     Certificate {
         #[command(flatten)]
@@ -101,11 +112,28 @@ pub(crate) fn run(command: Own) -> Result<(), Error> {
         Own::Operator { name, of, days } => {
             read(&of.file)?.issue(&Identity::new(Role::Operator, &name)?, &[], 24 * HOUR * days)?.to_pem()
         }
+        Own::Provision { of, token_file, operator_file } => provision(&of.file, &token_file, &operator_file)?,
         Own::Certificate { of } => read(&of.file)?.certificate_pem(),
         Own::Rotate { of, now } => rotate(&of.file, now)?,
     };
     io::stdout().write_all(text.as_bytes())?;
     Ok(())
+}
+
+/// Creates the CA if it is missing, and replaces the files with the credentials that it issues.
+fn provision(file: &Path, token_file: &Path, operator_file: &Path) -> Result<String, Error> {
+    if !file.exists() {
+        write_new(file, &Issuer::generate()?.to_pem())?;
+    }
+    let authority = read(file)?;
+    let operator = authority.issue(&Identity::new(Role::Operator, "admin")?, &[], 24 * HOUR * 365)?;
+    for (path, text) in
+        [(token_file, JoinToken::new(&authority, HOUR).to_string()), (operator_file, operator.to_pem())]
+    {
+        let written = barque_files::durable::write(path, text.as_bytes());
+        written.map_err(|error| format!("{}: {error}", path.display()))?;
+    }
+    Ok(format!("Wrote {} and {}.\n", token_file.display(), operator_file.display()))
 }
 
 /// Performs the next step of a CA rotation and returns instructions for the operator.
@@ -165,6 +193,5 @@ pub(crate) fn read(file: &Path) -> Result<Issuer, Error> {
 pub(crate) fn write_new(file: &Path, text: &str) -> Result<(), Error> {
     let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     let mut opened = opened.map_err(|error| format!("{}: {error}", file.display()))?;
-    opened.write_all(text.as_bytes())?;
-    Ok(opened.sync_all()?)
+    Ok(opened.write_all(text.as_bytes()).and_then(|()| opened.sync_all()).map_err(at(file))?)
 }

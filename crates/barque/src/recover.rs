@@ -1,6 +1,7 @@
 //! `barque recover`: creates a single-master cluster from a surviving master after quorum loss.
 
-use crate::error::Error;
+use crate::error::{Error, at};
+use crate::install::{HostOptions, MasterService};
 use crate::logging;
 use crate::owner::{self, Owner};
 use crate::server::{OfMaster, ServerConfig, encryption, security_of};
@@ -13,8 +14,8 @@ use std::path::PathBuf;
 /// Options of `barque recover`.
 #[derive(Debug, Args)]
 pub(crate) struct RecoverOptions {
-    /// Data directory of the surviving master, which must be stopped
-    data_dir: PathBuf,
+    /// Data directory of the surviving master, which must be stopped [default: the configured one]
+    data_dir: Option<PathBuf>,
     #[command(flatten)]
     of: OfMaster,
     /// Print what the master has and change nothing. If several masters survive, choose the one with the
@@ -23,24 +24,30 @@ pub(crate) struct RecoverOptions {
     dry_run: bool,
 }
 
-/// Runs the recovery and prints the next steps.
+/// Runs the recovery. Starts the master if it is this host's service, and otherwise prints the next steps.
 pub(crate) fn run(options: &RecoverOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
     let config = options.of.read()?;
-    let data_dir = options.data_dir.canonicalize();
-    let data_dir = data_dir.map_err(|error| format!("{}: {error}", options.data_dir.display()))?;
+    let service = MasterService::find(&options.of.file, &HostOptions::default())?;
+    let requested = options.data_dir.as_ref().unwrap_or(&config.data_dir);
+    let data_dir = requested.canonicalize().map_err(at(requested))?;
     if config.data_dir.canonicalize().ok().as_ref() != Some(&data_dir) {
         let (file, dir) = (options.of.file.display(), config.data_dir.display());
         return Err(format!("{file} configures a master with a different data directory, {dir}").into());
     }
-    owner::of_directory(&data_dir).map_or(Ok(()), Owner::impersonate)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let text = runtime.block_on(recover(&config, options.dry_run))?;
-    Ok(std::io::stdout().write_all(text.as_bytes())?)
+    runtime.block_on(async {
+        match recover(&config, options.dry_run).await? {
+            Some(cluster_id) => finish(service, &cluster_id, &config.name).await,
+            None => print("Nothing was changed."),
+        }
+    })
 }
 
-async fn recover(config: &ServerConfig, is_dry_run: bool) -> Result<String, Error> {
+/// Returns the ID of the new cluster, or `None` after a dry run.
+async fn recover(config: &ServerConfig, is_dry_run: bool) -> Result<Option<String>, Error> {
     let (security, _) = security_of(config)?;
+    let _owner = owner::of_directory(&config.data_dir).map(Owner::impersonate).transpose()?;
     let sealer = if is_dry_run && !encryption::has_key(&config.data_dir) {
         // The data predates encryption, and a dry run must not create a key.
         Sealer::default()
@@ -74,15 +81,14 @@ async fn recover(config: &ServerConfig, is_dry_run: bool) -> Result<String, Erro
         )
         .into());
     }
-    text += &format!(
-        "Entries that the other masters accepted after entry {index}, since their last contact with \
-         this master, will be lost\n"
-    );
+    print(&format!(
+        "{text}Entries that the other masters accepted after entry {index}, since their last contact with \
+         this master, will be lost"
+    ))?;
     if is_dry_run {
-        return Ok(text + "Nothing was changed.\n");
+        return Ok(None);
     }
-    let cluster_id = survivor.create_cluster(config.master().node(), &reachable).await?;
-    Ok(text + &next_steps(&cluster_id, &config.name))
+    Ok(Some(survivor.create_cluster(config.master().node(), &reachable).await?))
 }
 
 /// Summarizes the contents of a state.
@@ -93,12 +99,27 @@ pub(crate) fn describe(contents: &Contents) -> String {
     )
 }
 
-/// Returns the instructions to print after a single-master cluster has been created.
-pub(crate) fn next_steps(cluster_id: &str, name: &str) -> String {
-    format!(
-        "{name} is the only master of a new cluster, {cluster_id}. Start it: agents that know its \
-         address reconnect and keep their containers.\nThe old masters are not members. Add each one \
-         as a new master, with an empty data directory and with `join` set to the address of {name} \
-         instead of [[masters]] in its configuration.\n"
-    )
+/// Starts the only master of a new cluster if it is a service of this host, and otherwise prints the next
+/// steps.
+pub(crate) async fn finish(
+    service: Option<MasterService>,
+    cluster_id: &str,
+    name: &str,
+) -> Result<(), Error> {
+    print(&format!(
+        "{name} is the only master of a new cluster, {cluster_id}. Agents that know its address \
+         reconnect and keep their containers."
+    ))?;
+    match service {
+        Some(service) => service.start(cluster_id).await,
+        None => print(&format!(
+            "Start it. Then add the other masters as new ones, each with an empty data directory and with \
+             `join` set to the address of {name} instead of [[masters]] in its configuration."
+        )),
+    }
+}
+
+/// Prints a line.
+pub(crate) fn print(line: &str) -> Result<(), Error> {
+    Ok(writeln!(std::io::stdout(), "{line}")?)
 }

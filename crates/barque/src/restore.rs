@@ -1,17 +1,18 @@
 //! `barque restore`: creates a single-master cluster from a backup.
 
-use crate::error::Error;
+use crate::error::{Error, at};
+use crate::install::{HostOptions, MasterService, PREVIOUS_PREFIX};
 use crate::owner::{self, Owner};
-use crate::recover::{describe, next_steps};
+use crate::recover::{describe, finish, print};
 use crate::server::{OfMaster, ServerConfig, encryption};
 use crate::{authority, logging, secret};
-use barque_backup::{Backup, BackupError};
+use barque_backup::{Backup, BackupError, Store};
 use barque_identity::CertificateAuthority;
 use barque_proto::backup::v1::BackupHeader;
 use barque_replica::StateCopy;
 use clap::Args;
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The data directory cannot be used for a restore.
@@ -19,74 +20,101 @@ use std::path::{Path, PathBuf};
 enum DataDirError {
     #[error("failed to read {path}: {source}")]
     Read { path: PathBuf, source: io::Error },
-    #[error("{0} is not empty: move its contents or set another data_dir")]
+    #[error("{0} is not empty: move its contents, or pass --force")]
     NotEmpty(PathBuf),
 }
 
-/// Environment variable with the backup's passphrase or key. Takes precedence over `key_file`.
+/// Environment variable with the backup's passphrase or key. Takes precedence over the configured `key_file`.
 const BACKUP_KEY_VARIABLE: &str = "BARQUE_BACKUP_KEY";
 
 /// Options of `barque restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreOptions {
-    /// Backup file, or name of a backup in the configured location; defaults to the newest backup there
+    /// Backup file; directory or s3://BUCKET/PREFIX, to use its newest backup; or name of a backup in the
+    /// configured location [default: the newest backup there]
     backup: Option<String>,
+    /// File with the key of the backup [default: the configured one]
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
     #[command(flatten)]
     of: OfMaster,
+    #[command(flatten)]
+    host: HostOptions,
+    /// Stop this host's master, and move its data to a subdirectory of the data directory
+    #[arg(long)]
+    force: bool,
     /// Read and validate the backup, but change nothing
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Runs the restore and prints the next steps.
+/// Runs the restore. Installs and starts the master if it is to be this host's service, and otherwise prints
+/// the next steps.
 pub(crate) fn run(options: &RestoreOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
-    let config = options.of.read()?;
+    let service = MasterService::find(&options.of.file, &options.host)?;
+    let config = match &service {
+        Some(service) => service.config.clone(),
+        None if options.force || options.host.is_set() => {
+            return Err(
+                "--force, --name, --zone and --address apply only to the master service of this host: run \
+                        the command as root, under systemd and without --config"
+                    .into(),
+            );
+        }
+        None => options.of.read()?,
+    };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let text = runtime.block_on(restore(&config, options.backup.as_deref(), options.dry_run))?;
-    Ok(io::stdout().write_all(text.as_bytes())?)
+    runtime.block_on(restore(options, &config, service))
 }
 
-async fn restore(config: &ServerConfig, backup: Option<&str>, is_dry_run: bool) -> Result<String, Error> {
+async fn restore(
+    options: &RestoreOptions,
+    config: &ServerConfig,
+    service: Option<MasterService>,
+) -> Result<(), Error> {
     let empty_check = match check_empty(&config.data_dir) {
-        Err(error) if !is_dry_run => return Err(error.into()),
+        Err(error) if !options.dry_run && !options.force => return Err(error.into()),
         empty_check => empty_check,
     };
-    let (name, bytes) = read(config, backup).await?;
-    let Backup { header, state } = open(config, bytes).map_err(|error| format!("{name}: {error}"))?;
+    let (name, bytes) = read(config, options.backup.as_deref()).await?;
+    let secret = read_secret(config, options.key_file.as_deref())?;
+    let Backup { header, state } = open(bytes, &secret).map_err(|error| format!("{name}: {error}"))?;
     let contents = state.contents();
-    let mut text = format!(
-        "{name}, created by {} in cluster {} with Barque {}: entry {}, with {}\n",
+    print(&format!(
+        "{name}, created by {} in cluster {} with Barque {}: entry {}, with {}",
         header.created_by,
         header.cluster_id,
         header.version,
         contents.index,
         describe(&contents)
-    );
+    ))?;
     let authority = missing_authority(config, &header)?;
-    if is_dry_run {
-        text += &empty_check.map_or_else(
+    if options.dry_run {
+        let result = empty_check.map_or_else(
             |reason| format!("The backup is valid, but cannot be restored here yet: {reason}"),
             |()| "The backup can be restored here".to_owned(),
         );
-        return Ok(text + ". Nothing was changed.\n");
+        return print(&format!("{result}. Nothing was changed."));
+    }
+    if let Some(service) = &service {
+        if header.authority_pem.is_empty() && config.authority.as_ref().is_some_and(|file| !file.exists()) {
+            return Err("the backup has no CA: pass --config with a configuration without `authority`".into());
+        }
+        service.prepare(empty_check.is_err())?;
     }
     let owner = owner::of_directory(&config.data_dir);
     if let Some(file) = authority {
         authority::write_new(file, &header.authority_pem)?;
         owner.map_or(Ok(()), |owner| owner.chown(file))?;
-        text += &format!("Restored the installation's CA to {}\n", file.display());
+        print(&format!("Restored the installation's CA to {}", file.display()))?;
     }
-    owner.map_or(Ok(()), Owner::impersonate)?;
-    let cluster_id = match create_cluster(config, header, state).await {
-        Ok(cluster_id) => cluster_id,
-        Err(error) => {
-            // Otherwise the next attempt would find the directory non-empty.
-            let _ = clear(&config.data_dir);
-            return Err(error);
-        }
+    let cluster_id = {
+        let _owner = owner.map(Owner::impersonate).transpose()?;
+        // After a failure, the next attempt must find the directory empty.
+        create_cluster(config, header, state).await.inspect_err(|_| drop(clear(&config.data_dir)))?
     };
-    Ok(text + &next_steps(&cluster_id, &config.name))
+    finish(service, &cluster_id, &config.name).await
 }
 
 /// Creates a cluster from the backup in the empty data directory.
@@ -109,56 +137,71 @@ async fn create_cluster(
         .await?)
 }
 
-/// Directory that belongs to the file system and is ignored.
-const LOST_AND_FOUND: &str = "lost+found";
+/// Returns the entries of a data directory, except that of its file system and data that has been set aside.
+fn entries(data_dir: &Path) -> io::Result<Vec<fs::DirEntry>> {
+    let mut entries: Vec<fs::DirEntry> = fs::read_dir(data_dir)?.collect::<io::Result<_>>()?;
+    entries.retain(|entry| {
+        entry.file_name() != "lost+found" && !entry.file_name().to_string_lossy().starts_with(PREVIOUS_PREFIX)
+    });
+    Ok(entries)
+}
 
 fn clear(data_dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(data_dir)? {
-        let entry = entry?;
-        if entry.file_name() == LOST_AND_FOUND {
-            continue;
-        }
+    entries(data_dir)?.into_iter().try_for_each(|entry| {
         if entry.file_type()?.is_dir() {
             fs::remove_dir_all(entry.path())
         } else {
             fs::remove_file(entry.path())
-        }?;
-    }
-    Ok(())
+        }
+    })
 }
 
 /// Checks that `data_dir` is empty, so that existing data is never overwritten.
 fn check_empty(data_dir: &Path) -> Result<(), DataDirError> {
-    let mut entries = match fs::read_dir(data_dir) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(source) => return Err(DataDirError::Read { path: data_dir.to_owned(), source }),
-    };
-    if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != LOST_AND_FOUND)) {
-        return Err(DataDirError::NotEmpty(data_dir.to_owned()));
+    match entries(data_dir) {
+        Ok(entries) if entries.is_empty() => Ok(()),
+        Ok(_) => Err(DataDirError::NotEmpty(data_dir.to_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(source) => Err(DataDirError::Read { path: data_dir.to_owned(), source }),
     }
-    Ok(())
 }
 
+/// Returns the name and the contents of the selected backup.
 async fn read(config: &ServerConfig, backup: Option<&str>) -> Result<(String, Vec<u8>), Error> {
-    if let Some(file) = backup.filter(|backup| Path::new(backup).is_file()) {
-        return Ok((file.to_owned(), fs::read(file)?));
-    }
-    let Some(backup_config) = &config.backup else {
-        return Err("specify a backup file: the configuration has no [backup] table".into());
+    let (store, name) = match (backup, &config.backup) {
+        (Some(location), configured) if location.starts_with("s3://") || Path::new(location).is_dir() => {
+            let s3 = configured.as_ref().map(|configured| configured.s3()).unwrap_or_default();
+            (Store::open(location, &s3)?, None)
+        }
+        // The name of a backup has no slash.
+        (Some(file), configured)
+            if configured.is_none() || file.contains('/') || Path::new(file).exists() =>
+        {
+            return Ok((file.to_owned(), fs::read(file).map_err(at(Path::new(file)))?));
+        }
+        (name, Some(configured)) => (configured.store()?, name),
+        (_, None) => {
+            return Err("specify a backup file, directory or bucket: no [backup] table is configured".into());
+        }
     };
-    Ok(backup_config.store()?.get(backup).await?)
+    Ok(store.get(name).await?)
 }
 
-fn open(config: &ServerConfig, bytes: Vec<u8>) -> Result<Backup, Error> {
+fn read_secret(config: &ServerConfig, key_file: Option<&Path>) -> Result<Vec<u8>, Error> {
     let configured = config.backup.as_ref().filter(|backup| backup.key_file.exists());
-    let secret = match (std::env::var(BACKUP_KEY_VARIABLE), configured) {
-        (Ok(secret), _) => secret.into_bytes(),
-        (Err(_), Some(backup)) => backup.secret()?,
-        (Err(_), None) => secret::read("Passphrase or key of the backup")?.into_bytes(),
-    };
-    Backup::read(bytes, &secret).map_err(|error| match error {
-        BackupError::WrongSecret => format!("{error}: set {BACKUP_KEY_VARIABLE} to the correct one").into(),
+    Ok(match (key_file, std::env::var(BACKUP_KEY_VARIABLE), configured) {
+        (Some(file), _, _) => secret::read_file(file).map_err(at(file))?,
+        (None, Ok(secret), _) => secret.into_bytes(),
+        (None, Err(_), Some(backup)) => backup.secret()?,
+        (None, Err(_), None) => secret::read("Passphrase or key of the backup")
+            .map_err(|error| format!("{error}: pass the backup's key with --key-file"))?
+            .into_bytes(),
+    })
+}
+
+fn open(bytes: Vec<u8>, secret: &[u8]) -> Result<Backup, Error> {
+    Backup::read(bytes, secret).map_err(|error| match error {
+        BackupError::WrongSecret => format!("{error}: pass the correct one with --key-file").into(),
         BackupError::Damaged(_) | BackupError::Store { .. } | BackupError::NotReady(_) => error.into(),
     })
 }

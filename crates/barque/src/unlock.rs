@@ -2,7 +2,7 @@
 //!
 //! The request is one line of JSON. The response is one line of text: empty on success, otherwise the error.
 
-use crate::error::Error;
+use crate::error::{Error, at};
 use crate::secret;
 use crate::server::{OfMaster, encryption};
 use clap::Args;
@@ -102,8 +102,9 @@ pub(crate) async fn listen<T>(
     let socket = data_dir.join(SOCKET);
     // A master that was killed while waiting leaves a stale socket.
     let _ = std::fs::remove_file(&socket);
-    let listener = with_socket_address(data_dir, |address| UnixListener::bind(address))?;
-    std::fs::set_permissions(&socket, std::fs::Permissions::from_mode(0o600))?;
+    let listener =
+        with_socket_address(data_dir, |address| UnixListener::bind(address)).map_err(at(&socket))?;
+    std::fs::set_permissions(&socket, std::fs::Permissions::from_mode(0o600)).map_err(at(&socket))?;
     loop {
         let (mut client, _) = listener.accept().await?;
         let mut line = String::new();

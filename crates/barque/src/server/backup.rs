@@ -52,9 +52,13 @@ impl BackupConfig {
     ///
     /// Returns an error if the destination or the S3 settings are invalid.
     pub(crate) fn store(&self) -> Result<Store, Error> {
+        Ok(Store::open(&self.to, &self.s3())?)
+    }
+
+    /// Returns the settings for an S3 destination.
+    pub(crate) fn s3(&self) -> S3 {
         let access_key = self.access_key_id.clone().zip(self.secret_access_key.clone());
-        let s3 = S3 { endpoint: self.endpoint.clone(), region: self.region.clone(), access_key };
-        Ok(Store::open(&self.to, &s3)?)
+        S3 { endpoint: self.endpoint.clone(), region: self.region.clone(), access_key }
     }
 
     /// Reads the backup passphrase or key.
@@ -67,9 +71,14 @@ impl BackupConfig {
             .map_err(|error| format!("[backup] key_file {}: {error}", self.key_file.display()).into())
     }
 
+    /// Returns the interval between scheduled backups, or `None` if there is no schedule.
+    pub(super) fn interval(&self) -> Option<Duration> {
+        Some(Duration::from_secs(self.every_s)).filter(|every| !every.is_zero())
+    }
+
     fn plan(&self) -> Result<BackupPolicy, Error> {
         Ok(BackupPolicy {
-            interval: Some(Duration::from_secs(self.every_s)).filter(|every| !every.is_zero()),
+            interval: self.interval(),
             count_max: self.keep,
             retention: Duration::from_secs(u64::from(self.keep_days) * DAY_S),
             secret: self.secret()?,
