@@ -16,9 +16,12 @@
 //! ```
 
 mod base;
+pub mod guide;
 mod machine;
+mod package;
 
 pub use machine::Machine;
+pub use package::package;
 
 use crate::command_timeout::CommandTimeout;
 use crate::{need, report};

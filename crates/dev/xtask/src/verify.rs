@@ -18,14 +18,22 @@ const SCENARIO_SHARES: usize = 12;
 /// Maximum time without output. Even the longest test or build prints something within two minutes.
 const TEST_SILENCE_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// Slow scenarios are the ignored tests of `chaos-tests`. The skipped one needs the binary that `chaos upgrade-from` builds.
-const SLOW_SCENARIOS: &str =
-    "cargo test --package chaos-tests --test suite -- --ignored --skip upgrade::from_an_earlier_commit";
+/// Slow scenarios are the ignored tests of `chaos-tests`. One skipped test needs the binary that `chaos upgrade-from` builds, and
+/// the others belong to `cargo xtask machines` and to [`PACKAGING_TESTS`].
+const SLOW_SCENARIOS: &str = "cargo test --package chaos-tests --test suite -- --ignored \
+                              --skip upgrade::from_an_earlier_commit --skip separate_machines:: --skip packaging::";
+
+/// Tests of the packages, which need tools that only the full tier installs.
+const PACKAGING_TESTS: &str = "cargo test --package chaos-tests --test suite -- --ignored --test-threads 1 packaging::";
+
+/// Runs the tests whose names contain the text that is appended to this command.
+const MACHINE_TESTS: &str =
+    "cargo test --package chaos-tests --test suite -- --ignored --nocapture --test-threads 1 separate_machines::";
 
 /// Options of `cargo xtask verify`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Run everything: all slow scenarios and mutants, cgroup v2 under QEMU, the upgrade from the pinned commit, long simulations and rustdoc.
+    /// Run everything: all slow scenarios and mutants, cgroup v2 under QEMU, the runbooks on separate machines, the upgrade from the pinned commit, long simulations and rustdoc.
     #[arg(long)]
     full: bool,
     /// Select the share of slow scenarios and mutants [default: days since 1970 in UTC].
@@ -75,6 +83,8 @@ fn add_full_tier(steps: &mut Vec<Step>, background_steps: &mut Vec<Step>) {
     }
     steps.extend([
         tests(Step::new("slow-scenarios", &format!("{SLOW_SCENARIOS} --test-threads 1"))),
+        tests(Step::new("packaging", PACKAGING_TESTS)),
+        xtask("machines", "machines"),
         xtask("upgrade", "chaos upgrade-from"),
         xtask("logic-simulation", "chaos run --seeds 2000"),
         xtask("full-stack-simulation", "chaos run --full-stack --seeds 200 --seconds 60"),
@@ -108,6 +118,15 @@ pub fn run_slow_share(round: usize) -> bool {
         println!("failed to run the slow scenarios of round {round}: {error}");
         false
     })
+}
+
+/// Builds the binary and runs the tests on separate machines whose names start with `prefix`. Returns whether
+/// they passed.
+#[must_use]
+pub fn run_machine_tests(prefix: &str) -> bool {
+    ["cargo build", &format!("{MACHINE_TESTS}{prefix}")]
+        .into_iter()
+        .all(|line| command(line).status().is_ok_and(|status| status.success()))
 }
 
 /// Every `SCENARIO_SHARES`th name, so that a round samples several files.

@@ -1,0 +1,37 @@
+//! Follows the installation guide and the runbooks verbatim, on machines that have their own network, file system
+//! and systemd. `cargo xtask machines` runs these tests.
+
+mod incidents;
+mod maintenance;
+mod site;
+
+use chaos_tests::machines::guide::{Guide, docs_dir};
+
+/// The pages that are tested in addition to all runbooks.
+const GUIDES: [&str; 4] =
+    ["how-to/install.md", "how-to/back-up.md", "how-to/manage-masters.md", "how-to/upgrade.md"];
+
+/// Each scenario fails unless it has run every block of its `PAGES`. This test is the part of that check that needs
+/// no machines: every page with commands belongs to a scenario, and some scenario refers to each block.
+#[test]
+fn every_documented_command_block_has_a_scenario() {
+    let sources = concat!(
+        include_str!("separate_machines/incidents.rs"),
+        include_str!("separate_machines/maintenance.rs"),
+        include_str!("separate_machines/site.rs"),
+    );
+    let sources: String = sources.split_whitespace().collect();
+    let runbooks = std::fs::read_dir(docs_dir().join("runbooks")).unwrap();
+    let runbooks: Vec<String> =
+        runbooks.map(|file| format!("runbooks/{}", file.unwrap().file_name().display())).collect();
+    let pages: Vec<&str> = runbooks.iter().map(String::as_str).chain(GUIDES).collect();
+    let guide = Guide::read(&pages);
+    let mut untested = guide.remaining();
+    assert!(untested.len() > pages.len(), "{untested:?}");
+    untested.retain(|(page, heading, number)| {
+        let call: String = format!("step({heading:?},{number})").split_whitespace().collect();
+        let has_scenario = incidents::PAGES.contains(page) || maintenance::PAGES.contains(page);
+        !(has_scenario && sources.contains(&call))
+    });
+    assert_eq!(untested, []);
+}
