@@ -155,3 +155,36 @@ fn doctor_reports_findings_and_exit_code() {
     fs::write(&file, "zoen = \"z\"\n").unwrap();
     assert!(output_text(&doctor(&["--config", &file.display().to_string()])).contains("zoen"));
 }
+
+#[test]
+fn support_bundle_redacts_planted_secrets_while_masters_are_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+    write("backup.key", "planted passphrase\n");
+    write(
+        "server.toml",
+        "name = \"master-7\"\nraft_addr = \"127.0.0.1:1\"\naws_addr = \"127.0.0.1:1\"\n\
+         secret_access_key = \"planted-1\"\n[backup]\nkey_file = \"backup.key\"\n",
+    );
+    // `doctor` quotes the line of a syntax error.
+    write("agent.toml", "zone = \"z\"\nhttps_proxy = \"ann:planted-2@proxy:3128\" oops\n");
+    write("ecs.config", "ECS_CLUSTER=prod\nECS_ENGINE_AUTH_DATA={\"r\":{\"auth\":\"planted-3\"}}\n");
+    write("agent.log", "kept: planted passphrase, planted-1, planted-2, planted-3, planted-4\n");
+    let output = Command::new(env!("CARGO_BIN_EXE_barque"))
+        .current_dir(dir.path())
+        .envs([("BARQUE_ECS_CONFIG", "ecs.config"), ("AWS_SECRET_ACCESS_KEY", "planted-4")])
+        .args("support-bundle -o out.tar.gz --endpoint 127.0.0.1:1 --log agent.log".split(' '))
+        .args(["--config", "server.toml", "--config", "agent.toml"])
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", output_text(&output));
+    let archive = fs::File::open(dir.path().join("out.tar.gz")).unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&archive.metadata().unwrap()) & 0o777, 0o600);
+    let mut contents = Vec::new();
+    std::io::copy(&mut flate2::read::GzDecoder::new(archive), &mut contents).unwrap();
+    let text = String::from_utf8_lossy(&contents).replace('\0', "");
+    assert!(!text.contains("planted"), "{text}");
+    for kept in ["master-7", "ECS_CLUSTER=prod", "kept: REDACTED", "failed to connect to a master", "TOML parse error"] {
+        assert!(text.contains(kept), "{kept} is missing from {text}");
+    }
+}

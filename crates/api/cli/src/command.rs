@@ -7,6 +7,7 @@ mod capacity;
 mod cluster;
 mod context;
 mod cp;
+mod drill;
 mod env;
 mod events;
 mod exec;
@@ -43,7 +44,7 @@ use std::process::ExitCode;
 /// The operator commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show a summary of the installation: masters, leader, instances and tasks
+    /// Show the health of the installation, its masters and its alarms; exits with 3 if it is degraded
     Status(status::Status),
     /// Show past events, and with -f new ones
     Events(events::Events),
@@ -120,6 +121,9 @@ pub enum Command {
     /// Manage Raft members: add, promote, remove, replace and transfer leadership
     #[command(subcommand)]
     Master(master::Master),
+    /// Inject a real, time-limited fault and report downtime, lost writes and restarted tasks
+    #[command(subcommand)]
+    Drill(drill::Drill),
     /// Upgrade to another release: agents first, then one master at a time
     Upgrade(upgrade::Upgrade),
     /// Manage contexts, the stored addresses and credentials of installations
@@ -133,7 +137,7 @@ impl Command {
     /// Runs the command. The exit code is 0 if everything requested succeeded.
     pub(crate) async fn run(self, decode: crate::DefinitionDecoder) -> Result<ExitCode, Error> {
         match self {
-            Self::Status(command) => command.run().await.map(success),
+            Self::Status(command) => command.run().await,
             Self::Events(command) => command.run().await.map(success),
             Self::Cluster(command) => command.run().await.map(success),
             Self::Top(command) => command.run().await.map(success),
@@ -162,6 +166,7 @@ impl Command {
             Self::Audit(command) => command.run().await.map(success),
             Self::Backup(command) => command.run().await.map(success),
             Self::Master(command) => command.run().await.map(success),
+            Self::Drill(command) => command.run().await,
             Self::Upgrade(command) => command.run().await.map(success),
             Self::Context(command) => command.run().await.map(success),
             Self::Env(command) => command.run().await.map(success),

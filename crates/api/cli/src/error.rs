@@ -91,11 +91,13 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
     }
     match status.code() {
         Code::Unavailable => {
-            Some("Try again in a moment; `barque status --stale` shows the masters even without a leader.")
+            Some("Try again in a moment; `barque status` shows the masters even without a leader.")
         }
         Code::DeadlineExceeded => {
             Some("The call may or may not have taken effect. Check the current state before retrying.")
         }
+        // An error with a type comes from a master that knows the call, and its message states the remedy.
+        Code::Unimplemented if !kind.is_empty() => None,
         Code::Unimplemented => Some("The master runs an older release. Upgrade it."),
         Code::Ok
         | Code::Cancelled
@@ -117,5 +119,18 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
 impl From<tonic::Status> for Error {
     fn from(status: tonic::Status) -> Self {
         Self::Rpc { status }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unknown_calls_suggest_an_upgrade() {
+        let mut status = tonic::Status::unimplemented("Backups are not configured on this master.");
+        assert!(hint(&status).unwrap().contains("Upgrade"));
+        status.metadata_mut().insert("barque-error", "UnsupportedFeatureException".parse().unwrap());
+        assert_eq!(hint(&status), None);
     }
 }

@@ -284,6 +284,14 @@ const CALLS: &[(&str, &[Rule])] = &[
     ("Identities/ListRevocations", &[Rule::reads("barque:ListRevocations", &[])]),
     ("Backups/CreateBackup", &[Rule::changes("barque:CreateBackup", &[])]),
     ("Backups/ListBackups", &[Rule::reads("barque:ListBackups", &[])]),
+    ("Drills/PlanDrill", &[Rule::reads("barque:RunDrill", &[])]),
+    (
+        "Drills/RunDrill",
+        &[Rule::changes("barque:RunDrill", &[]).with_audit_resources(&[
+            (ResourceType::Named, "drill.kind"),
+            (ResourceType::Named, "drill.target"),
+        ])],
+    ),
     ("Audit/ListCalls", &[Rule::reads("barque:ListCalls", &[])]),
 ];
 

@@ -30,6 +30,7 @@
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
 //! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
 //!   call handling.
+//! - `telemetry` assigns request IDs and records metrics and spans.
 //! - `health` and `reflection` are the standard gRPC services.
 
 mod access;
@@ -64,6 +65,7 @@ mod tags;
 mod task_definitions;
 mod task_sets;
 mod tasks;
+mod telemetry;
 mod users;
 mod view;
 mod watches;
@@ -71,6 +73,7 @@ mod watches;
 pub use access::mutating_action;
 pub use call::{CALL_TIMEOUT, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
 pub use error::{ERROR_KEY, INDEX_KEY};
+pub use telemetry::{REQUEST_ID_KEY, Telemetry, TelemetryLayer};
 
 use barque_operations::Operations;
 use barque_proto::agent::v1::task_service_server::TaskServiceServer;

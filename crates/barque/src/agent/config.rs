@@ -5,6 +5,7 @@ use super::error::ConfigError;
 use super::registries::{self, RegistryTable};
 use super::simulation::Simulation;
 use super::timeouts::TimeoutTable;
+use crate::config::FileError;
 use crate::logging::Level;
 use barque_agent::{
     AgentConfig, AwsLogs, Gpu, OperatorPolicy, RequestRate, RoleCredentials, Secrets, StateLocation,
@@ -23,6 +24,9 @@ use std::path::PathBuf;
 /// Runtime directory for task networks and mounts. Tasks must not mount it, because changing its contents
 /// would redirect those of other tasks.
 const RUN_DIR: &str = "/run/barque";
+
+/// Default listen address of the health and metrics endpoints.
+pub(crate) const MONITORING_ADDR: &str = "0.0.0.0:7050";
 
 /// Default data directory.
 const DATA_DIR: &str = "/var/lib/barque/agent";
@@ -48,6 +52,9 @@ pub(crate) struct AgentFile {
     /// TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) join_token: Option<String>,
+    /// File with the token, used if `join_token` is not set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) join_token_file: Option<PathBuf>,
     /// Directory for containers and the task checkpoint.
     #[serde(default = "default_data_dir")]
     pub(crate) data_dir: PathBuf,
@@ -72,6 +79,9 @@ pub(crate) struct AgentFile {
     /// Listen address of the introspection API. Empty disables it.
     #[serde(default = "default_introspection_addr")]
     pub(crate) introspection_addr: String,
+    /// Listen address of the health and metrics endpoints. Empty disables them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) monitoring_addr: Option<String>,
     /// IPv4 address at which other hosts reach this one. Defaults to the source address of the route to the
     /// masters. `awsvpc` tasks communicate through UDP port 4789 of this address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -124,15 +134,18 @@ pub(crate) struct AgentFile {
     /// Registry credentials in Docker's format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) engine_auth_data: Option<String>,
-    /// Proxy for registry requests, as `host:port`.
+    /// Proxy for the masters and for registries, as `host:port` or a URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) http_proxy: Option<String>,
-    /// Proxy for TLS registry requests, if it differs from `http_proxy`.
+    /// Proxy for the masters and for TLS registries, if it differs from `http_proxy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) https_proxy: Option<String>,
     /// Destinations that bypass the proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) no_proxy: Option<String>,
+    /// Whether the proxy applies to the masters as well as to registries. Defaults to true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) proxy_masters: Option<bool>,
     /// Whether containers are stopped when the agent shuts down. Otherwise they keep running and the agent
     /// adopts them on its next start.
     #[serde(default)]
@@ -234,7 +247,22 @@ impl AgentFile {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.agent_config()?;
         self.pull_options()?;
+        self.monitoring()?;
         self.docker_config().map(drop)
+    }
+
+    /// Returns the configured join token, or else the contents of `join_token_file`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read.
+    pub(crate) fn read_join_token(&self) -> Result<Option<String>, FileError> {
+        let (None, Some(path)) = (&self.join_token, &self.join_token_file) else {
+            return Ok(self.join_token.clone());
+        };
+        let text =
+            std::fs::read_to_string(path).map_err(|source| FileError::Read { path: path.clone(), source })?;
+        Ok(Some(text.trim().to_owned()))
     }
 
     /// Returns the image pull options for the `oci` runtime.
@@ -312,7 +340,7 @@ impl AgentFile {
         if self.runtime != RuntimeChoice::Sim && (self.instances.is_some() || self.simulation.is_some()) {
             return Err(ConfigError::RequiresSimulation);
         }
-        if self.instances.is_some() && self.join_token.is_some() {
+        if self.instances.is_some() && (self.join_token.is_some() || self.join_token_file.is_some()) {
             return Err(ConfigError::SimulatedJoinToken);
         }
         let name = self.name.clone().map_or_else(host_name, Ok)?;
@@ -395,6 +423,23 @@ impl AgentFile {
         })?;
         let is_available = *text != default_introspection_addr() || TcpListener::bind(address).is_ok();
         Ok(Some(address).filter(|_| is_available))
+    }
+
+    /// Returns the listen address of the health and metrics endpoints, unless they are disabled.
+    ///
+    /// # Errors
+    ///
+    /// See [`Self::check`].
+    pub(crate) fn monitoring(&self) -> Result<Option<SocketAddr>, ConfigError> {
+        let text = Some(self.monitoring_addr.as_deref().unwrap_or(MONITORING_ADDR));
+        let parse = |text: &str| {
+            text.parse().map_err(|_| ConfigError::Value {
+                key: "monitoring_addr",
+                text: text.to_owned(),
+                expected: "an address and port",
+            })
+        };
+        text.filter(|text| !text.is_empty()).map(parse).transpose()
     }
 
     /// Applies the configured limits and the metrics switch.

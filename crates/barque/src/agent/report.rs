@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use tokio::process::Command;
 
@@ -59,7 +59,8 @@ async fn capture_output(mut command: Command) -> Vec<u8> {
     }
 }
 
-fn tail(path: &PathBuf) -> io::Result<Vec<u8>> {
+/// Returns the end of a log file.
+pub(crate) fn tail(path: &Path) -> io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
     let size = file.metadata()?.len();
     file.seek(SeekFrom::Start(size.saturating_sub(LOG_BYTES_MAX)))?;

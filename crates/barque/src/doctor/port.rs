@@ -2,9 +2,10 @@
 
 use super::finding::Finding;
 use super::host::Host;
-use std::fs;
+use barque_host::network::{BridgeConfig, OverlayStatus, PeerReachability, check_overlay};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{TcpListener, ToSocketAddrs, UdpSocket};
+use std::net::{Ipv4Addr, TcpListener, ToSocketAddrs};
 
 /// VXLAN port for traffic between tasks on different hosts.
 const VXLAN_PORT: u16 = 4789;
@@ -52,21 +53,46 @@ pub(super) fn tcp(host: &Host, key: &str, address: &str, role: &str) -> Finding 
     }
 }
 
-/// Checks that the VXLAN port is available to `awsvpc` tasks.
-pub(super) fn task_network() -> Finding {
-    let check_name = "port";
-    let interfaces = fs::read_dir("/sys/class/net").into_iter().flatten().flatten();
-    // The `oci` runtime's VXLAN interfaces have this prefix.
-    let is_ours =
-        interfaces.into_iter().any(|entry| entry.file_name().as_encoded_bytes().starts_with(b"bqx"));
-    if is_ours || UdpSocket::bind(("0.0.0.0", VXLAN_PORT)).is_ok() {
-        return Finding::ok(check_name, format!("UDP {VXLAN_PORT} is available for awsvpc tasks"));
+/// Checks that the VXLAN port is available to `awsvpc` tasks, and that the other hosts are reachable on it.
+pub(super) async fn task_network() -> Finding {
+    match check_overlay(&BridgeConfig::default()).await {
+        Ok(OverlayStatus::Available(peers)) => overlay_peers(&peers),
+        Ok(OverlayStatus::PortTaken) => Finding::warning(
+            "port",
+            format!("UDP {VXLAN_PORT} is in use: awsvpc tasks cannot reach tasks on other hosts"),
+            "remove the other overlay network, such as Docker Swarm (docker swarm leave) or flannel".into(),
+        ),
+        Err(error) => Finding::warning(
+            "port",
+            format!("failed to check UDP {VXLAN_PORT}: {error}"),
+            "run the check as root on the host".into(),
+        ),
     }
-    Finding::warning(
-        check_name,
-        format!("UDP {VXLAN_PORT} is in use: awsvpc tasks cannot reach tasks on other hosts"),
-        "remove the other overlay network, such as Docker Swarm (docker swarm leave) or flannel".into(),
-    )
+}
+
+fn overlay_peers(peers: &BTreeMap<Ipv4Addr, PeerReachability>) -> Finding {
+    let hosts = |result: PeerReachability| -> Vec<String> {
+        peers.iter().filter(|(_, found)| **found == result).map(|(peer, _)| peer.to_string()).collect()
+    };
+    let (unreachable, closed) = (hosts(PeerReachability::Unreachable), hosts(PeerReachability::PortClosed));
+    if !unreachable.is_empty() {
+        return Finding::warning(
+            "port",
+            format!(
+                "no reply over UDP {VXLAN_PORT} from {}: awsvpc tasks cannot reach tasks there",
+                unreachable.join(", ")
+            ),
+            format!("check that those hosts are up, and allow UDP {VXLAN_PORT} in both directions"),
+        );
+    }
+    let mut message = format!("UDP {VXLAN_PORT} is available for awsvpc tasks");
+    if !peers.is_empty() {
+        message += &format!("; {} of {} other hosts replied", peers.len() - closed.len(), peers.len());
+    }
+    if !closed.is_empty() {
+        message += &format!(", and {} reported the port as closed, as before a first awsvpc task", closed.join(", "));
+    }
+    Finding::ok("port", message)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::ServerConfig;
 use crate::authority;
 use crate::error::Error;
 use barque_identity::{Acceptor, CertificateAuthority, Clients, Security, ServerCertificate, is_loopback};
+use barque_replica::{AlarmKind, Alarms};
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
@@ -11,6 +12,10 @@ use std::time::{Duration, SystemTime};
 
 /// Interval between reloads of the certificate files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
+/// Warning threshold for CA expiry. A rotation is started manually and takes several days.
+pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+/// Warning threshold for the AWS endpoint's certificate. Automated renewal normally happens earlier.
+pub(crate) const AWS_CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 /// Returns the master's transport security and the CA with which it issues certificates.
 ///
@@ -61,28 +66,47 @@ pub(super) fn aws_acceptor(
     certificate: Option<&Arc<ServerCertificate>>,
 ) -> Result<Acceptor, Error> {
     Ok(match certificate {
-        Some(certificate) => Acceptor::with_server_certificate(Arc::clone(certificate))?,
+        Some(certificate) => Acceptor::with_server_certificate(Arc::clone(certificate))?.with_isolation(security.isolation().clone()),
         None => security.acceptor(Clients::Web)?,
     })
 }
 
 /// Periodically reloads the CA and the AWS certificate. An invalid file leaves the previous contents in
-/// effect. Never returns.
+/// effect. Raises an alarm for each that is about to expire. Never returns.
 pub(super) async fn reload_files(
     config: &ServerConfig,
     security: &Security,
     certificate: Option<&ServerCertificate>,
+    alarms: &Alarms,
 ) -> Infallible {
     let (mut ca_log, mut certificate_log) = (ReloadLog::default(), ReloadLog::default());
     loop {
         if let Some(file) = &config.authority {
-            let result = authority::read(file).and_then(|new| Ok(security.replace_ca(new)?));
+            let result = authority::read(file).and_then(|new| {
+                let expires_at = new.expires_at()?;
+                let is_new = security.replace_ca(new)?;
+                let subject = format!("the CA certificate of master {}", config.name);
+                alarms.set(AlarmKind::CaExpiring, expiry_alarm(&subject, expires_at, CA_EXPIRY_WARNING));
+                Ok(is_new)
+            });
             ca_log.record(file, result);
         }
         if let (Some(file), Some(certificate)) = (&config.aws_certificate, certificate) {
             certificate_log.record(file, reload_certificate(certificate));
+            let subject = format!("the AWS endpoint certificate of master {}", config.name);
+            let alarm = |expires_at| expiry_alarm(&subject, expires_at, AWS_CERTIFICATE_EXPIRY_WARNING);
+            alarms.set(AlarmKind::CertificateExpiring, certificate.expires_at().ok().and_then(alarm));
         }
         tokio::time::sleep(RELOAD_INTERVAL).await;
+    }
+}
+
+/// Returns an alarm message if less than `threshold` remains until `expires_at`.
+fn expiry_alarm(subject: &str, expires_at: SystemTime, threshold: Duration) -> Option<String> {
+    let at = jiff::Timestamp::try_from(expires_at).ok()?;
+    match expires_at.duration_since(SystemTime::now()) {
+        Ok(remaining) => (remaining < threshold).then(|| format!("{subject} expires at {at}")),
+        Err(_) => Some(format!("{subject} expired at {at}")),
     }
 }
 
@@ -116,5 +140,19 @@ impl ReloadLog {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expiry_alarm_starts_at_the_threshold() {
+        let (now, day) = (SystemTime::now(), Duration::from_secs(24 * 60 * 60));
+        let alarm = |expires_at| expiry_alarm("it", expires_at, 2 * day).unwrap_or_default();
+        assert_eq!(alarm(now + 3 * day), "");
+        assert!(alarm(now + day).starts_with("it expires at"));
+        assert!(alarm(now - day).starts_with("it expired at"));
     }
 }

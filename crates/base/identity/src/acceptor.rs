@@ -5,6 +5,7 @@ use crate::connection_table::{AdmittedSocket, ConnectionTable};
 use crate::crypto::{TLS13_ONLY, provider};
 use crate::descriptors::ConnectionBudget;
 use crate::error::IdentityError;
+use crate::isolation::{Isolation, Traffic};
 use crate::name::{Owner, Role};
 use crate::preamble::{PREAMBLE_TIMEOUT, Preamble};
 use crate::revocation::TrustRegistry;
@@ -18,6 +19,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The first byte of a TLS connection: the content type of a handshake record.
+const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 /// A plaintext gRPC port has no credentials to check, so a connection counts as authenticated once it has
 /// sent more bytes than the HTTP/2 preamble.
 const PLAIN_TRUSTED_AFTER_BYTES: usize = 160;
@@ -42,6 +45,7 @@ pub struct Acceptor {
     register: Option<Arc<TrustRegistry>>,
     preamble_timeout: Duration,
     connections: ConnectionTable,
+    isolation: Isolation,
 }
 
 impl std::fmt::Debug for Acceptor {
@@ -52,7 +56,8 @@ impl std::fmt::Debug for Acceptor {
 
 impl Acceptor {
     /// Creates an acceptor without authentication or encryption, for loopback.
-    pub(crate) fn plain(clients: Clients) -> Self {
+    #[must_use]
+    pub fn plain(clients: Clients) -> Self {
         Self::new(None, clients, None)
     }
 
@@ -98,7 +103,14 @@ impl Acceptor {
             register,
             preamble_timeout: PREAMBLE_TIMEOUT,
             connections: ConnectionTable::new(ConnectionBudget::for_process().for_port(clients)),
+            isolation: Isolation::default(),
         }
+    }
+
+    /// Makes the accepted connections subject to the faults of drills.
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> Self {
+        Self { isolation, ..self }
     }
 
     /// Returns whether connections use TLS.
@@ -148,6 +160,23 @@ impl Acceptor {
         self.handshake(self.admit(socket).await?).await
     }
 
+    /// Like [`Acceptor::handshake`], but also accepts a client that does not start a TLS handshake. Returns
+    /// the connection and whether it uses TLS.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the client sends nothing in time, or the handshake fails.
+    pub async fn handshake_if_offered(&self, mut socket: AdmittedSocket) -> io::Result<(Connection, bool)> {
+        if self.tls.is_none()
+            || tokio::time::timeout(HANDSHAKE_TIMEOUT, socket.peek_byte()).await?? == Some(TLS_HANDSHAKE_RECORD)
+        {
+            return Ok((self.handshake(socket).await?, self.is_tls()));
+        }
+        let peer = Peer { address: socket.socket.peer_addr().ok(), caller: Caller::Anonymous };
+        let (slot, preamble) = (Some(socket.slot.clone()), Some(Preamble::with_timeout(self.preamble_timeout)));
+        Ok((Connection { stream: Box::new(socket), peer, admitted: None, preamble, slot }, false))
+    }
+
     /// Performs the TLS handshake, if the port uses TLS.
     ///
     /// # Errors
@@ -156,6 +185,8 @@ impl Acceptor {
     pub async fn handshake(&self, socket: AdmittedSocket) -> io::Result<Connection> {
         let slot = socket.slot.clone();
         let address = socket.socket.peer_addr().ok();
+        let class = if self.clients == Clients::Only(Role::Master) { Traffic::Masters } else { Traffic::All };
+        let socket = self.isolation.gate(socket, class, address);
         let greeting = Some(Preamble::with_timeout(self.preamble_timeout));
         let Some(tls) = &self.tls else {
             let peer = Peer { address, caller: Caller::Unchecked };

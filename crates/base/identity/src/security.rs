@@ -7,13 +7,15 @@ use crate::credentials::Credentials;
 use crate::crypto::{TLS13_ONLY, provider};
 use crate::current_certificate::CurrentCertificate;
 use crate::error::IdentityError;
+use crate::isolation::{GatedSocket, Isolation, Traffic};
 use crate::name::{Identity, Owner, Role};
+use crate::proxy::Proxy;
 use crate::resolver;
 use crate::revocation::TrustRegistry;
 use crate::token::JoinToken;
 use crate::trust::TrustStore;
 use futures::future::BoxFuture;
-use futures::{Stream as Incoming, StreamExt, TryFutureExt};
+use futures::{FutureExt, Stream as Incoming, StreamExt, TryFutureExt};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -42,6 +44,8 @@ pub type Dial = fn(Uri) -> BoxFuture<'static, io::Result<Connection>>;
 pub struct Security {
     tls: Option<Arc<Tls>>,
     dial: Option<Dial>,
+    proxy: Proxy,
+    isolation: Isolation,
 }
 
 #[derive(Debug)]
@@ -54,14 +58,14 @@ struct Tls {
 impl Security {
     /// Creates plaintext settings, for loopback.
     #[must_use]
-    pub const fn plain() -> Self {
-        Self { tls: None, dial: None }
+    pub fn plain() -> Self {
+        Self::default()
     }
 
     /// Creates plaintext settings that connect through `dial`, for simulations.
     #[must_use]
-    pub const fn with_dial(dial: Dial) -> Self {
-        Self { tls: None, dial: Some(dial) }
+    pub fn with_dial(dial: Dial) -> Self {
+        Self { dial: Some(dial), ..Self::default() }
     }
 
     /// Creates the settings for a master named `name` that is reachable at `hosts`.
@@ -110,13 +114,49 @@ impl Security {
         connector.alpn_protocols = vec![b"h2".to_vec()];
         let connector = Arc::new(connector);
         let tls = Arc::new(Tls { current, connector, registry: Arc::new(TrustRegistry::new(trust)) });
-        Ok(Self { tls: Some(tls), dial: None })
+        Ok(Self { tls: Some(tls), ..Self::default() })
+    }
+
+    /// Returns the switch with which a drill blocks the connections that use these settings.
+    #[must_use]
+    pub const fn isolation(&self) -> &Isolation {
+        &self.isolation
+    }
+
+    /// Returns the same settings for connections that drills do not block.
+    #[must_use]
+    pub fn without_isolation(&self) -> Self {
+        Self { isolation: Isolation::default(), ..self.clone() }
+    }
+
+    /// Returns the same settings with outbound connections through `proxy`. Masters never use one.
+    #[must_use]
+    pub fn with_proxy(self, proxy: Proxy) -> Self {
+        Self { proxy, ..self }
+    }
+
+    /// Returns the address (`host:port`) to which this host connects for each master: the master's or the proxy's.
+    #[must_use]
+    pub fn next_hops(&self, masters: &[String]) -> Vec<String> {
+        masters.iter().map(|master| self.proxy.next_hop(master)).collect()
     }
 
     /// Returns the identity in the presented certificate, if there is one.
     #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.tls.as_ref()?.current.identity()
+    }
+
+    /// Returns the expiry of the presented certificate, if there is one.
+    #[must_use]
+    pub fn certificate_expires_at(&self) -> Option<SystemTime> {
+        self.tls.as_ref()?.current.expires_at()
+    }
+
+    /// Returns the expiry of the CA's signing root, if this process is a master with a CA.
+    #[must_use]
+    pub fn ca_expires_at(&self) -> Option<SystemTime> {
+        self.tls.as_ref()?.current.ca()?.expires_at().ok()
     }
 
     /// Returns whether connections use TLS.
@@ -181,7 +221,7 @@ impl Security {
     /// the name server.
     pub fn prefetch(&self, addresses: &[String]) {
         if self.dial.is_none() {
-            addresses.iter().for_each(|address| resolver::SYSTEM.prefetch(host_of(address)));
+            self.next_hops(addresses).iter().for_each(|address| resolver::SYSTEM.prefetch(host_of(address)));
         }
     }
 
@@ -194,8 +234,10 @@ impl Security {
         if let Some(dial) = self.dial {
             return with_timeout(CONNECT_TIMEOUT, "TCP", dial(uri)).await;
         }
-        let socket = connect_tcp(&uri).await?;
+        with_timeout(CONNECT_TIMEOUT, "TCP", self.isolation.until_clear().map(Ok)).await?;
+        let socket = self.proxy.connect(&uri).await?;
         let address = socket.peer_addr().ok();
+        let socket = self.isolation.gate(socket, Traffic::Masters, None);
         match &self.tls {
             Some(tls) => with_timeout(TLS_TIMEOUT, "TLS", connect_tls(tls, socket, address)).await,
             None => Ok(Connection::plain(socket, address)),
@@ -241,14 +283,15 @@ impl Security {
     ///
     /// Returns an error if the TLS configuration cannot be built.
     pub fn acceptor(&self, clients: Clients) -> Result<Acceptor, IdentityError> {
-        match &self.tls {
-            None => Ok(Acceptor::plain(clients)),
+        let acceptor = match &self.tls {
+            None => Acceptor::plain(clients),
             Some(tls) => Acceptor::tls(
                 clients,
                 Arc::<CurrentCertificate>::clone(&tls.current),
                 Some(Arc::clone(&tls.registry)),
-            ),
-        }
+            )?,
+        };
+        Ok(acceptor.with_isolation(self.isolation.clone()))
     }
 }
 
@@ -267,7 +310,7 @@ fn host_of(address: &str) -> &str {
 
 type Connector = tower::util::BoxCloneSyncService<Uri, TokioIo<Connection>, io::Error>;
 
-async fn with_timeout<T>(
+pub(crate) async fn with_timeout<T>(
     timeout: Duration,
     protocol: &str,
     handshake: impl Future<Output = io::Result<T>>,
@@ -279,7 +322,7 @@ async fn with_timeout<T>(
 }
 
 /// Tries the addresses of a host in turn, and returns the last error if none accepts.
-async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
+pub(crate) async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
     let (host, port) =
         (uri.host().unwrap_or_default().trim_matches(['[', ']']), uri.port_u16().unwrap_or(80));
     let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
@@ -295,7 +338,7 @@ async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
     Ok(socket)
 }
 
-async fn connect_tls(tls: &Tls, socket: TcpStream, address: Option<SocketAddr>) -> io::Result<Connection> {
+async fn connect_tls(tls: &Tls, socket: GatedSocket, address: Option<SocketAddr>) -> io::Result<Connection> {
     // Verify the name shared by all masters, regardless of the address.
     let master = ServerName::try_from(MASTER_HOST).map_err(io::Error::other)?;
     let trusted = tls.registry.trusted();

@@ -11,8 +11,10 @@
 //! **Not here**: routing to agents (`barque-dispatcher`), authorization of streams (`barque-operations`),
 //! frame contents (`proto/barque/agent/v1`).
 
+mod drill;
 mod upload;
 
+pub use drill::{DrillError, DrillFault, RunningDrill};
 pub use upload::{input_frames, upload};
 
 use barque_model::InstanceId;
@@ -72,6 +74,24 @@ pub trait Streams: Send + Sync + 'static {
     /// Returns agent problems that need an operator's attention, one sentence each.
     fn alarms(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Returns the number of healthy voters that would remain during `fault`.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`DrillError`] if they would not form a quorum, or if another drill is in progress.
+    async fn check_drill(&self, _fault: &DrillFault) -> Result<usize, DrillError> {
+        Err(DrillError::Unavailable("this master does not support drills".to_owned()))
+    }
+
+    /// Reserves the masters, repeats the check of [`Streams::check_drill`] and injects `fault`.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`DrillError`] if the check or the injection fails. No fault then remains in effect.
+    async fn start_drill(&self, _caller: &str, _fault: DrillFault) -> Result<RunningDrill, DrillError> {
+        Err(DrillError::Unavailable("this master does not support drills".to_owned()))
     }
 
     /// Returns the release of each master, optionally with the digest of its binary. Masters that do not

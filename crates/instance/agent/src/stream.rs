@@ -8,6 +8,7 @@
 mod container;
 mod error;
 mod exec;
+mod fault;
 mod files;
 mod frames;
 mod image;
@@ -23,6 +24,7 @@ use crate::config::{AgentConfig, ImageLoader};
 use crate::engine::Shared;
 use crate::session_view::{MasterConnector, SessionView};
 use crate::stream::machine::MachineAccess;
+use barque_identity::Isolation;
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{StreamEnd, StreamFrame, StreamOpen, stream_frame::Frame};
@@ -57,6 +59,7 @@ pub(crate) struct Streams {
     shared: Arc<Shared>,
     loader: Option<Arc<dyn ImageLoader>>,
     access: Arc<MachineAccess>,
+    isolation: Isolation,
     /// Directory for incoming image archives.
     spool: PathBuf,
     permits: Arc<Semaphore>,
@@ -79,6 +82,7 @@ impl Streams {
             shared: Arc::clone(shared),
             loader: config.image_loader.clone(),
             access: Arc::new(access),
+            isolation: config.security.isolation().clone(),
             spool: spool_dir(config),
             permits,
             log_permits,
@@ -112,8 +116,11 @@ impl Streams {
         if caller.send(Frame::Open(open)).await.is_err() {
             return;
         }
+        // The stream that controls a fault must keep working during that fault.
+        let is_fault = matches!(kind, Some(StreamRequest::Fault(_)));
+        let security = if is_fault { master.security.without_isolation() } else { master.security };
         let attached = async {
-            let channel = master.security.connect(&master.endpoint).await;
+            let channel = security.connect(&master.endpoint).await;
             let channel =
                 channel.map_err(|error| Status::unavailable(barque_identity::root_cause(&error)))?;
             AgentServiceClient::new(channel).attach(ReceiverStream::new(rx)).await
@@ -175,6 +182,7 @@ impl Streams {
             Some(StreamRequest::ImagePull(request)) => {
                 pull::serve(&self.shared, request, input, caller).await
             }
+            Some(StreamRequest::Fault(request)) => fault::serve(&self.isolation, request, input, caller).await,
             None => Err(StreamError::Unsupported),
         }
     }

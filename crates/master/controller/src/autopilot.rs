@@ -45,7 +45,8 @@ impl Autopilot {
 async fn run(replica: &Replica, replace_after: Option<Duration>) {
     let mut leader_since = None;
     loop {
-        if replica.consensus().leader_token().is_none() {
+        // A member's silence counts from `leader_since`, so silence during a drill never counts.
+        if replica.consensus().leader_token().is_none() || replica.drill().suspends_autopilot(Instant::now()) {
             leader_since = None;
         } else {
             let since: Instant = *leader_since.get_or_insert_with(Instant::now);
@@ -82,6 +83,6 @@ async fn apply_change(replica: &Replica, change: Change) {
             let master_action = MasterAction { action, master: &master, others: &others, message: &message };
             replica.record_action(master_action).await;
         }
-        Err(error) => tracing::warn!(?change, %error, "failed to change the voting masters"),
+        Err(error) => tracing::warn!(%master, action, %error, "failed to change the voting masters"),
     }
 }

@@ -105,6 +105,12 @@ impl Dispatcher {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
+    /// Returns the number of agents that have a session with this master.
+    #[must_use]
+    pub fn session_count(&self) -> usize {
+        self.inner.sessions.count()
+    }
+
     /// Ends all sessions. Their agents reconnect to another master.
     pub async fn shutdown(&self) {
         self.inner.stop.cancel();
@@ -141,6 +147,6 @@ impl AgentService for Dispatcher {
         &self,
         request: Request<Streaming<StreamFrame>>,
     ) -> Result<Response<Self::AttachStream>, Status> {
-        crate::streams::attach(&self.inner, request.into_inner()).await.map(Response::new)
+        crate::streams::attach(&self.inner, request).await.map(Response::new)
     }
 }

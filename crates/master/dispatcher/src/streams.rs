@@ -13,7 +13,8 @@ pub(crate) use pending::PendingStreams;
 use crate::config::MESSAGE_BYTES_MAX;
 use crate::dispatcher::Dispatcher;
 use crate::inner::Inner;
-use crate::release;
+use crate::{drill, release};
+use barque_identity::Peer;
 use barque_model::InstanceId;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{
@@ -21,7 +22,8 @@ use barque_proto::agent::v1::{
 };
 use barque_proto::peer::v1::CollectUsageRequest;
 use barque_proto::peer::v1::peer_service_client::PeerServiceClient;
-use barque_streams::{AgentStream, MasterRelease, NotConnected, Streams};
+use barque_streams::{AgentStream, DrillError, DrillFault, MasterRelease, NotConnected, RunningDrill, Streams};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +33,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use tonic::{Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
 /// Capacity of each direction, in frames. A slow reader applies backpressure to the writer.
 const FRAMES_MAX: usize = 16;
@@ -107,6 +109,14 @@ impl Streams for Dispatcher {
 
     fn alarms(&self) -> Vec<String> {
         self.inner.duplicates.alarms(std::time::Instant::now())
+    }
+
+    async fn check_drill(&self, fault: &DrillFault) -> Result<usize, DrillError> {
+        drill::check(&self.inner, fault).await
+    }
+
+    async fn start_drill(&self, caller: &str, fault: DrillFault) -> Result<RunningDrill, DrillError> {
+        drill::start(self, caller, fault).await
     }
 
     async fn releases(&self, with_digests: bool) -> Vec<MasterRelease> {
@@ -259,13 +269,15 @@ fn end(error: String) -> StreamFrame {
 /// Handles an agent's attach call, whose first frame identifies the stream.
 pub(crate) async fn attach(
     inner: &Inner,
-    mut inbound: Streaming<StreamFrame>,
+    request: Request<Streaming<StreamFrame>>,
 ) -> Result<FrameStream, Status> {
+    let (address, mut inbound) = (remote_address(&request), request.into_inner());
     let open = first_frame(&mut inbound).await?;
     let pending = inner.pending.waiting.lock().remove(&open.stream_id);
     let Some((attached, outbound)) = pending else {
         return Err(Status::not_found("no caller is waiting for this stream"));
     };
+    exempt_fault_stream(inner, open.stream_request.as_ref(), address);
     attached.send(inbound).map_err(|_| Status::cancelled("the caller has disconnected"))?;
     Ok(Box::pin(ReceiverStream::new(outbound).map(Ok)))
 }
@@ -273,9 +285,11 @@ pub(crate) async fn attach(
 /// Handles another master's request for a stream to an agent whose session should be on this master.
 pub(crate) async fn relay(
     inner: &Arc<Inner>,
-    mut inbound: Streaming<StreamFrame>,
+    request: Request<Streaming<StreamFrame>>,
 ) -> Result<FrameStream, Status> {
+    let (address, mut inbound) = (remote_address(&request), request.into_inner());
     let StreamOpen { instance, stream_request: request, .. } = first_frame(&mut inbound).await?;
+    exempt_fault_stream(inner, request.as_ref(), address);
     let instance: InstanceId =
         instance.parse().map_err(|_| Status::invalid_argument("invalid instance ID"))?;
     let request = request.ok_or_else(|| Status::invalid_argument("the stream request is missing"))?;
@@ -286,6 +300,18 @@ pub(crate) async fn relay(
     };
     inner.tasks.spawn(pump_to_agent(inner.stop.clone(), inbound, to_agent));
     Ok(Box::pin(ReceiverStream::new(from_agent).map(Ok)))
+}
+
+/// Returns the remote address of the connection on which a request arrived.
+pub(crate) fn remote_address<T>(request: &Request<T>) -> Option<SocketAddr> {
+    request.extensions().get::<Peer>()?.address
+}
+
+/// Keeps the stream that controls an agent's fault working, even if the same drill affects this master.
+fn exempt_fault_stream(inner: &Inner, request: Option<&StreamRequest>, address: Option<SocketAddr>) {
+    if let (Some(StreamRequest::Fault(_)), Some(address)) = (request, address) {
+        inner.config.security.isolation().exempt(address);
+    }
 }
 
 async fn first_frame(inbound: &mut Streaming<StreamFrame>) -> Result<StreamOpen, Status> {

@@ -25,6 +25,7 @@ pub mod backup;
 pub mod call;
 pub mod capacity_provider;
 pub mod cluster;
+pub mod drill;
 pub mod error;
 pub mod exec;
 pub mod foreign_agent;

@@ -23,20 +23,25 @@
 //! **Not here**: command semantics (`barque-state`), their encoding (`barque-codec`), Raft
 //! (`barque-consensus`), authorization of proposals (`barque-operations`).
 
+mod alarms;
 mod archive;
 mod clock;
 mod copy;
 mod digests;
 mod disk;
+mod drill;
 mod error;
+mod health;
 mod history;
 mod machine;
 mod masters;
+mod origins;
 mod read_guard;
 mod replica;
 pub mod simulation;
 mod views;
 
+pub use alarms::{AlarmKind, Alarms, HealthAlarm};
 pub use archive::{
     Archive, ArchiveError, ArchiveLimits, ArchivePage, ArchiveSearch, PastEventPage, PastEventSearch,
 };
@@ -45,7 +50,9 @@ pub use clock::wall_clock;
 pub use copy::{Contents, StateCopy, Survivor};
 pub use digests::Checkpoint;
 pub use disk::{DiskShortage, Disks, free_bytes_min};
+pub use drill::DrillReservation;
 pub use error::{ProposeError, ReadError};
+pub use health::Health;
 pub use history::{Change, CursorExpired};
 pub use machine::Machine;
 pub use masters::MasterAction;

@@ -1,8 +1,10 @@
 //! The [`Replica`] handle used by every layer above consensus.
 
+use crate::alarms::Alarms;
 use crate::archive::{Archive, ArchiveLimits};
 use crate::digests::Checkpoint;
 use crate::disk::{self, Disks};
+use crate::drill::DrillReservation;
 use crate::error::{ProposeError, ReadError};
 use crate::history::{Change, CursorExpired, ENTRIES_MAX};
 use crate::machine::{Machine, Shared};
@@ -10,9 +12,10 @@ use crate::read_guard::ReadGuard;
 use barque_codec::feature_level::{check_proposal, drop_unavailable_fields};
 use barque_codec::{ProposedEntry, encode_entry};
 use barque_consensus::{Consensus, ConsensusConfig, LeaderToken, StartError};
-use barque_model::{AuditRecord, Timestamp};
+use barque_model::{AuditRecord, Task, Timestamp};
 use barque_state::{Applied, Command, RequestId, State};
 use barque_storage::{FileSystem, Reserve, ReservedDisk};
+use barque_telemetry::Proposal;
 use bytes::Bytes;
 use futures::FutureExt;
 use std::panic::AssertUnwindSafe;
@@ -66,6 +69,8 @@ pub struct Replica {
     pub(crate) shared: Arc<Shared>,
     archive: Archive,
     disks: Arc<Disks>,
+    drill: Arc<DrillReservation>,
+    alarms: Arc<Alarms>,
 }
 
 impl std::fmt::Debug for Replica {
@@ -108,8 +113,9 @@ impl Replica {
             calls: None,
         };
         let disks = Arc::new(Disks::new(config.consensus.node_id, config.disk_free_percent_min));
+        let alarms = Arc::new(Alarms::new(config.consensus.node.name.clone()));
         let consensus = Consensus::start_on(disk, config.consensus, machine).await?;
-        Ok(Self { consensus, shared, archive, disks })
+        Ok(Self { consensus, shared, archive, drill: Arc::default(), disks, alarms })
     }
 
     /// Proposes a command on behalf of `principal` and returns the result of applying it.
@@ -122,7 +128,8 @@ impl Replica {
     }
 
     /// Proposes a command together with the audit records of the calls that requested it. The records enter
-    /// the audit trail atomically with the command, and not at all if it is rejected.
+    /// the audit trail atomically with the command, and not at all if it is rejected. The entry's ID identifies
+    /// the API request that the current task is serving.
     ///
     /// # Errors
     ///
@@ -133,8 +140,9 @@ impl Replica {
         principal: &str,
         command: Command,
     ) -> Result<Applied, ProposeError> {
-        let payload = self.encode(RequestId(rand::random()), principal, calls, command)?;
-        Ok(self.consensus.propose(payload, DEFAULT_TIMEOUT).await?.outcome)
+        let request = RequestId(Proposal::next_entry_id().unwrap_or_else(rand::random));
+        let payload = self.encode(request, principal, calls, command)?;
+        self.commit(None, payload, DEFAULT_TIMEOUT).await
     }
 
     /// Proposes a command with the caller's request ID. Retries with the same ID are applied only once.
@@ -150,7 +158,7 @@ impl Replica {
         deadline: Duration,
     ) -> Result<Applied, ProposeError> {
         let payload = self.encode(request, principal, Vec::new(), command)?;
-        Ok(self.consensus.propose(payload, deadline).await?.outcome)
+        self.commit(None, payload, deadline).await
     }
 
     /// Proposes a leader's decision, only under the leadership in `token`. The next leader makes its own
@@ -168,7 +176,24 @@ impl Replica {
         deadline: Duration,
     ) -> Result<Applied, ProposeError> {
         let payload = self.encode(request, principal, Vec::new(), command)?;
-        Ok(self.consensus.propose_under(token, payload, deadline).await?.outcome)
+        self.commit(Some(token), payload, deadline).await
+    }
+
+    /// Submits an encoded entry to consensus, and records the proposal's metrics and span.
+    async fn commit(
+        &self,
+        token: Option<&LeaderToken>,
+        payload: Bytes,
+        deadline: Duration,
+    ) -> Result<Applied, ProposeError> {
+        let proposal = Proposal::begin();
+        let result = match token {
+            Some(token) => self.consensus.propose_under(token, payload, deadline).await,
+            None => self.consensus.propose(payload, deadline).await,
+        };
+        let result = result.map(|proposed| proposed.outcome).map_err(ProposeError::from);
+        proposal.end(result.as_ref().map(|applied| applied.index).map_err(ProposeError::reason));
+        result
     }
 
     /// Checks that a command may be proposed now, and encodes its entry.
@@ -224,6 +249,13 @@ impl Replica {
         read(&self.shared.state.read())
     }
 
+    /// Returns the API request that caused a task's desired status, while the task has not reached it. The
+    /// result is for logs and traces only: a master that has installed a snapshot since does not know it.
+    #[must_use]
+    pub fn request_of(&self, task: &Task) -> Option<barque_telemetry::RequestId> {
+        self.shared.origins.lock().get(task.id, task.desired_status)
+    }
+
     /// Subscribes to the last applied index.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
@@ -264,17 +296,36 @@ impl Replica {
         &self.disks
     }
 
+    /// Returns this master's reservation for a failover drill.
+    #[must_use]
+    pub fn drill(&self) -> &DrillReservation {
+        &self.drill
+    }
+
     /// Returns one message for each master whose disk is nearly full. New work is rejected while there is
     /// any.
     #[must_use]
     pub fn disk_alarms(&self) -> Vec<String> {
+        self.disk_shortages_by_name().into_iter().map(|(_, message)| message).collect()
+    }
+
+    /// Returns the name of each master whose disk is nearly full, with the alarm message.
+    pub(crate) fn disk_shortages_by_name(&self) -> Vec<(String, String)> {
         let members = self.consensus.status().members;
         let alarm = |shortage: disk::DiskShortage| {
             let name = members.get(&shortage.node_id).map_or("a master", |node| node.name.as_str());
             let (free_mib, total_mib) = (shortage.free_bytes >> 20, shortage.total_bytes >> 20);
-            format!("the disk of {name} is nearly full ({free_mib} of {total_mib} MiB are free)")
+            let message =
+                format!("the disk of {name} is nearly full ({free_mib} of {total_mib} MiB are free)");
+            (name.to_owned(), message)
         };
         self.disks.shortages().into_iter().map(alarm).collect()
+    }
+
+    /// Returns the alarms that individual masters raise. [`Replica::health`] includes them.
+    #[must_use]
+    pub fn alarms(&self) -> &Alarms {
+        &self.alarms
     }
 
     /// Returns the Raft node, for leadership, membership and the Raft port.

@@ -30,6 +30,8 @@ pub(super) enum StreamError {
     ContainerExited { task: TaskId, name: String },
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
+    #[error("the fault of another drill is in effect")]
+    FaultInEffect,
     #[error("no command was specified")]
     EmptyCommand,
     #[error("failed to run {executable}: {source}")]

@@ -64,6 +64,12 @@ impl<S: StateMachine> Consensus<S> {
     pub fn status(&self) -> Status {
         status(&self.core)
     }
+
+    /// Returns the other members to which this node's connections work.
+    pub fn connected_members(&self) -> Vec<u64> {
+        let links = self.core.links.lock();
+        links.by_member.iter().filter(|(_, link)| link.outage().is_none()).map(|(id, _)| *id).collect()
+    }
 }
 
 /// See [`Consensus::status`].

@@ -1,0 +1,82 @@
+use barque_operations::drill::{self as operation, DrillKind};
+use barque_proto::control::v1::drill::Kind;
+use barque_proto::control::v1::drills_server::Drills;
+use barque_proto::control::v1::{
+    Drill, DrillInstance, DrillPlan, PlanDrillRequest, PlanDrillResponse, RunDrillRequest, RunDrillResponse,
+};
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use std::time::Duration;
+use tonic::{Request, Response, Status};
+
+use crate::call::{Api, with_timeout};
+use crate::error::status;
+use crate::input::{invalid, non_empty};
+
+#[tonic::async_trait]
+impl Drills for Api {
+    type RunDrillStream = BoxStream<'static, Result<RunDrillResponse, Status>>;
+
+    async fn plan_drill(
+        &self,
+        request: Request<PlanDrillRequest>,
+    ) -> Result<Response<PlanDrillResponse>, Status> {
+        let drill = request.into_inner().drill.unwrap_or_default();
+        // Planning performs its own linearizable read.
+        self.read(true, async {
+            let plan = self.operations.plan_drill(&parse(&drill)?).await.map_err(status)?;
+            Ok(PlanDrillResponse { plan: Some(view(drill, plan)) })
+        })
+        .await
+    }
+
+    async fn run_drill(
+        &self,
+        request: Request<RunDrillRequest>,
+    ) -> Result<Response<Self::RunDrillStream>, Status> {
+        let permit = self.admit_stream()?;
+        let drill = request.into_inner().drill.unwrap_or_default();
+        let starting = async { self.operations.run_drill(self.caller(), &parse(&drill)?).await.map_err(status) };
+        let (plan, running) = with_timeout(starting, "timed out starting the drill").await?;
+        let started = RunDrillResponse { plan: Some(view(drill, plan)), aborted: String::new() };
+        let ended = async move {
+            let _permit = permit;
+            let aborted = running.await.unwrap_or_else(|_| Some("the coordinating master stopped".to_owned()));
+            aborted.map(|aborted| RunDrillResponse { plan: None, aborted })
+        };
+        let ended = stream::once(ended).filter_map(std::future::ready);
+        Ok(Response::new(stream::iter([started]).chain(ended).map(Ok).boxed()))
+    }
+}
+
+fn parse(drill: &Drill) -> Result<operation::Drill, Status> {
+    let kind = match drill.kind() {
+        Kind::Unspecified => return Err(invalid("drill.kind is required")),
+        Kind::LeaderLoss => DrillKind::LeaderLoss,
+        Kind::ZoneLoss => DrillKind::ZoneLoss,
+        Kind::AgentLoss => DrillKind::AgentLoss,
+        Kind::Partition => DrillKind::Partition,
+    };
+    Ok(operation::Drill {
+        kind,
+        target: non_empty(&drill.target).map(str::to_owned),
+        cluster: non_empty(&drill.cluster).map(str::to_owned),
+        duration: Duration::from_secs(drill.duration_s.into()),
+    })
+}
+
+fn view(drill: Drill, plan: operation::DrillPlan) -> DrillPlan {
+    let instances = plan.instances.iter().map(|view| DrillInstance {
+        id: view.instance.id.to_string(),
+        name: view.instance.name.clone(),
+        cluster: view.instance.cluster.to_string(),
+        running_tasks: view.running_task_count,
+    });
+    DrillPlan {
+        instances: instances.collect(),
+        drill: Some(Drill { target: plan.target, ..drill }),
+        masters: plan.masters.into_values().collect(),
+        voters: u32::try_from(plan.voters).unwrap_or(u32::MAX),
+        remaining_voters: u32::try_from(plan.remaining_voters).unwrap_or(u32::MAX),
+    }
+}

@@ -1,0 +1,47 @@
+//! The request and the handle of a failover drill.
+
+use barque_model::InstanceId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use thiserror::Error;
+use tokio::sync::oneshot;
+
+/// The fault that a drill injects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DrillFault {
+    /// Raft node IDs of the affected masters.
+    pub masters: BTreeSet<u64>,
+    /// Whether the affected masters stay reachable for clients and agents.
+    pub is_partition: bool,
+    /// The affected instances.
+    pub instances: Vec<InstanceId>,
+    /// Duration of the fault.
+    pub duration: Duration,
+}
+
+/// A fault in effect. It yields when the fault has ended, with the reason if it ended early. Dropping it ends
+/// the fault.
+pub type RunningDrill = oneshot::Receiver<Option<String>>;
+
+/// The reason that a drill was not started.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum DrillError {
+    /// Too few healthy voters would remain.
+    #[error(
+        "The drill would break quorum: {remaining} of {voters} voters would remain healthy and connected, and \
+         {} are needed. `barque status` shows the masters.",
+        voters / 2 + 1
+    )]
+    BreaksQuorum {
+        /// Number of voters.
+        voters: usize,
+        /// Number of voters that would remain.
+        remaining: usize,
+    },
+    /// Another drill holds a reservation.
+    #[error("Another drill is in progress. Wait until it has ended.")]
+    InProgress,
+    /// A master or an agent cannot take part.
+    #[error("The drill cannot start, because {0}.")]
+    Unavailable(String),
+}
