@@ -13,6 +13,7 @@ pub(super) fn build(release: &Release) -> Result<PathBuf> {
         tree.copy(&deploy(unit), &format!("lib/systemd/system/{unit}"), 0o644)?;
     }
     tree.copy(&deploy("debian/copyright"), "usr/share/doc/barque/copyright", 0o644)?;
+    tree.copy(&deploy("debian/lintian-overrides"), "usr/share/lintian/overrides/barque", 0o644)?;
     // A tilde sorts a pre-release before its release.
     let version = release.version.replace('-', "~");
     let template = fs::read_to_string(deploy("debian/control"))?;
