@@ -52,8 +52,10 @@ impl Agent {
         let dir = installation.data_dir().join("agents");
         let template =
             fs::read_to_string(dir.join("agent-1.toml")).expect("the configuration of agent-1 should exist");
-        // Introspection is not needed, and its port is in use by `agent-1`.
+        // Introspection and monitoring are not needed, and their ports are in use by `agent-1`.
         let lines = template.lines().filter(|line| !line.starts_with("introspection_addr"));
+        let lines = lines
+            .map(|line| if line.starts_with("monitoring_addr") { "monitoring_addr = \"\"" } else { line });
         let mut in_roles_table = false;
         let lines = lines.filter(|line| {
             in_roles_table = if line.starts_with('[') { line.starts_with("[roles") } else { in_roles_table };

@@ -25,7 +25,10 @@ pub fn run(installation: &Installation, arguments: &[&str]) -> Output {
     command(installation).args(arguments).output_with_timeout().expect("barque should start")
 }
 
-/// Runs `barque ARGUMENTS` and returns its standard output.
+/// The exit code of `barque status` if the installation is degraded.
+pub const DEGRADED: i32 = 3;
+
+/// Runs `barque ARGUMENTS` and returns its standard output. `barque status` may report a degraded installation.
 ///
 /// # Panics
 ///
@@ -33,7 +36,8 @@ pub fn run(installation: &Installation, arguments: &[&str]) -> Output {
 pub fn text(installation: &Installation, arguments: &[&str]) -> String {
     let output = run(installation, arguments);
     let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "barque {} failed: {error}", arguments.join(" "));
+    let is_degraded = arguments.first() == Some(&"status") && output.status.code() == Some(DEGRADED);
+    assert!(output.status.success() || is_degraded, "barque {} failed: {error}", arguments.join(" "));
     String::from_utf8(output.stdout).expect("the output should be UTF-8")
 }
 

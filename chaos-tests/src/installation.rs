@@ -79,6 +79,9 @@ pub struct AgentEntry {
     pub zone: String,
     /// Introspection endpoint.
     pub introspection: String,
+    /// Monitoring endpoint; empty for an earlier release.
+    #[serde(default)]
+    pub monitoring: String,
     /// Data directory.
     pub data_dir: PathBuf,
 }
@@ -226,6 +229,10 @@ impl Installation {
         command.args(["--masters", &masters.to_string()]);
         command.args(["--agents", &agents.to_string(), "--ports-from", &first_port.to_string()]);
         command.envs(self.docker_host.iter().map(|host| ("DOCKER_HOST", host)));
+        if let Some(port) = self.options.otlp_port {
+            command.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://127.0.0.1:{port}"));
+            command.env("OTEL_BSP_SCHEDULE_DELAY", "100");
+        }
         if self.options.mounts_python {
             for (path, _) in crate::python::for_containers().1 {
                 command.args(["--allowed-paths", &path]);

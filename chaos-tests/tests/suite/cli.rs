@@ -176,7 +176,7 @@ fn error_messages(installation: &Installation) {
     let second = format!("http://127.0.0.1:9,{}", installation.file().grpc[1]);
     assert!(
         command(installation)
-            .args(["status", "--endpoint", &second])
+            .args(["cluster", "ls", "--endpoint", &second])
             .output_with_timeout()
             .unwrap()
             .status

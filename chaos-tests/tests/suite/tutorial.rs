@@ -13,7 +13,14 @@ const TUTORIAL: &str = include_str!("../../../deploy/docs/tutorial.md");
 const README: &str = include_str!("../../../README.md");
 
 /// Read-only commands. They are repeated until their output matches, whereas all other commands run once.
-const QUERIES: [&str; 5] = ["barque status", "barque task ls", "barque service ls", "barque logs", "curl "];
+const QUERIES: [&str; 6] = [
+    "barque status",
+    "leader=$(barque status",
+    "barque task ls",
+    "barque service ls",
+    "barque logs",
+    "curl ",
+];
 
 struct Step {
     command: String,

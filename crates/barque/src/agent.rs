@@ -20,10 +20,10 @@ mod stop_on_exit;
 mod timeouts;
 
 pub(crate) use config::MONITORING_ADDR;
-pub(crate) use report::tail as log_tail;
 pub(crate) use config::{AgentFile, RuntimeChoice};
 pub(crate) use identity::file as identity_file;
 pub(crate) use removal::remove_tasks;
+pub(crate) use report::tail as log_tail;
 
 use crate::error::Error;
 use crate::self_update::{Update, trial};
@@ -84,7 +84,8 @@ pub(crate) fn ignore_host_settings(command: &mut Command) {
 ///
 /// Returns an error if a setting is invalid, or if `zone` or `masters` is missing.
 pub(crate) fn with_host_settings(table: toml::Table) -> Result<AgentFile, Error> {
-    let ecs_config = std::env::var_os(ECS_CONFIG_VARIABLE).map_or_else(|| ECS_CONFIG_FILE.into(), PathBuf::from);
+    let ecs_config =
+        std::env::var_os(ECS_CONFIG_VARIABLE).map_or_else(|| ECS_CONFIG_FILE.into(), PathBuf::from);
     Ok(settings::merge(table, &ecs_config, |_| None, &Flags::default())?.file)
 }
 
@@ -238,7 +239,10 @@ async fn serve(
 }
 
 /// Records the addresses of the masters whenever they change. Never returns.
-async fn record_masters(config: &AgentFile, mut discovered: tokio::sync::watch::Receiver<Vec<String>>) -> std::convert::Infallible {
+async fn record_masters(
+    config: &AgentFile,
+    mut discovered: tokio::sync::watch::Receiver<Vec<String>>,
+) -> std::convert::Infallible {
     while discovered.changed().await.is_ok() {
         let masters = discovered.borrow_and_update().clone();
         crate::known_masters::write(&config.data_dir, &masters).await;

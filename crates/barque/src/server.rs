@@ -21,7 +21,9 @@ mod security;
 pub(crate) use config::{MasterConfig, OperatorsConfig, ServerConfig, TimingName, bound_address};
 pub(crate) use config_file::OfMaster;
 pub(crate) use machines::MachinesConfig;
-pub(crate) use security::{AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, aws_certificate, load as security_of};
+pub(crate) use security::{
+    AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, aws_certificate, load as security_of,
+};
 
 use crate::error::Error;
 use crate::self_update::{Update, trial};
@@ -200,7 +202,8 @@ async fn serve(
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
     let metrics = metrics::start(&config, &operations, &dispatcher, &security, aws_certificate.clone());
     let monitoring = monitoring::router(&operations, metrics);
-    let aws = tokio::spawn(serve_with_monitoring(gateway, monitoring, ports.aws, acceptor, listeners_stop.clone()));
+    let aws =
+        tokio::spawn(serve_with_monitoring(gateway, monitoring, ports.aws, acceptor, listeners_stop.clone()));
     let incoming = security.incoming(ports.grpc, Clients::Any)?;
     let authorization = background::authorization(operations.clone());
     let grpc = tokio::spawn(ports::serve_grpc(authorization, grpc, incoming, listeners_stop.clone()));

@@ -14,6 +14,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
+use tonic::client::GrpcService as _;
 use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
@@ -77,10 +78,26 @@ impl Master {
         let config = Arc::new(config.unwrap().with_root_certificates(roots).with_no_client_auth());
         let connection = ClientConnection::new(config, ServerName::try_from(HOST).unwrap()).unwrap();
         let mut stream = StreamOwned::new(connection, TcpStream::connect((self.host, 7030))?);
-        write!(stream, "GET / HTTP/1.1\r\nhost: {HOST}\r\n\r\n")?;
+        write!(stream, "GET /livez HTTP/1.1\r\nhost: {HOST}\r\n\r\n")?;
         let mut line = String::new();
         BufReader::new(stream).read_line(&mut line)?;
         Ok(line)
+    }
+
+    /// Returns the AWS port's response to `request` (method and path) over plain HTTP.
+    fn plain_response(&self, request: &str) -> String {
+        let mut stream = TcpStream::connect((self.host, 7030)).unwrap();
+        stream.write_all(format!("{request} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+        io::read_to_string(stream).unwrap()
+    }
+
+    /// Returns the HTTP status of a GET request on the gRPC port.
+    async fn grpc_port_status(&self, credentials: &Credentials, path: &str) -> u16 {
+        let endpoint = Endpoint::from_shared(format!("http://{}:7010", self.host)).unwrap();
+        let mut channel = Security::from_credentials(credentials).unwrap().connect(&endpoint).await.unwrap();
+        std::future::poll_fn(|context| channel.poll_ready(context)).await.unwrap();
+        let request = axum::http::Request::get(path).body(tonic::body::Body::empty()).unwrap();
+        channel.call(request).await.unwrap().status().as_u16()
     }
 
     /// Checks whether the gRPC port accepts `credentials`.
@@ -129,7 +146,9 @@ async fn master_reloads_certificate_files() {
     let ((first, file), (second, renewed)) = (external_certificate(), external_certificate());
     let master = Master::start(&file);
     until("AWS clients get a response", async || master.status_line(&first).is_ok()).await;
-    assert!(master.status_line(&first).unwrap().starts_with("HTTP/1.1 "));
+    assert!(master.status_line(&first).unwrap().starts_with("HTTP/1.1 200"));
+    assert!(master.plain_response("GET /livez").starts_with("HTTP/1.0 200"));
+    assert!(master.plain_response("POST /").contains("requires TLS"), "the API is not served without TLS");
     let installation_ca = stdout_of(&barque(master.dir.path(), &["authority", "certificate"]));
     let rejection =
         master.status_line(&CertificateDer::from_pem_slice(installation_ca.as_bytes()).unwrap()).unwrap_err();
@@ -140,6 +159,7 @@ async fn master_reloads_certificate_files() {
     let print_ann = || stdout_of(&barque(master.dir.path(), &["authority", "operator", "ann"]));
     let old_credentials = Credentials::from_pem(&print_ann()).unwrap();
     master.serves(&old_credentials).await.unwrap();
+    assert_eq!(master.grpc_port_status(&old_credentials, "/healthz").await, 415);
     assert!(stdout_of(&master.rotate(&[])).contains("Copy the file to all masters"));
     let ann = Credentials::from_pem(&print_ann()).unwrap();
     until("the new root is trusted", async || master.serves(&ann).await.is_ok()).await;

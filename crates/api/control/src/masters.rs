@@ -151,6 +151,9 @@ impl Api {
             service_count: counts.services,
             answered_by: overview.answered_by,
             version: self.node.version.clone(),
+            degraded: !overview.alarms.is_empty(),
+            has_quorum: overview.has_quorum,
+            failure_tolerance: overview.failure_tolerance,
             alarms: overview.alarms,
         }
     }

@@ -56,5 +56,5 @@ pub use credentials::{
 };
 pub use gateway::Gateway;
 pub use limits::Limits;
-pub use serve::serve;
+pub use serve::{serve, serve_router, serve_with_monitoring};
 pub use service::ecs::definition_file::{DefinitionFileError, decode_definition_file};

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use axum::{Extension, Router};
-use barque_identity::{Acceptor, CallerLimiter, Connection};
-use http::Request;
+use barque_identity::{Acceptor, CallerLimiter, Clients, Connection};
+use http::{Request, StatusCode};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -22,12 +22,63 @@ use crate::limits::Limits;
 /// Retry backoff after a failed `accept`, typically caused by running out of file descriptors.
 const ACCEPT_BACKOFF: std::time::Duration = std::time::Duration::from_millis(100);
 
+/// Connection limit of [`serve_router`], which leaves the file descriptors to the rest of the process.
+const ROUTER_CONNECTIONS_MAX: usize = 64;
+
+/// The response to an API request over plain HTTP on a TLS port.
+const TLS_REQUIRED: (StatusCode, &str) =
+    (StatusCode::BAD_REQUEST, "this endpoint requires TLS: use an https:// URL\n");
+
 /// Serves `gateway` on `listener`, using `acceptor` for handshakes, until `shutdown` is cancelled. Requests
 /// in flight then get one request timeout to finish before they are dropped.
 pub async fn serve(gateway: Gateway, listener: TcpListener, acceptor: Acceptor, shutdown: CancellationToken) {
+    serve_with_monitoring(gateway, Router::new(), listener, acceptor, shutdown).await;
+}
+
+/// Like [`serve`], and also serves the routes of `monitoring` without authentication. On a TLS port they are
+/// the only routes that are also available over plain HTTP, because many load balancers cannot check
+/// anything else.
+pub async fn serve_with_monitoring(
+    gateway: Gateway,
+    monitoring: Router,
+    listener: TcpListener,
+    acceptor: Acceptor,
+    shutdown: CancellationToken,
+) {
     let limits = gateway.limits();
-    let router = gateway.router();
-    let router = if acceptor.is_tls() { router.layer(Extension(OverTls)) } else { router };
+    let router = monitoring.clone().fallback_service(gateway.router());
+    let plain = if acceptor.is_tls() { monitoring.fallback(async || TLS_REQUIRED) } else { router.clone() };
+    let routers = (router.layer(Extension(OverTls)), plain);
+    let mut connections = accept(routers, limits, listener, acceptor, shutdown).await;
+    let finished = async {
+        while connections.join_next().await.is_some() {}
+        gateway.shutdown().await;
+    };
+    if tokio::time::timeout(limits.request_timeout, finished).await.is_err() {
+        tracing::warn!("dropped requests that did not finish before shutdown");
+    }
+}
+
+/// Serves `router` alone over plain HTTP until `shutdown` is cancelled, with low connection limits and the
+/// gateway's protection against slow clients.
+pub async fn serve_router(router: Router, listener: TcpListener, shutdown: CancellationToken) {
+    let limits = Limits {
+        connections_max: ROUTER_CONNECTIONS_MAX,
+        address_connections_max: ROUTER_CONNECTIONS_MAX / 2,
+        ..Limits::default()
+    };
+    accept((Router::new(), router), limits, listener, Acceptor::plain(Clients::Web), shutdown).await;
+}
+
+/// Serves TLS connections with the first router and plain ones with the second, until `shutdown` is cancelled.
+/// Returns the tasks of the open connections.
+async fn accept(
+    (router, plain): (Router, Router),
+    limits: Limits,
+    listener: TcpListener,
+    acceptor: Acceptor,
+    shutdown: CancellationToken,
+) -> JoinSet<()> {
     let builder = Arc::new(builder(limits));
     let acceptor = acceptor
         .with_preamble_timeout(limits.handshake_timeout)
@@ -47,11 +98,12 @@ pub async fn serve(gateway: Gateway, listener: TcpListener, acceptor: Acceptor, 
                     tracing::debug!(%from, "closed a connection: the port has reached its connection limit");
                     continue;
                 };
-                let (builder, router) = (Arc::clone(&builder), router.clone());
+                let (builder, router, plain) = (Arc::clone(&builder), router.clone(), plain.clone());
                 let (acceptor, shutdown) = (acceptor.clone(), shutdown.clone());
                 connections.spawn(async move {
-                    match acceptor.handshake(stream).await {
-                        Ok(stream) => connection(&builder, stream, router, shutdown).await,
+                    match acceptor.handshake_if_offered(stream).await {
+                        Ok((stream, true)) => connection(&builder, stream, router, shutdown).await,
+                        Ok((stream, false)) => connection(&builder, stream, plain, shutdown).await,
                         Err(error) => tracing::debug!(%error, "connection handshake failed"),
                     }
                     drop(permit);
@@ -63,13 +115,7 @@ pub async fn serve(gateway: Gateway, listener: TcpListener, acceptor: Acceptor, 
             }
         }
     }
-    let finished = async {
-        while connections.join_next().await.is_some() {}
-        gateway.shutdown().await;
-    };
-    if tokio::time::timeout(limits.request_timeout, finished).await.is_err() {
-        tracing::warn!("dropped requests that did not finish before shutdown");
-    }
+    connections
 }
 
 async fn connection(

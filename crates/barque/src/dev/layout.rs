@@ -67,6 +67,7 @@ pub(super) struct Agent {
     pub(super) name: String,
     pub(super) zone: String,
     pub(super) introspection_addr: String,
+    pub(super) monitoring_addr: String,
     pub(super) data_dir: PathBuf,
     pub(super) file: PathBuf,
 }
@@ -245,6 +246,7 @@ impl Layout {
             // machine could run is rejected before one is launched.
             attributes: BTreeMap::from([(attribute::MACHINE_TEMPLATE.to_owned(), String::new())]),
             introspection_addr: agent.introspection_addr.clone(),
+            monitoring_addr: Some(agent.monitoring_addr.clone()),
             // Each agent offers all cores and an equal share of the memory.
             cpu_units: Some(host.cpu_units),
             memory_mib: Some(host.memory_mib / u32::from(options.agents.max(1))),
@@ -322,9 +324,12 @@ fn master(options: &DevOptions, data_dir: &Path, number: u16) -> Master {
 
 fn agent(options: &DevOptions, data_dir: &Path, number: u16) -> Agent {
     let name = format!("agent-{}", number + 1);
+    let port = options.ports_from + 3 * PORTS_PER_KIND + number;
     Agent {
         zone: zone(&options.region, number),
-        introspection_addr: format!("127.0.0.1:{}", options.ports_from + 3 * PORTS_PER_KIND + number),
+        introspection_addr: format!("127.0.0.1:{port}"),
+        // A second loopback address keeps the installation within its range of ports.
+        monitoring_addr: format!("127.0.0.2:{port}"),
         data_dir: data_dir.join("agents").join(&name),
         file: data_dir.join("agents").join(format!("{name}.toml")),
         name,

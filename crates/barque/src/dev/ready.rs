@@ -63,10 +63,13 @@ async fn status(channel: Channel) -> Option<GetStatusResponse> {
 }
 
 async fn all_follow_one_leader(channels: &[Channel]) -> bool {
+    let is_complete = |status: &GetStatusResponse| {
+        status.has_quorum && status.masters.iter().filter(|master| master.reachable).count() >= channels.len()
+    };
     let mut leaders = Vec::new();
     for channel in channels {
         match status(channel.clone()).await {
-            Some(status) if !status.leader.is_empty() => leaders.push(status.leader),
+            Some(status) if is_complete(&status) => leaders.push(status.leader),
             _ => return false,
         }
     }

@@ -44,6 +44,7 @@ struct AgentEntry {
     pid: u32,
     zone: String,
     introspection: String,
+    monitoring: String,
     data_dir: PathBuf,
 }
 
@@ -77,6 +78,7 @@ pub(super) fn write(layout: &Layout, pid_of: impl Fn(&str) -> u32) -> Result<(),
                 pid: pid_of(&agent.name),
                 zone: agent.zone.clone(),
                 introspection: format!("http://{}", agent.introspection_addr),
+                monitoring: format!("http://{}", agent.monitoring_addr),
                 data_dir: agent.data_dir.clone(),
             })
             .collect(),

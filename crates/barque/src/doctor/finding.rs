@@ -35,6 +35,11 @@ impl Finding {
         Self { severity: Severity::Warning, check_name, message: message.into(), advice }
     }
 
+    /// Turns a failure into a warning, for a feature that is optional.
+    pub(super) fn at_most_warning(self) -> Self {
+        if self.severity == Severity::Failure { Self { severity: Severity::Warning, ..self } } else { self }
+    }
+
     pub(super) fn failure(check_name: &'static str, message: impl Into<String>, advice: String) -> Self {
         Self { severity: Severity::Failure, check_name, message: message.into(), advice }
     }

@@ -59,7 +59,8 @@ pub(super) fn check_origin(config: &AgentFile) -> Option<Finding> {
 /// Checks that the agent can register into its cluster, which `ecs.config` may override.
 async fn check_cluster(config: &AgentFile, masters: &[String], security: &Security) -> Finding {
     let check_name = "cluster";
-    let merged = toml::Table::try_from(config).ok().and_then(|table| crate::agent::with_host_settings(table).ok());
+    let merged =
+        toml::Table::try_from(config).ok().and_then(|table| crate::agent::with_host_settings(table).ok());
     let config = merged.as_ref().unwrap_or(config);
     let token = config.read_join_token().ok().flatten().and_then(|text| JoinToken::parse(&text).ok());
     let cluster = &config.cluster;
@@ -68,7 +69,8 @@ async fn check_cluster(config: &AgentFile, masters: &[String], security: &Securi
             Finding::ok(check_name, format!("the agent can register into {cluster}"))
         }
         Ok(_) => {
-            let advice = format!("run `barque cluster create {cluster}`, or correct `cluster` or ECS_CLUSTER");
+            let advice =
+                format!("run `barque cluster create {cluster}`, or correct `cluster` or ECS_CLUSTER");
             Finding::failure(check_name, format!("cluster {cluster} does not exist"), advice)
         }
         Err(error) => {

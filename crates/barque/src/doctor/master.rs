@@ -4,7 +4,10 @@ use super::finding::Finding;
 use super::host::Host;
 use super::{alarm, disk, file, peer, port};
 use crate::authority;
-use crate::server::{AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, MachinesConfig, ServerConfig, TimingName, aws_certificate, security_of};
+use crate::server::{
+    AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, MachinesConfig, ServerConfig, TimingName,
+    aws_certificate, security_of,
+};
 use barque_consensus::Timing;
 use barque_gateway::StaticKey;
 use barque_replica::free_bytes_min;
@@ -36,7 +39,9 @@ pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Ve
             let mut others: Vec<&str> = others.map(|master| master.control_addr.as_str()).collect();
             let recorded = crate::known_masters::read(&config.data_dir, &[]);
             if config.masters.is_empty() {
-                others.extend(recorded.iter().map(String::as_str).filter(|other| *other != config.control_addr));
+                others.extend(
+                    recorded.iter().map(String::as_str).filter(|other| *other != config.control_addr),
+                );
             }
             // This master counts toward the quorum.
             let (found, probes) = peer::check(&others, &security, "masters", config.masters.len() / 2).await;
@@ -54,7 +59,8 @@ pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Ve
 pub(super) fn check_host(host: &Host, config: &ServerConfig) -> Vec<Finding> {
     let settings = ["raft_addr", "control_addr", "aws_addr"];
     let ports = settings.into_iter().zip(config.bound_addresses());
-    let mut findings: Vec<Finding> = ports.map(|(key, address)| port::tcp(host, key, &address, "server")).collect();
+    let mut findings: Vec<Finding> =
+        ports.map(|(key, address)| port::tcp(host, key, &address, "server")).collect();
     let timing = Timing::from(config.timing);
     let percent = u64::from(config.disk_free_percent_min);
     findings

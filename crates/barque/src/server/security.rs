@@ -66,7 +66,8 @@ pub(super) fn aws_acceptor(
     certificate: Option<&Arc<ServerCertificate>>,
 ) -> Result<Acceptor, Error> {
     Ok(match certificate {
-        Some(certificate) => Acceptor::with_server_certificate(Arc::clone(certificate))?.with_isolation(security.isolation().clone()),
+        Some(certificate) => Acceptor::with_server_certificate(Arc::clone(certificate))?
+            .with_isolation(security.isolation().clone()),
         None => security.acceptor(Clients::Web)?,
     })
 }

@@ -168,12 +168,14 @@ impl Acceptor {
     /// Returns an error if the client sends nothing in time, or the handshake fails.
     pub async fn handshake_if_offered(&self, mut socket: AdmittedSocket) -> io::Result<(Connection, bool)> {
         if self.tls.is_none()
-            || tokio::time::timeout(HANDSHAKE_TIMEOUT, socket.peek_byte()).await?? == Some(TLS_HANDSHAKE_RECORD)
+            || tokio::time::timeout(HANDSHAKE_TIMEOUT, socket.peek_byte()).await??
+                == Some(TLS_HANDSHAKE_RECORD)
         {
             return Ok((self.handshake(socket).await?, self.is_tls()));
         }
         let peer = Peer { address: socket.socket.peer_addr().ok(), caller: Caller::Anonymous };
-        let (slot, preamble) = (Some(socket.slot.clone()), Some(Preamble::with_timeout(self.preamble_timeout)));
+        let (slot, preamble) =
+            (Some(socket.slot.clone()), Some(Preamble::with_timeout(self.preamble_timeout)));
         Ok((Connection { stream: Box::new(socket), peer, admitted: None, preamble, slot }, false))
     }
 

@@ -204,6 +204,17 @@ impl std::fmt::Debug for AdmittedSocket {
 }
 
 impl AdmittedSocket {
+    /// Waits for the client's first byte without consuming it. Returns `None` at the end of the stream.
+    pub(crate) async fn peek_byte(&mut self) -> io::Result<Option<u8>> {
+        std::future::poll_fn(|cx| {
+            let mut byte = [0];
+            let mut buffer = ReadBuf::new(&mut byte);
+            let peeked = self.socket.poll_peek(cx, &mut buffer).map_ok(|_| buffer.filled().first().copied());
+            self.unless_evicted(cx, peeked)
+        })
+        .await
+    }
+
     /// Passes a result through, but fails instead of waiting on an evicted connection.
     fn unless_evicted<T>(
         &mut self,

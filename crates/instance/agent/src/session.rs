@@ -11,6 +11,7 @@
 
 mod connection;
 mod copy;
+mod failure_log;
 mod masters;
 
 use crate::assignment::Fence;
@@ -21,6 +22,7 @@ use crate::config::Timing;
 use crate::engine::{Command, Shared};
 use crate::error::AgentError;
 use crate::origin::Origin;
+use crate::readiness::Readiness;
 use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
 use barque_buggify::buggify;
@@ -30,6 +32,7 @@ use barque_model::{InstanceId, TaskId};
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Hello;
 pub(crate) use copy::report_copy;
+use failure_log::FailureLog;
 pub(crate) use masters::MasterList;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -66,6 +69,7 @@ pub(crate) struct Session {
     pub(crate) was_accepted: bool,
     /// Cancelled on the first acceptance, to notify the code that started the agent.
     pub(crate) accepted: CancellationToken,
+    pub(crate) readiness: Readiness,
 }
 
 /// The outcome of a session attempt.
@@ -86,6 +90,7 @@ impl Session {
     pub(crate) async fn run(mut self) -> Result<(), AgentError> {
         let stop = self.shared.stop.clone();
         let mut backoff = self.timing.retry_min;
+        let mut failures = FailureLog::default();
         loop {
             let started_at = Instant::now();
             let mut had_session = false;
@@ -108,10 +113,18 @@ impl Session {
                         break;
                     }
                     SessionEnd::Failed(reason) => {
-                        tracing::info!(%master, %reason, "failed to establish a session");
+                        if let Some(metrics) = barque_telemetry::metrics::agent() {
+                            metrics.connection_failures.inc();
+                        }
+                        if failures.is_due(&master, &reason, Instant::now()) {
+                            tracing::warn!(%master, %reason, "failed to establish a session; retrying");
+                        }
                         self.masters.mark_failed(&master);
                     }
                 }
+            }
+            if had_session {
+                failures = FailureLog::default();
             }
             // A session that is lost immediately indicates overloaded masters, so keep increasing the retry
             // backoff.
@@ -144,6 +157,7 @@ impl Session {
             ended = connection::run_session(self, master) => ended,
             Ok(()) = full_disk.changed() => Ok(SessionEnd::Outdated),
         };
+        self.readiness.set(false);
         self.shared.outbox.session_ended();
         self.view.lock().master = None;
         self.connections.send_replace(None);

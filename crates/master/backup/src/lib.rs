@@ -18,8 +18,9 @@
 //! `barque restore` (`barque`).
 //!
 //! Modules: `file` defines the format, `store` accesses a directory or S3, `name` handles naming and
-//! retention, and `scheduler` creates backups.
+//! retention, `scheduler` creates backups, and `alarm` reports those that fail or are overdue.
 
+mod alarm;
 mod error;
 mod file;
 mod name;

@@ -1,22 +1,28 @@
 //! Creates backups on schedule while this master is the leader, and on request.
 
+use crate::alarm::Attempts;
 use crate::error::BackupError;
 use crate::file::Backup;
 use crate::name::{self, StoredBackup, outdated};
 use crate::store::Store;
 use barque_proto::backup::v1::BackupHeader;
 use barque_replica::{Replica, StateCopy, wall_clock};
+use barque_telemetry::metrics::{self, Timer};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Maximum number of callers waiting for the next backup. They all receive the same one.
 const QUEUED_REQUESTS_MAX: usize = 64;
 /// Retry delay after a failure, and the longest interval between schedule checks. In the meantime another
 /// master may have created the backup or become the leader.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// Interval between updates of the alarms, and between a follower's checks whether it has become the leader.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval and timeout of the search for a backup that supersedes a failed request.
+const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Delay after startup, which lets the master serve its clients first and learn the leader.
 const STARTUP_DELAY: Duration = Duration::from_secs(3);
 
@@ -69,6 +75,7 @@ struct Creator {
     policy: BackupPolicy,
     origin: Origin,
     replica: Replica,
+    attempts: watch::Sender<Attempts>,
 }
 
 /// Returns the name prefix of a cluster's backups. It is recomputed each time, because a new master learns
@@ -95,7 +102,8 @@ impl Backups {
         let (requests, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let (replicated, cluster_id) = (replica.clone(), origin.cluster_id.clone());
         let backups = Self { requests, store: store.clone(), replica: replicated, cluster_id };
-        (backups, BackupScheduler { requests: receiver, creator: Creator { store, policy, origin, replica } })
+        let creator = Creator { store, policy, origin, replica, attempts: watch::Sender::default() };
+        (backups, BackupScheduler { requests: receiver, creator })
     }
 
     /// Creates a backup now. It completes even if the caller is dropped.
@@ -128,19 +136,43 @@ impl Backups {
 
 impl BackupScheduler {
     /// Runs the scheduler forever.
-    pub async fn run(mut self) -> Infallible {
+    pub async fn run(self) -> Infallible {
+        let Self { requests, creator } = self;
+        tokio::select! {
+            never = creator.serve(requests) => never,
+            never = creator.publish_alarms() => never,
+            never = creator.watch_for_recovery() => never,
+        }
+    }
+}
+
+impl Creator {
+    /// Creates backups when they are due or requested.
+    async fn serve(&self, mut requests: mpsc::Receiver<Reply>) -> Infallible {
         let mut not_before = Instant::now() + STARTUP_DELAY;
+        let mut leadership = self.replica.consensus().watch_leader();
         loop {
             let waiting = tokio::select! {
-                waiting = next_requests(&mut self.requests) => waiting,
-                () = self.creator.wait_until_due(not_before) => Vec::new(),
+                waiting = next_requests(&mut requests) => waiting,
+                () = self.wait_until_due(not_before) => Vec::new(),
+                Ok(()) = leadership.changed() => {
+                    // A new leader does not wait out the retry delay of an earlier term.
+                    not_before = not_before.min(Instant::now() + STARTUP_DELAY);
+                    continue;
+                }
             };
-            let result = self.creator.create().await;
+            let timer = Timer::start(metrics::master().map(|metrics| metrics.backup_duration.clone()));
+            let result = self.create().await;
+            drop(timer);
             match &result {
-                Ok(stored) => tracing::info!(name = stored.name, "created a backup"),
+                Ok(stored) => {
+                    tracing::info!(name = stored.name, "created a backup");
+                    observe_stored(std::slice::from_ref(stored));
+                    self.update(|attempts| *attempts = Attempts::default());
+                }
                 Err(error) => {
-                    tracing::error!(%error, "failed to create a backup; will retry");
-                    not_before = Instant::now() + RETRY_INTERVAL;
+                    self.record_failure(error, waiting.is_empty());
+                    not_before = Instant::now() + self.retry_backoff();
                 }
             }
             for reply in waiting {
@@ -149,19 +181,56 @@ impl BackupScheduler {
             }
         }
     }
-}
 
-/// Waits for backup requests and returns all that are queued.
-async fn next_requests(requests: &mut mpsc::Receiver<Reply>) -> Vec<Reply> {
-    let mut waiting = Vec::new();
-    if requests.recv_many(&mut waiting, QUEUED_REQUESTS_MAX).await == 0 {
-        // All handles have been dropped, but scheduled backups continue.
-        std::future::pending::<()>().await;
+    /// Keeps the alarms current. It runs beside `serve`, which a store that hangs can block.
+    async fn publish_alarms(&self) -> Infallible {
+        let consensus = self.replica.consensus();
+        loop {
+            let is_follower = consensus.leader().is_some_and(|leader| leader != consensus.node_id());
+            self.update(|attempts| {
+                if is_follower {
+                    attempts.clear_scheduled();
+                }
+            });
+            sleep(CHECK_INTERVAL).await;
+        }
     }
-    waiting
-}
 
-impl Creator {
+    /// Ends the alarm about a failed request once another master has created a backup.
+    async fn watch_for_recovery(&self) -> Infallible {
+        loop {
+            sleep(RECOVERY_CHECK_INTERVAL).await;
+            let has_failed = self.attempts.borrow().has_failed_request();
+            if has_failed
+                && let Ok(Ok(stored)) =
+                    timeout(RECOVERY_CHECK_INTERVAL, self.store.list(&self.prefix())).await
+            {
+                self.update(|attempts| attempts.observe(&stored, wall_clock()));
+            }
+        }
+    }
+
+    /// Changes the record of attempts and publishes the resulting alarms.
+    fn update(&self, change: impl FnOnce(&mut Attempts)) {
+        self.attempts.send_modify(change);
+        self.attempts.borrow().publish(self.replica.alarms(), &self.origin.name, self.policy.interval);
+    }
+
+    fn record_failure(&self, error: &BackupError, is_scheduled: bool) {
+        if let Some(metrics) = metrics::master() {
+            metrics.backup_failures.inc();
+        }
+        self.update(|attempts| {
+            if attempts.record_failure(error, is_scheduled, wall_clock()) {
+                tracing::error!(%error, is_scheduled, "failed to create a backup");
+            }
+        });
+    }
+
+    fn retry_backoff(&self) -> Duration {
+        self.policy.interval.unwrap_or(RETRY_INTERVAL).min(RETRY_INTERVAL)
+    }
+
     fn prefix(&self) -> String {
         prefix(&self.replica, &self.origin.cluster_id)
     }
@@ -172,10 +241,14 @@ impl Creator {
         loop {
             let delay = match self.due_in().await {
                 Ok(Some(Duration::ZERO)) => return,
-                Ok(due) => due.unwrap_or(RETRY_INTERVAL).min(RETRY_INTERVAL),
+                Ok(Some(due)) => {
+                    self.update(Attempts::clear_scheduled);
+                    due.min(RETRY_INTERVAL)
+                }
+                Ok(None) => CHECK_INTERVAL,
                 Err(error) => {
-                    tracing::error!(%error, "failed to check whether a backup is due");
-                    RETRY_INTERVAL
+                    self.record_failure(&error, true);
+                    self.retry_backoff()
                 }
             };
             sleep(delay).await;
@@ -187,7 +260,10 @@ impl Creator {
     async fn due_in(&self) -> Result<Option<Duration>, BackupError> {
         let is_leader = self.replica.consensus().leader_token().is_some();
         let Some(interval) = self.policy.interval.filter(|_| is_leader) else { return Ok(None) };
-        Ok(Some(name::due_in(&self.store.list(&self.prefix()).await?, wall_clock(), interval)))
+        self.update(|attempts| attempts.begin_check(Instant::now()));
+        let stored = self.store.list(&self.prefix()).await?;
+        observe_stored(&stored);
+        Ok(Some(name::due_in(&stored, wall_clock(), interval)))
     }
 
     async fn create(&self) -> Result<StoredBackup, BackupError> {
@@ -251,6 +327,24 @@ impl Creator {
         }
         Ok(())
     }
+}
+
+/// Publishes the creation time of the newest of these backups.
+fn observe_stored(stored: &[StoredBackup]) {
+    let newest_ms = stored.iter().map(|backup| backup.created_at.0).max();
+    if let (Some(metrics), Some(newest_ms)) = (metrics::master(), newest_ms) {
+        metrics.backup_created_at.set(i64::try_from(newest_ms / 1000).unwrap_or(i64::MAX));
+    }
+}
+
+/// Waits for backup requests and returns all that are queued.
+async fn next_requests(requests: &mut mpsc::Receiver<Reply>) -> Vec<Reply> {
+    let mut waiting = Vec::new();
+    if requests.recv_many(&mut waiting, QUEUED_REQUESTS_MAX).await == 0 {
+        // All handles have been dropped, but scheduled backups continue.
+        std::future::pending::<()>().await;
+    }
+    waiting
 }
 
 /// Runs CPU-intensive work on a blocking thread.

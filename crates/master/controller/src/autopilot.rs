@@ -46,7 +46,8 @@ async fn run(replica: &Replica, replace_after: Option<Duration>) {
     let mut leader_since = None;
     loop {
         // A member's silence counts from `leader_since`, so silence during a drill never counts.
-        if replica.consensus().leader_token().is_none() || replica.drill().suspends_autopilot(Instant::now()) {
+        if replica.consensus().leader_token().is_none() || replica.drill().suspends_autopilot(Instant::now())
+        {
             leader_since = None;
         } else {
             let since: Instant = *leader_since.get_or_insert_with(Instant::now);

@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 /// Maximum changes per command. A command for a whole fleet could exceed the entry size limit.
 const CHANGES_MAX: usize = 10_000;
 
+/// Maximum number of instances that one log line names.
+const LOGGED_NAMES_MAX: usize = 10;
+
 /// Halt reason of a master whose state has diverged.
 pub(crate) const DIVERGED: &str =
     "its state differs from the majority's at the same index; restore it from its peers";
@@ -33,6 +36,7 @@ pub(crate) fn handle_report(inner: &Inner, request: Bytes) -> LivenessReportResp
         disk_shortage,
         is_overloaded: is_late,
         duplicate_agent_alarms,
+        alarms,
     } = match LivenessReport::decode(request) {
         Ok(request) => request,
         Err(error) => {
@@ -61,7 +65,16 @@ pub(crate) fn handle_report(inner: &Inner, request: Bytes) -> LivenessReportResp
     let disk_shortages = disks.shortages().into_iter().map(shortage_to_proto).collect();
     inner.duplicates.relay(&duplicate_agent_alarms, now);
     let duplicate_agent_alarms = inner.duplicates.alarms(now);
-    LivenessReportResponse { leader: true, superseded, diverged, disk_shortages, duplicate_agent_alarms }
+    inner.replica.alarms().record_remote(node_id, alarms);
+    let alarms = inner.replica.alarms().all().into_iter().map(Into::into).collect();
+    LivenessReportResponse {
+        leader: true,
+        superseded,
+        diverged,
+        disk_shortages,
+        duplicate_agent_alarms,
+        alarms,
+    }
 }
 
 /// Records the heartbeats of the leader's own sessions.
@@ -90,8 +103,6 @@ pub(crate) async fn update_connectivity(inner: &Inner) {
     // heartbeat timeout.
     let deadline = inner.config.heartbeat_timeout / 4;
     for changes in changes.chunks(CHANGES_MAX) {
-        let shown = changes.get(..changes.len().min(10)).unwrap_or_default();
-        tracing::info!(count = changes.len(), first = ?shown, "agent connectivity changed");
         let command = Command::SetInstancesConnected(SetInstancesConnected { changes: changes.to_vec() });
         let request = RequestId(rand::random());
         if let Err(error) =
@@ -100,9 +111,30 @@ pub(crate) async fn update_connectivity(inner: &Inner) {
             tracing::warn!(%error, "failed to record agent connectivity; retrying at the next interval");
             return;
         }
+        log_changes(inner, changes);
         let mut liveness = inner.liveness.lock();
         for (instance, _) in changes.iter().filter(|(_, connected)| !connected) {
             liveness.mark_lost(*instance);
+        }
+    }
+}
+
+/// Logs the instances whose agents were lost and those whose agents have connected, by name.
+fn log_changes(inner: &Inner, changes: &[(InstanceId, bool)]) {
+    for is_connected in [false, true] {
+        let changed = changes.iter().filter(|(_, connected)| *connected == is_connected).map(|(id, _)| *id);
+        let count = changed.clone().count();
+        if count == 0 {
+            continue;
+        }
+        let instances = inner.replica.with_state(|state| {
+            let name = |id| state.instance(id).map_or_else(|| id.to_string(), |known| known.name.clone());
+            changed.take(LOGGED_NAMES_MAX).map(name).collect::<Vec<_>>().join(",")
+        });
+        if is_connected {
+            tracing::info!(count, %instances, "agents have connected");
+        } else {
+            tracing::warn!(count, %instances, "agents are disconnected: the heartbeat timeout has expired");
         }
     }
 }
@@ -111,14 +143,15 @@ pub(crate) async fn update_connectivity(inner: &Inner) {
 /// leader if it has diverged itself.
 fn check_digest(inner: &Inner, node_id: u64, index: u64, digest: u64) -> bool {
     let replica = &inner.replica;
-    let voters = replica.consensus().status().voters;
+    let status = replica.consensus().status();
+    let (voters, master) = (status.voters, status.members.get(&node_id).map(|node| node.name.as_str()));
     let own = replica.digest_at(index);
     let outcome = inner.digest_check.lock().compare(node_id, index, own, digest, &voters);
     match outcome {
         DigestOutcome::Equal => false,
         DigestOutcome::Undecided => {
             tracing::error!(
-                node_id,
+                master,
                 index,
                 "a master's state differs from this leader's; waiting for other masters to decide \
                  which is correct"
@@ -126,7 +159,7 @@ fn check_digest(inner: &Inner, node_id: u64, index: u64, digest: u64) -> bool {
             false
         }
         DigestOutcome::PeerDiverged => {
-            tracing::error!(node_id, index, "a master's state differs from the majority's; it will halt");
+            tracing::error!(master, index, "a master's state differs from the majority's; it will halt");
             true
         }
         DigestOutcome::LeaderDiverged => {

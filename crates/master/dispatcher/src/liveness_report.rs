@@ -66,6 +66,7 @@ async fn send_report(inner: &Inner) -> bool {
         disk_shortage: inner.replica.disks().local_shortage().map(shortage_to_proto),
         is_overloaded: inner.overload.is_overloaded(),
         duplicate_agent_alarms: inner.duplicates.detected(reported_at),
+        alarms: inner.replica.alarms().local().into_iter().map(Into::into).collect(),
     };
     let deadline = inner.config.heartbeat_interval.max(REPORT_TIMEOUT_MIN);
     let result = inner.replica.consensus().send_to_leader(request.encode_to_vec().into(), deadline).await;
@@ -84,6 +85,7 @@ async fn send_report(inner: &Inner) -> bool {
     if response.leader {
         apply_disk_shortages(inner, &response);
         inner.duplicates.relay(&response.duplicate_agent_alarms, reported_at);
+        inner.replica.alarms().record_remote(status.leader.unwrap_or_default(), response.alarms);
         *inner.reported_at.lock() = Some(reported_at);
     }
     response.leader

@@ -28,6 +28,7 @@ pub(crate) async fn local(inner: &Inner, with_digest: bool) -> io::Result<GetRel
         program_sha256,
         last_update: inner.config.last_update.clone(),
         cluster_id: inner.config.cluster_id.clone(),
+        alarms: inner.replica.health().alarms.into_iter().map(Into::into).collect(),
     })
 }
 

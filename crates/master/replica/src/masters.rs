@@ -88,7 +88,9 @@ impl Replica {
         }
     }
 
-    fn supports_master_events(&self) -> bool {
+    /// Returns whether the feature level allows events about masters.
+    #[must_use]
+    pub fn supports_master_events(&self) -> bool {
         let event = RecordMasterEvent { master: String::new(), message: String::new() };
         let level = self.with_state(State::feature_level);
         barque_codec::feature_level::check_proposal(&Command::RecordMasterEvent(event), level).is_ok()

@@ -34,7 +34,7 @@
 //!   (pending outcomes).
 //! - Reads: `follower_read` (reads without a heartbeat round).
 //! - Leadership: `leadership`, `leadership_transfer`, `slow_disk` (transfers away from a slow disk), `ticker`
-//!   (heartbeats), `links` (peer probes).
+//!   (heartbeats), `links` (peer probes), `health` (reachability and lag of the members).
 //! - Membership: `membership` (bootstrap, directory identities, addresses) and [`autopilot`] (voter
 //!   selection).
 //! - `transport`: gRPC between masters.
@@ -47,6 +47,7 @@ mod core;
 mod error;
 mod follower_read;
 mod forwarded;
+mod health;
 mod leadership;
 mod leadership_transfer;
 mod links;
@@ -66,11 +67,13 @@ mod transport;
 pub use barque_storage::{Encode, Halt, Node, OpenError};
 pub use config::{ConsensusConfig, PAYLOAD_BYTES_MAX};
 pub use error::{MembershipError, ProposeError, ReadError, StartError};
+pub use health::MemberHealth;
 pub use leadership::{LeaderToken, Leadership};
 pub use node::Consensus;
 pub use offline_node::{OfflineNode, current_cluster_id};
 pub use operation::Proposed;
 pub use operation::status::{Role, Status};
+pub use readiness::Unready;
 pub use state_machine::StateMachine;
 pub use timing::Timing;
 pub use transport::RaftServer;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Status};
 
 /// Time between probes of the heartbeat lane, and of any lane that is down.
-const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between probes of the other lanes while they are up.
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The lanes that must work for a member to lead or to serve. Snapshots connect on demand.
@@ -27,6 +27,8 @@ const LANES: [Lane; 4] = [Lane::Heartbeat, Lane::Log, Lane::Forward, Lane::Messa
 /// A link's state change is logged after this many consecutive probes, so that a flapping link does not flood
 /// the log.
 const LOG_AFTER_PROBES: u32 = 4;
+/// Time between reminders about a link that stays degraded.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// A node offers to lead only over links that have been healthy for this long. When all links or hosts are
 /// overloaded, links are healthy intermittently, and elections would only add to the load.
@@ -42,7 +44,11 @@ pub(crate) struct Link {
     /// When the link last became healthy.
     healthy_since: Option<Instant>,
     /// What the member last reported about its own links.
-    report: PingResponse,
+    pub(crate) report: PingResponse,
+    /// The last log index that the member reported. Unlike `report`, it is kept during an outage.
+    pub(crate) last_log_index: u64,
+    /// When the member last responded, less the age of its quorum's acknowledgement if it is the leader.
+    pub(crate) confirmed_at: Option<Instant>,
 }
 
 /// The reason a link is unsuitable for a leader.
@@ -60,7 +66,7 @@ pub(crate) enum LinkProblem {
 
 impl Link {
     /// Returns whether the heartbeat lane works, in which case `report` is current.
-    fn is_responsive(&self) -> bool {
+    pub(crate) fn is_responsive(&self) -> bool {
         self.lanes.get(&Lane::Heartbeat) == Some(&None)
     }
 
@@ -118,6 +124,7 @@ impl Links {
             // is too slow for it would be just as slow for this node.
             lacks_quorum: self.voters.iter().all(BTreeSet::is_empty)
                 || !self.is_quorum(|id, link| id != caller && is_stable(link)),
+            ..PingResponse::default()
         }
     }
 }
@@ -176,6 +183,11 @@ async fn keep_probing(core: &Core, id: u64, node: &Node, lane: Lane) {
             link.lanes.insert(lane, result.as_ref().err().map(failure_cause));
             if lane == Lane::Heartbeat {
                 link.is_slow = started.elapsed() > core.timing.round_trip_limit();
+                if let Ok(report) = &result {
+                    let age = Duration::from_millis(report.quorum_ack_age_ms.into());
+                    link.confirmed_at = Instant::now().checked_sub(age);
+                    link.last_log_index = report.last_log_index;
+                }
                 link.report = result.unwrap_or_default();
             }
         });
@@ -236,27 +248,36 @@ fn update(core: &Core, id: u64, change: impl FnOnce(&mut Link)) -> Option<LinkPr
     problem
 }
 
-/// Logs one line when a link degrades and one when it recovers.
+/// Logs one line when a link degrades and one when it recovers, with rare reminders in between.
 #[derive(Default)]
 struct LinkLog {
-    is_degraded: bool,
-    /// Consecutive probes that contradict `is_degraded`.
+    /// When the current outage was logged.
+    degraded_since: Option<Instant>,
+    reminders: u32,
+    /// Consecutive probes that contradict the logged state.
     contradictions: u32,
 }
 
 impl LinkLog {
     fn record(&mut self, node: &Node, problem: Option<LinkProblem>, elapsed: Duration) {
-        self.contradictions = if problem.is_some() == self.is_degraded { 0 } else { self.contradictions + 1 };
-        if self.contradictions < LOG_AFTER_PROBES {
-            return;
-        }
-        *self = Self { is_degraded: problem.is_some(), contradictions: 0 };
+        let is_as_logged = problem.is_some() == self.degraded_since.is_some();
+        self.contradictions = if is_as_logged { 0 } else { self.contradictions + 1 };
         let (master, address, probe_ms) = (&node.name, &node.raft_addr, elapsed.as_millis());
-        match problem {
-            Some(cause) => {
-                tracing::warn!(%master, %address, probe_ms, %cause, "link to a master is degraded")
+        let duration = self.degraded_since.map(|since| since.elapsed()).unwrap_or_default();
+        let duration_s = duration.as_secs();
+        if self.contradictions >= LOG_AFTER_PROBES {
+            *self = Self { degraded_since: problem.is_some().then(Instant::now), ..Self::default() };
+            match problem {
+                Some(cause) => {
+                    tracing::warn!(%master, %address, probe_ms, %cause, "link to a master is degraded");
+                }
+                None => tracing::info!(%master, %address, duration_s, "link to a master has recovered"),
             }
-            None => tracing::info!(%master, %address, probe_ms, "link to a master has recovered"),
+        } else if let Some(cause) = problem
+            && duration >= REMINDER_INTERVAL * (self.reminders + 1)
+        {
+            self.reminders += 1;
+            tracing::warn!(%master, %address, duration_s, %cause, "link to a master is still degraded");
         }
     }
 }
@@ -274,7 +295,12 @@ mod tests {
             lanes: LANES.into_iter().map(|lane| (lane, error(lane))).collect(),
             is_slow: has("slow"),
             healthy_since: has("good").then(|| Instant::now() - STABLE_AFTER),
-            report: PingResponse { cannot_reach_caller: has("one-way"), lacks_quorum: has("lacks-quorum") },
+            report: PingResponse {
+                cannot_reach_caller: has("one-way"),
+                lacks_quorum: has("lacks-quorum"),
+                ..PingResponse::default()
+            },
+            ..Link::default()
         }
     }
 

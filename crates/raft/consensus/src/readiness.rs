@@ -12,19 +12,31 @@ use tokio::time::Instant;
 /// A change of readiness is logged once it has lasted this long, so that an ordinary election logs nothing.
 const LOG_AFTER: Duration = Duration::from_secs(1);
 
+/// How long a follower stays ready after the last time at which it knows that the leader had a quorum. Heartbeats
+/// do not prove this: a leader in a minority still sends them to the followers on its side.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(1700);
+
 /// The reason a node cannot serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-enum Unready {
+pub enum Unready {
+    /// The node has halted or shut down.
     #[error("it has stopped")]
     Halted,
+    /// The node knows no leader.
     #[error("no leader is elected")]
     NoLeader,
+    /// The node is the leader, but no quorum acknowledges its heartbeats.
     #[error("it is the leader, but is not in contact with a majority of the voters")]
     NoQuorum,
+    /// The leader's heartbeats do not arrive.
     #[error("it receives no heartbeats from the leader")]
     LeaderSilent,
+    /// A connection to the leader is down.
     #[error("it cannot send requests to the leader")]
     LeaderUnreachable,
+    /// The leader's probe responses do not show a recent acknowledgement by a quorum.
+    #[error("the leader has not confirmed that it has a quorum")]
+    LeaderUnconfirmed,
 }
 
 impl<S: StateMachine> Consensus<S> {
@@ -33,7 +45,16 @@ impl<S: StateMachine> Consensus<S> {
         check(&self.core).is_ok()
     }
 
-    /// Subscribes to [`Consensus::is_ready`]. Updates lag by at most a few heartbeat intervals.
+    /// Like [`Consensus::is_ready`], with the reason.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason why this node cannot serve.
+    pub fn readiness(&self) -> Result<(), Unready> {
+        check(&self.core)
+    }
+
+    /// Subscribes to [`Consensus::is_ready`]. Updates lag by at most 200 ms.
     pub fn watch_ready(&self) -> watch::Receiver<bool> {
         publish(&self.core, self.is_ready());
         self.core.ready.subscribe()
@@ -45,19 +66,30 @@ fn check(core: &Core) -> Result<(), Unready> {
         return Err(Unready::Halted);
     }
     let leader = core.leadership.borrow().leader.ok_or(Unready::NoLeader)?;
-    let silence_max = core.timing.silence_max();
+    let timeout = core.timing.readiness_timeout();
     if leader == core.node_id {
-        let acknowledged = core.raft.metrics().borrow_watched().last_quorum_acked;
-        let is_recent = acknowledged.is_some_and(|at| at.into_inner().elapsed() <= silence_max);
-        // A sole voter holds the lease without acknowledgements.
-        let has_quorum = !core.peers.is_muted() && (is_recent || core.leader_token().is_some());
+        let has_quorum = !core.peers.is_muted() && quorum_ack_age(core).is_some_and(|age| age <= timeout);
         return if has_quorum { Ok(()) } else { Err(Unready::NoQuorum) };
     }
-    if core.leader_seen_at.lock().is_none_or(|at| at.elapsed() > silence_max) {
+    if core.leader_seen_at.lock().is_none_or(|at| at.elapsed() > timeout) {
         return Err(Unready::LeaderSilent);
     }
-    let is_reachable = core.links.lock().by_member.get(&leader).is_some_and(|link| link.outage().is_none());
-    if is_reachable { Ok(()) } else { Err(Unready::LeaderUnreachable) }
+    let links = core.links.lock();
+    let link = links.by_member.get(&leader).filter(|link| link.outage().is_none());
+    let confirmed_at = link.ok_or(Unready::LeaderUnreachable)?.confirmed_at;
+    let is_confirmed = confirmed_at.is_some_and(|at| at.elapsed() <= CONFIRMATION_TIMEOUT);
+    if is_confirmed { Ok(()) } else { Err(Unready::LeaderUnconfirmed) }
+}
+
+/// Returns the age of this leader's newest message that a quorum has acknowledged.
+pub(crate) fn quorum_ack_age(core: &Core) -> Option<Duration> {
+    // A sole voter holds the lease without acknowledgements.
+    if let Some(token) = core.leader_token() {
+        let remaining = token.valid_until.saturating_duration_since(std::time::Instant::now());
+        return Some(core.timing.lease().saturating_sub(remaining));
+    }
+    let acknowledged = core.raft.metrics().borrow_watched().last_quorum_acked;
+    acknowledged.map(|at| at.into_inner().elapsed())
 }
 
 fn publish(core: &Core, is_ready: bool) {
@@ -98,4 +130,23 @@ fn degraded_links(core: &Core) -> String {
         .filter_map(|(id, link)| Some(format!("{}: {}", core.member(*id)?.name, link.problem()?)))
         .collect();
     if problems.is_empty() { "no problem detected".to_owned() } else { problems.join("; ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::links::PROBE_INTERVAL;
+    use crate::ticker::FOLLOWER_INTERVAL;
+    use crate::timing::Timing;
+
+    #[test]
+    fn timeouts_detect_quorum_loss_in_two_seconds_and_tolerate_slow_links() {
+        for timing in [Timing::Lan, Timing::Regional, Timing::Wan] {
+            let longest = timing.readiness_timeout().max(CONFIRMATION_TIMEOUT);
+            assert!(longest + FOLLOWER_INTERVAL < Duration::from_secs(2), "{timing:?}");
+            let oldest_ack = timing.heartbeat() + 2 * timing.round_trip_max();
+            assert!(oldest_ack * 3 / 2 < timing.readiness_timeout(), "{timing:?}");
+            assert!((oldest_ack + PROBE_INTERVAL) * 6 / 5 < CONFIRMATION_TIMEOUT, "{timing:?}");
+        }
+    }
 }

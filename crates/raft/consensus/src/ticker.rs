@@ -15,11 +15,12 @@ use crate::slow_disk::DiskLag;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// A non-leader only reports its readiness, once per this many heartbeat intervals.
-const FOLLOWER_INTERVALS: u32 = 4;
+/// A non-leader only reports its readiness, at this interval.
+pub(crate) const FOLLOWER_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs until the node shuts down. Notifies `slow_disk` when this node is the leader and its disk is slow.
 pub(crate) async fn run(core: Arc<Core>, slow_disk: Arc<Notify>) {
@@ -45,7 +46,7 @@ pub(crate) async fn run(core: Arc<Core>, slow_disk: Arc<Notify>) {
             slow_disk.notify_waiters();
         }
         readiness.update(&core);
-        let interval = core.timing.heartbeat() * if is_leader { 1 } else { FOLLOWER_INTERVALS };
+        let interval = if is_leader { core.timing.heartbeat() } else { FOLLOWER_INTERVAL };
         if let Ok(Err(_ended)) = tokio::time::timeout(interval, leadership.changed()).await {
             break;
         }

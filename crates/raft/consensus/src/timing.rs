@@ -76,6 +76,12 @@ impl Timing {
         self.pick(1000, 1000, 2000)
     }
 
+    /// Returns how long a leader may go without a quorum's acknowledgement, or a follower without a heartbeat,
+    /// before it reports that it is not ready.
+    pub(crate) fn readiness_timeout(self) -> Duration {
+        self.pick(1000, 1000, 1500)
+    }
+
     /// Returns the timeout of a request to another member that may itself need a round of heartbeats or an
     /// election.
     pub(crate) fn call_timeout(self) -> Duration {
@@ -95,6 +101,7 @@ mod tests {
             assert!(timing.heartbeat_timeout() >= round_trip * 3 / 2, "{timing:?}");
             assert!(timing.election_timeout_min() > timing.heartbeat_timeout(), "{timing:?}");
             assert!(timing.silence_max() > timing.lease(), "{timing:?}");
+            assert!(timing.readiness_timeout() > timing.lease(), "{timing:?}");
         }
     }
 

@@ -4,8 +4,16 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, key_values, table};
 use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse};
+use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse, Master};
 use clap::Args;
+use std::process::ExitCode;
+use std::time::Duration;
+use tonic::transport::Channel;
+
+/// The exit code if the installation is degraded. 1 means that the command failed, and 2 is a usage error.
+const DEGRADED: u8 = 3;
+/// Timeout of the linearizable read. It expires if the quorum has only just been lost.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Options of `barque status`.
 #[derive(Debug, Args)]
@@ -14,23 +22,40 @@ pub struct Status {
     target: Target,
     #[command(flatten)]
     output: Output,
-    /// Use the master's local state, which works even without a leader
+    /// Use the master's local state without contacting the leader; this is automatic if there is no leader
     #[arg(long)]
     stale: bool,
 }
 
 impl Status {
-    pub(super) async fn run(self) -> Result<(), Error> {
-        let mut client = MastersClient::new(self.target.connect().await?);
-        let status = client.get_status(GetStatusRequest { stale: self.stale }).await?.into_inner();
-        self.output.print(&status, render_status)
+    pub(super) async fn run(self) -> Result<ExitCode, Error> {
+        let mut client = MastersClient::new(self.target.connect_any().await?);
+        let mut status = fetch(&mut client, true).await?;
+        if status.has_quorum && !self.stale {
+            status = match tokio::time::timeout(READ_TIMEOUT, fetch(&mut client, false)).await {
+                Ok(Ok(status)) => status,
+                Ok(Err(_)) | Err(_) => fetch(&mut client, true).await?,
+            };
+        }
+        // Masters of earlier releases report only the alarms.
+        let reports_health = status.has_quorum || status.degraded;
+        status.degraded |= !status.alarms.is_empty();
+        self.output.print(&status, |status| render_status(status, reports_health))?;
+        Ok(if status.degraded { ExitCode::from(DEGRADED) } else { ExitCode::SUCCESS })
     }
 }
 
-fn render_status(status: &GetStatusResponse) -> String {
-    let leader = if status.leader.is_empty() { "none" } else { &status.leader };
+async fn fetch(client: &mut MastersClient<Channel>, stale: bool) -> Result<GetStatusResponse, Error> {
+    Ok(client.get_status(GetStatusRequest { stale }).await?.into_inner())
+}
+
+fn render_status(status: &GetStatusResponse, reports_health: bool) -> String {
+    let has_leader = !status.leader.is_empty() && (status.has_quorum || !reports_health);
+    let leader = if has_leader { &status.leader } else { "none" };
+    let health = if reports_health { health(status) } else { "unknown: upgrade this master".to_owned() };
     let mut text: String = status.alarms.iter().map(|alarm| format!("ALARM: {alarm}\n")).collect();
     text += &key_values(&[
+        ("health", health),
         ("leader", format!("{leader} (term {})", status.term)),
         ("log", format!("index {}, applied {}", status.last_log_index, status.applied_index)),
         ("clusters", status.cluster_count.to_string()),
@@ -42,16 +67,36 @@ fn render_status(status: &GetStatusResponse) -> String {
     text.push('\n');
     let mut masters: Vec<_> = status.masters.iter().collect();
     masters.sort_by(|a, b| a.name.cmp(&b.name));
-    let rows = masters.into_iter().map(|master| {
-        vec![
-            master.name.clone(),
-            master.role.to_lowercase(),
-            master.zone.clone(),
-            master.grpc.clone(),
-            master.aws.clone(),
-            master.raft.clone(),
-        ]
-    });
-    text.push_str(&table(&["master", "role", "zone", "grpc", "aws", "raft"], rows));
+    let rows = masters.into_iter().map(|master| row(master, has_leader, reports_health));
+    text.push_str(&table(&["master", "role", "state", "lag", "zone", "grpc", "aws", "raft"], rows));
     text
+}
+
+fn health(status: &GetStatusResponse) -> String {
+    let summary = if status.degraded { "degraded" } else { "ok" };
+    match status.failure_tolerance {
+        _ if !status.has_quorum => format!("{summary}, no quorum"),
+        1 => format!("{summary}, tolerates 1 more master failure"),
+        count => format!("{summary}, tolerates {count} more master failures"),
+    }
+}
+
+fn row(master: &Master, has_leader: bool, reports_health: bool) -> Vec<String> {
+    let state = match (reports_health, master.reachable) {
+        (false, _) => "-",
+        (true, true) => "reachable",
+        (true, false) => "unreachable",
+    };
+    // A voter neither leads nor follows unless it is in contact with a quorum.
+    let is_idle_voter = master.role != "LEARNER" && (!has_leader || state == "unreachable");
+    vec![
+        master.name.clone(),
+        if is_idle_voter { "voter".to_owned() } else { master.role.to_lowercase() },
+        state.to_owned(),
+        if master.matched_index == 0 { "-".to_owned() } else { master.lag_entries.to_string() },
+        master.zone.clone(),
+        master.grpc.clone(),
+        master.aws.clone(),
+        master.raft.clone(),
+    ]
 }

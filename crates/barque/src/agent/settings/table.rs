@@ -122,6 +122,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("zone", "", Text, "", "Availability zone of the instance"),
     setting("masters", "", Names, "", "Seed masters, as gRPC host:port; the agent discovers the other masters from them"),
     setting("join_token", "", Secret, "", "Token printed by `barque authority token`; required only on first start"),
+    setting("join_token_file", "", Text, "", "File that contains the join token, such as a container secret; read only on first start"),
     setting("group", "", Text, "", "Instance group of the host, for use by a capacity provider"),
     setting("attributes", "ECS_INSTANCE_ATTRIBUTES", Pairs, "{}", "Instance attributes, applied at first registration"),
     setting("instance_tags", "ECS_CONTAINER_INSTANCE_TAGS", Pairs, "{}", "Instance tags, applied if the instance has none"),
@@ -134,6 +135,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("metadata_files", "ECS_ENABLE_CONTAINER_METADATA", Switch, "false", "Give each container a metadata file (`ECS_CONTAINER_METADATA_FILE`)"),
     setting("metadata_rate", "ECS_TASK_METADATA_RPS_LIMIT", Numbers, "40, 60", "Rate limit for a container's metadata requests: steady rate per second, burst size"),
     setting("introspection_addr", "", Text, "127.0.0.1:51678", "Listen address of the HTTP introspection API; empty disables it"),
+    setting("monitoring_addr", "", Text, "0.0.0.0:7050", "Listen address of `/livez`, `/readyz` and `/metrics`; empty disables them"),
     setting("log_level", "ECS_LOGLEVEL", Text, "info", "Level of the log on standard error: crit, error, warn, info or debug; `BARQUE_LOG` takes precedence"),
     setting("stop_tasks_on_exit", "", Switch, "false", "Stop containers when the agent exits; otherwise they keep running and are adopted on the next start"),
     // Task resources.
@@ -155,9 +157,10 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("registries", "", Table, "", "Registry credentials and connection settings; see `agent.toml`"),
     setting("engine_auth_type", "ECS_ENGINE_AUTH_TYPE", Secret, "", "Format of `engine_auth_data`: docker or dockercfg"),
     setting("engine_auth_data", "ECS_ENGINE_AUTH_DATA", Secret, "", "Registry credentials in Docker's format; they take precedence over `registries`"),
-    setting("http_proxy", "HTTP_PROXY", Text, "", "Proxy for registry requests; Docker Engine uses its own proxy settings"),
-    setting("https_proxy", "HTTPS_PROXY", Text, "", "Proxy for TLS registry requests; defaults to `http_proxy`"),
+    setting("http_proxy", "HTTP_PROXY", Text, "", "Proxy for the masters and for registries; Docker Engine pulls with its own proxy settings"),
+    setting("https_proxy", "HTTPS_PROXY", Text, "", "Proxy for the masters and for TLS registries; defaults to `http_proxy`"),
     setting("no_proxy", "NO_PROXY", Text, "", "Comma-separated hosts, domains and networks that bypass the proxy"),
+    setting("proxy_masters", "", Switch, "true", "Reach the masters through the proxy; if false, it applies only to registries"),
     // Timeouts.
     setting("timeouts.stop", "ECS_CONTAINER_STOP_TIMEOUT", Text, "30s", "Time between the stop signal and SIGKILL, unless the container definition sets one"),
     setting("timeouts.create", "ECS_CONTAINER_CREATE_TIMEOUT", Text, "4m", "Timeout for creating a container"),

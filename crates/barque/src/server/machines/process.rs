@@ -94,6 +94,7 @@ impl LocalAgents {
         file.data_dir = group_dir.join(name);
         // The agents cannot share one port.
         file.introspection_addr.clear();
+        file.monitoring_addr = Some(String::new());
         let path = group_dir.join(format!("{name}.toml"));
         let start_error = |source| AgentStartError::Start { name: name.to_owned(), source };
         fs::write(&path, toml::to_string(&file)?).map_err(start_error)?;

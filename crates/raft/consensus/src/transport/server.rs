@@ -244,7 +244,7 @@ impl RaftService for Service {
         &self,
         request: Request<proto::PingRequest>,
     ) -> Result<Response<proto::PingResponse>, Status> {
-        Ok(Response::new(self.core.links.lock().report(request.get_ref().node_id)))
+        Ok(Response::new(crate::health::probe_response(&self.core, request.get_ref().node_id)))
     }
 
     async fn change_members(

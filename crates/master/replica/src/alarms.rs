@@ -1,0 +1,173 @@
+//! Conditions that need an operator's attention.
+//!
+//! Most alarms follow from the Raft status or the replicated state (see `health`). [`Alarms`] holds those that
+//! only one master can detect. They travel to the other masters in the liveness reports instead of the log,
+//! because they describe a running process and must end with it.
+
+use barque_proto::peer::v1 as wire;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long another master's alarms stay active without a new report. Longer than an election.
+const REMOTE_TTL: Duration = Duration::from_secs(10);
+
+/// The kind of an alarm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AlarmKind {
+    /// The responding master is not in contact with a leader that has a quorum.
+    NoQuorum,
+    /// A master does not respond.
+    MasterUnreachable,
+    /// A master is far behind the leader, or is rebuilding its data.
+    MasterLagging,
+    /// A master's disk is nearly full.
+    DiskFull,
+    /// The latest backup attempt failed.
+    BackupFailed,
+    /// A scheduled backup is long past due.
+    BackupOverdue,
+    /// The CA's root certificate expires soon or has expired.
+    CaExpiring,
+    /// The certificate for AWS clients expires soon or has expired.
+    CertificateExpiring,
+    /// The agents of ACTIVE instances are disconnected.
+    AgentsDisconnected,
+    /// Two agents use the same instance ID.
+    DuplicateAgent,
+    /// A kind that a later release has reported.
+    Other,
+}
+
+impl AlarmKind {
+    /// All kinds.
+    pub const ALL: [Self; 11] = [
+        Self::NoQuorum,
+        Self::MasterUnreachable,
+        Self::MasterLagging,
+        Self::DiskFull,
+        Self::BackupFailed,
+        Self::BackupOverdue,
+        Self::CaExpiring,
+        Self::CertificateExpiring,
+        Self::AgentsDisconnected,
+        Self::DuplicateAgent,
+        Self::Other,
+    ];
+
+    /// Returns the stable name of the kind.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::NoQuorum => "no_quorum",
+            Self::MasterUnreachable => "master_unreachable",
+            Self::MasterLagging => "master_lagging",
+            Self::DiskFull => "disk_full",
+            Self::BackupFailed => "backup_failed",
+            Self::BackupOverdue => "backup_overdue",
+            Self::CaExpiring => "ca_expiring",
+            Self::CertificateExpiring => "certificate_expiring",
+            Self::AgentsDisconnected => "agents_disconnected",
+            Self::DuplicateAgent => "duplicate_agent",
+            Self::Other => "other",
+        }
+    }
+}
+
+/// An active alarm.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HealthAlarm {
+    /// The kind of condition.
+    pub kind: AlarmKind,
+    /// Name of the affected master; empty if the condition concerns no single master.
+    pub master: String,
+    /// Human-readable description.
+    pub message: String,
+}
+
+impl From<HealthAlarm> for wire::HealthAlarm {
+    fn from(HealthAlarm { kind, master, message }: HealthAlarm) -> Self {
+        Self { kind: kind.as_str().to_owned(), master, message }
+    }
+}
+
+impl From<wire::HealthAlarm> for HealthAlarm {
+    fn from(wire::HealthAlarm { kind, master, message }: wire::HealthAlarm) -> Self {
+        let kind = AlarmKind::ALL.into_iter().find(|known| known.as_str() == kind);
+        Self { kind: kind.unwrap_or(AlarmKind::Other), master, message }
+    }
+}
+
+/// The alarms that this master has raised, and those that the other masters have reported.
+#[derive(Debug)]
+pub struct Alarms {
+    master: String,
+    local: Mutex<BTreeMap<AlarmKind, String>>,
+    /// By the node ID of the sender.
+    remote: Mutex<BTreeMap<u64, (Instant, Vec<HealthAlarm>)>>,
+}
+
+impl Alarms {
+    pub(crate) fn new(master: String) -> Self {
+        Self { master, local: Mutex::default(), remote: Mutex::default() }
+    }
+
+    /// Raises this master's alarm of a kind, or clears it if `message` is `None`.
+    pub fn set(&self, kind: AlarmKind, message: Option<String>) {
+        let mut local = self.local.lock();
+        match message {
+            Some(message) => drop(local.insert(kind, message)),
+            None => drop(local.remove(&kind)),
+        }
+    }
+
+    /// Returns the alarms that this master has raised.
+    #[must_use]
+    pub fn local(&self) -> Vec<HealthAlarm> {
+        let alarm = |(kind, message): (&AlarmKind, &String)| HealthAlarm {
+            kind: *kind,
+            master: self.master.clone(),
+            message: message.clone(),
+        };
+        self.local.lock().iter().map(alarm).collect()
+    }
+
+    /// Returns the alarms of all masters, one per kind and master.
+    #[must_use]
+    pub fn all(&self) -> Vec<HealthAlarm> {
+        let mut alarms = self.local();
+        let mut remote = self.remote.lock();
+        remote.retain(|_, (at, _)| at.elapsed() < REMOTE_TTL);
+        let reported = remote.values().flat_map(|(_, alarms)| alarms);
+        alarms.extend(reported.filter(|alarm| alarm.master != self.master).cloned());
+        alarms.sort();
+        alarms.dedup_by(|a, b| (a.kind, &a.master) == (b.kind, &b.master));
+        alarms
+    }
+
+    /// Replaces the alarms that the master `node_id` has reported.
+    pub fn record_remote(&self, node_id: u64, alarms: Vec<wire::HealthAlarm>) {
+        self.remote.lock().insert(node_id, (Instant::now(), alarms.into_iter().map(Into::into).collect()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relayed_alarm_ends_when_its_origin_clears_it() {
+        let (leader, follower) = (Alarms::new("one".into()), Alarms::new("two".into()));
+        let exchange = || {
+            leader.record_remote(2, follower.local().into_iter().map(Into::into).collect());
+            follower.record_remote(1, leader.all().into_iter().map(Into::into).collect());
+        };
+        follower.set(AlarmKind::BackupFailed, Some("failed".into()));
+        exchange();
+        assert_eq!((leader.all(), follower.all()), (follower.local(), follower.local()));
+        follower.set(AlarmKind::BackupFailed, None);
+        assert_eq!(follower.all(), [], "the leader's copy must not keep the alarm active");
+        exchange();
+        assert_eq!(leader.all(), []);
+    }
+}
