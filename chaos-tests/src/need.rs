@@ -1,6 +1,6 @@
 //! Checks test prerequisites. A missing one is reported and skips the test, or fails it if `BARQUE_REQUIRE`
 //! names it. That variable is a comma-separated list of `root`, `userns`, `docker`, `python`, `programs`, `grpcurl`,
-//! `machines` and `terraform`.
+//! `machines`, `compose` and `terraform`.
 
 use crate::options::{Runtime, UNPRIVILEGED_ID};
 use crate::report;
@@ -64,6 +64,14 @@ pub fn cloud_watch() -> bool {
         && require("python", "moto.server is not installed in the test Python", || imports("moto.server"))
 }
 
+/// Checks for OpenTelemetry's protobuf definitions, which decode exported traces.
+#[must_use]
+pub fn otlp() -> bool {
+    require("python", "opentelemetry-proto is not installed in the test Python", || {
+        imports("opentelemetry.proto")
+    })
+}
+
 fn imports(modules: &str) -> bool {
     let mut command = Command::new(crate::python::program());
     command.args(["-c", &format!("import {modules}")]).stdout(Stdio::null()).stderr(Stdio::null());
@@ -84,6 +92,15 @@ pub fn terraform() -> Option<PathBuf> {
 pub fn grpcurl() -> bool {
     require("grpcurl", "grpcurl is not installed", || {
         Command::new("grpcurl").arg("-version").output().is_ok()
+    })
+}
+
+/// Checks for Docker Compose as the standalone program `docker-compose`.
+#[must_use]
+pub fn compose() -> bool {
+    require("compose", "docker-compose 2 or later is not installed", || {
+        let output = Command::new("docker-compose").args(["version", "--short"]).output();
+        output.is_ok_and(|output| output.status.success() && !output.stdout.starts_with(b"1."))
     })
 }
 

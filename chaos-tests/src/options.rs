@@ -62,6 +62,8 @@ pub struct Options {
     pub mounts_python: bool,
     /// Whether the path of the data directory is too long for a Unix socket address.
     pub long_data_dir: bool,
+    /// Loopback port to which all processes export traces.
+    pub otlp_port: Option<u16>,
 }
 
 impl Options {
@@ -81,6 +83,7 @@ impl Options {
             secrets: "",
             mounts_python: false,
             long_data_dir: false,
+            otlp_port: None,
         }
     }
 

@@ -232,7 +232,7 @@ fn is_stream(path: &str) -> bool {
     method(path).is_some_and(|method| method.is_client_streaming() || method.is_server_streaming())
 }
 
-fn method(path: &str) -> Option<MethodDescriptor> {
+pub(crate) fn method(path: &str) -> Option<MethodDescriptor> {
     let (service, call) = path.strip_prefix('/')?.split_once('/')?;
     DESCRIPTORS.get_service_by_name(service)?.methods().find(|method| method.name() == call)
 }

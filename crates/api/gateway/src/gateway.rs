@@ -11,16 +11,15 @@ use std::time::SystemTime;
 
 use axum::Router;
 use axum::body::Body;
-use axum::error_handling::HandleErrorLayer;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use barque_identity::{CallerLimiter, ConnectionSlot, Peer};
 use barque_operations::Operations;
+use barque_telemetry::{ApiRequest, Outcome, UNKNOWN_OPERATION};
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderValue, Method};
 use tokio::sync::Semaphore;
-use tower::{BoxError, ServiceBuilder};
 
 use crate::body;
 use crate::clock::Clock;
@@ -29,7 +28,6 @@ use crate::data_channel::{self, Sessions, Tickets};
 use crate::error::{ApiError, Code};
 use crate::limits::Limits;
 use crate::protocol::Protocol;
-use crate::request_id;
 use crate::service::ecs::Ecs;
 use crate::service::ssm::Ssm;
 use crate::service::sts::Sts;
@@ -113,10 +111,7 @@ impl Gateway {
     ///
     /// The router does not limit connections or header sizes. Serve it with [`crate::serve()`].
     pub fn router(&self) -> Router {
-        let layers = ServiceBuilder::new()
-            .layer(HandleErrorLayer::new(handle_layer_error))
-            .timeout(self.0.limits.request_timeout);
-        Router::new().fallback(handle_request).with_state(self.clone()).layer(layers)
+        Router::new().fallback(handle_request).with_state(self.clone())
     }
 
     /// Ends the terminal sessions, which outlive their requests.
@@ -131,7 +126,7 @@ impl Gateway {
         parts: &Parts,
         body: Body,
         protocol: Option<Protocol>,
-        id: &str,
+        request: &mut ApiRequest,
     ) -> Result<http::Response<Bytes>, ApiError> {
         let Inner { services, credentials, region, clock, slots, .. } = self.0.as_ref();
         let unknown = |message: String| ApiError::new(Code::UnknownOperation, message);
@@ -155,8 +150,13 @@ impl Gateway {
             return Err(unknown(format!("The target does not belong to the service '{name}'.")));
         }
         let operation = call.operation.clone();
-        let output = service.call(call, signer).await?;
-        Ok(protocol.success(&operation, &output, service.namespace(), id))
+        request.set_operation(format!("{name}:{operation}"));
+        let output = request.scope(service.call(call, signer)).await;
+        // The client chose the name, so it must not remain as a label value.
+        if output.as_ref().is_err_and(|error| error.code == Code::UnknownOperation) {
+            request.set_operation(UNKNOWN_OPERATION);
+        }
+        Ok(protocol.success(&operation, &output?, service.namespace(), &request.id().to_string()))
     }
 
     /// Reads the whole body. While it is incomplete, the request counts against its source address's limit of
@@ -180,7 +180,6 @@ fn overloaded() -> ApiError {
 }
 
 async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Response {
-    let id = request_id::new();
     if let Some(sessions) = &gateway.0.sessions
         && request.uri().path().starts_with(data_channel::PATH)
     {
@@ -188,7 +187,18 @@ async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Res
     }
     let (parts, body) = request.into_parts();
     let protocol = Protocol::detect(&parts.headers);
-    let response = gateway.call(&parts, body, protocol, &id).await;
+    let mut request = ApiRequest::begin("aws", parts.headers.get("traceparent").map(HeaderValue::as_bytes));
+    let id = request.id().to_string();
+    let call = gateway.call(&parts, body, protocol, &mut request);
+    let response = tokio::time::timeout(gateway.0.limits.request_timeout, call).await.unwrap_or_else(|_| {
+        tracing::warn!(request_id = %id, "timed out serving an AWS call");
+        Err(ApiError::new(Code::TimedOut, "The request timed out and may or may not have taken effect."))
+    });
+    match &response {
+        Ok(_) => request.end(Outcome::Success, "OK"),
+        Err(error) if error.code.is_fault() => request.end(Outcome::ServerError, error.code.json_name()),
+        Err(error) => request.end(Outcome::ClientError, error.code.json_name()),
+    }
     let response = response.unwrap_or_else(|error| {
         gateway.0.services.on_rejected(&parts, &error);
         let target = parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok());
@@ -197,24 +207,6 @@ async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Res
         protocol.unwrap_or(Protocol::Json11).failure(&error, &id)
     });
     finish(response, &id)
-}
-
-/// Builds the response for a request that timed out or failed in middleware.
-async fn handle_layer_error(headers: HeaderMap, error: BoxError) -> Response {
-    let id = request_id::new();
-    let error = if error.is::<tower::timeout::error::Elapsed>() {
-        let message = "The request timed out and may or may not have taken effect.";
-        ApiError::new(Code::TimedOut, message)
-    } else {
-        ApiError::new(Code::Internal, "The request could not be served.")
-    };
-    tracing::warn!(
-        request_id = id,
-        code = error.code.json_name(),
-        error.message,
-        "failed to serve an AWS call"
-    );
-    finish(Protocol::detect(&headers).unwrap_or(Protocol::Json11).failure(&error, &id), &id)
 }
 
 fn finish(response: http::Response<Bytes>, id: &str) -> Response {

@@ -1,9 +1,4 @@
-//! Request IDs, which every response carries for correlation with the logs.
-
-/// Generates a random version 4 UUID as a string.
-pub(crate) fn new() -> String {
-    uuid(random())
-}
+//! UUIDs, for the IDs of messages, sessions and attachments.
 
 /// Generates a random version 4 UUID as an integer.
 pub(crate) fn random() -> u128 {

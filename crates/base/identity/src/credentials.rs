@@ -98,6 +98,12 @@ impl Credentials {
         start..start + end.duration_since(start).unwrap_or_default() / 2
     }
 
+    /// Returns the end of the validity period.
+    #[must_use]
+    pub fn expires_at(&self) -> SystemTime {
+        self.owner.valid_period.end
+    }
+
     /// Returns the last time at which the credentials can be renewed.
     #[must_use]
     pub fn renewable_until(&self) -> SystemTime {

@@ -53,6 +53,11 @@ impl CurrentCertificate {
         self.active.lock().as_ref().map(|active| active.identity.clone())
     }
 
+    /// Returns the expiry of the certificate that the next handshake would present.
+    pub(crate) fn expires_at(&self) -> Option<SystemTime> {
+        Some(crate::credentials::validity(self.key()?.cert.first()?).ok()?.end)
+    }
+
     pub(crate) fn for_master(
         ca: Arc<CertificateAuthority>,
         identity: Identity,

@@ -97,6 +97,7 @@ mod workload;
 
 pub use cleanup::{Retention, plan_cleanup};
 pub use lost::{LOSS_WINDOW_MS, MASS_LOSS_INSTANCES_MIN};
+pub use message::is_steady;
 pub use plan::{Note, Plan, Report};
 pub use rebalance::{Move, moves};
 pub use service::{plan, plan_full, plan_with};

@@ -143,7 +143,8 @@ fn task_list(tasks: &[TaskId]) -> String {
 }
 
 /// Returns whether the latest event reports a steady state.
-pub(crate) fn is_steady(service: &Service) -> bool {
+#[must_use]
+pub fn is_steady(service: &Service) -> bool {
     service.events.first().is_some_and(|newest| newest.message.ends_with(STEADY))
 }
 

@@ -11,7 +11,7 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 48] = [
+pub const LAYERS: [(&str, u8); 49] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -28,6 +28,7 @@ pub const LAYERS: [(&str, u8); 48] = [
     ("barque-files", 3),
     ("barque-seal", 3),
     ("barque-policy", 3),
+    ("barque-telemetry", 3),
     ("base2histogram", 3),
     (WORKSPACE_HACK, 9),
     ("barque-storage", 4),

@@ -4,6 +4,7 @@ use crate::checkpoint::record_assigned;
 use barque_buggify::buggify;
 use barque_model::{Task, TaskDefinition, TaskId};
 use barque_proto::agent::v1::{Assignment, AssignmentSet, assignment_set::Kind};
+use barque_telemetry::RequestId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The decision about an assignment set.
@@ -39,6 +40,8 @@ pub(crate) struct AssignedTask {
     /// Whether the assignment predates a recovery of the masters from an earlier state. If the agent no
     /// longer knows such a task, it has already stopped.
     pub(crate) predates_recovery: bool,
+    /// The API request that caused the desired status, if the master knows it.
+    pub(crate) request: Option<RequestId>,
 }
 
 /// Tracks the applied generations in order to reject stale assignments.
@@ -152,6 +155,7 @@ fn decode_assignment(
         definition,
         image_digests,
         predates_recovery: generation <= recovered_at,
+        request: RequestId::from_bytes(&assignment.request_id),
     })
 }
 

@@ -14,6 +14,7 @@
 //! - Concurrent pulls and starts are limited across all tasks.
 
 mod execute;
+mod observer;
 mod pulls;
 mod spec;
 mod supervisor;

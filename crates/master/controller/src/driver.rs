@@ -8,8 +8,9 @@ use crate::wake_queue::WakeQueue;
 use barque_model::id::ServiceKey;
 use barque_model::{ServiceStatus, Timestamp};
 use barque_reconcile::capacity::{is_affected_by, plan_capacity};
-use barque_reconcile::{Plan, Retention, plan_cleanup, plan_with};
+use barque_reconcile::{Note, Plan, Retention, plan_cleanup, plan_with};
 use barque_replica::{Consistency, Replica};
+use barque_telemetry::metrics::Scheduler;
 use futures::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -266,6 +267,12 @@ impl Driver {
     /// Makes the plan for a job, or returns `None` if planning panicked. A bug triggered by one service must
     /// not block the others, since every leader would hit it again.
     fn plan(&self, job: &Job, now: Timestamp) -> Option<Plan> {
+        let scheduler = match job {
+            Job::Service(_) => Some(Scheduler::Service),
+            Job::Capacity => Some(Scheduler::Capacity),
+            Job::Cleanup => None,
+        };
+        let _timer = scheduler.map(Scheduler::timer);
         let plan = catch_unwind(AssertUnwindSafe(|| {
             self.replica.with_state(|state| match job {
                 Job::Service(key) => plan_with(&self.replica, state, key, now, rand::random()),
@@ -277,6 +284,9 @@ impl Driver {
             tracing::error!(?job, "planning panicked");
             return None;
         };
+        if let Some(scheduler) = scheduler {
+            count_placements(scheduler, &plan);
+        }
         if !plan.report.notes.is_empty() {
             tracing::debug!(?job, report = %plan.report, "planned");
         }
@@ -313,6 +323,16 @@ impl Driver {
         }
         let remaining = self.queue.next_at().map(|at| Duration::from_millis(at.since_ms(self.replica.now())));
         remaining.map_or(IDLE_INTERVAL, |remaining| remaining.clamp(Duration::from_millis(1), IDLE_INTERVAL))
+    }
+}
+
+fn count_placements(scheduler: Scheduler, plan: &Plan) {
+    for note in &plan.report.notes {
+        if let Note::Starting(count) = note {
+            scheduler.count((*count).into(), 0);
+        } else if let Note::Unplaced(failure) = note {
+            scheduler.count(0, failure.count.into());
+        }
     }
 }
 

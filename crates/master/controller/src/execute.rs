@@ -6,6 +6,7 @@ use barque_buggify::buggify;
 use barque_reconcile::{Plan, report_failure};
 use barque_replica::{LeaderToken, ProposeError, Replica};
 use barque_state::{Command, Output, RequestId};
+use barque_telemetry::metrics::Scheduler;
 use std::time::Duration;
 
 /// The principal of the controller's proposals.
@@ -116,6 +117,7 @@ async fn propose(
 fn check_outcome(job: &Job, outcome: Result<Output, barque_state::Rejection>) -> Result<(), PlanFailure> {
     match outcome {
         Ok(Output::Tasks { rejected, .. }) => {
+            Scheduler::count_conflicts(rejected.len());
             for (task, rejection) in &rejected {
                 tracing::debug!(?job, %task, %rejection, "a planned task was rejected");
             }

@@ -7,6 +7,7 @@ use barque_model_codec::{ToProto, batch};
 use barque_proto::agent::v1::{Assignment, AssignmentSet, assignment_set::Kind};
 use barque_proto::types::v1 as wire;
 use barque_state::State;
+use barque_telemetry::RequestId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,12 +31,23 @@ pub(crate) struct AssignmentDelta {
     pub(crate) security_groups: Vec<Arc<SecurityGroup>>,
 }
 
+impl AssignmentDelta {
+    /// Adds the API request that caused each assignment.
+    pub(crate) fn with_requests(mut self, request_of: impl Fn(&Task) -> Option<RequestId>) -> Self {
+        for assigned_task in &mut self.tasks {
+            assigned_task.request = request_of(&assigned_task.task);
+        }
+        self
+    }
+}
+
 /// A task with its definition and service.
 #[derive(Debug)]
 struct AssignedTask {
     task: Arc<Task>,
     definition: Arc<TaskDefinition>,
     service: Option<Arc<Service>>,
+    request: Option<RequestId>,
 }
 
 /// Assignments already sent in a session, used to compute deltas.
@@ -127,7 +139,7 @@ impl AssignedTask {
         let definition = Arc::clone(state.task_definition(&task.definition)?);
         let key = |name: &ServiceName| ServiceKey { cluster: task.cluster.clone(), name: name.clone() };
         let service = task.service.as_ref().and_then(|(name, _)| state.service(&key(name))).cloned();
-        Some(Self { task: Arc::clone(task), definition, service })
+        Some(Self { task: Arc::clone(task), definition, service, request: None })
     }
 
     fn security_groups(&self) -> Vec<SecurityGroupId> {
@@ -145,7 +157,7 @@ fn placeholder(task: TaskId) -> Assignment {
     }
 }
 
-fn assignment(AssignedTask { task, definition, service }: &AssignedTask) -> Assignment {
+fn assignment(AssignedTask { task, definition, service, request }: &AssignedTask) -> Assignment {
     let deployment = task.service.as_ref().map(|(_, deployment)| *deployment);
     let revision = service.as_ref().zip(deployment).and_then(|(service, id)| service.revision(id));
     Assignment {
@@ -153,6 +165,7 @@ fn assignment(AssignedTask { task, definition, service }: &AssignedTask) -> Assi
         task: Some(task.to_proto()),
         definition: Some(definition.to_proto()),
         image_digests: revision.map(|revision| revision.image_digests.clone()).unwrap_or_default(),
+        request_id: request.map(|request| request.to_bytes().to_vec().into()).unwrap_or_default(),
     }
 }
 

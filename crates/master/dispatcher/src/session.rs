@@ -378,7 +378,9 @@ impl Session<'_> {
             if admission::is_owned_by_other(state, self.instance, self.incarnation) {
                 return Err(goodbye("another agent has registered as this instance", true));
             }
-            sent.delta(state, self.instance).ok_or_else(|| goodbye("the instance was deregistered", false))
+            let delta = sent.delta(state, self.instance);
+            let delta = delta.ok_or_else(|| goodbye("the instance was deregistered", false))?;
+            Ok(delta.with_requests(|task| self.inner.replica.request_of(task)))
         })
     }
 

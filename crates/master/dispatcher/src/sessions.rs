@@ -52,7 +52,14 @@ impl Sessions {
         if let Some(older) = by_instance.insert(instance, session) {
             older.end.cancel();
         }
+        if let Some(metrics) = barque_telemetry::metrics::master() {
+            metrics.sessions_opened.inc();
+        }
         true
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.by_instance.lock().len()
     }
 
     /// Removes a session unless another has replaced it, even one with the same number.

@@ -25,6 +25,7 @@ use barque_model::AuditRecord;
 use barque_policy::RequestContext;
 use barque_replica::{ReadError, wall_clock};
 use barque_state::{Command, Output};
+use barque_telemetry::{ApiRequest, RequestId};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -39,6 +40,7 @@ pub struct Call {
     operations: Operations,
     context: Arc<CallContext>,
     outcome: String,
+    request_id: Option<RequestId>,
 }
 
 /// The part of a call that operations can access.
@@ -107,8 +109,24 @@ impl Call {
     }
 }
 
+impl Call {
+    /// Logs the audit records together with the request ID, which the audit trail does not store.
+    fn log(&self) {
+        let (request_id, outcome) = (self.request_id.map(tracing::field::display), &self.outcome);
+        for AuditRecord { action, principal, source, resources, .. } in &self.context.records {
+            // Rejected calls are not rate limited, so they must not be able to fill the log.
+            if self.context.is_admitted.load(Ordering::Relaxed) {
+                tracing::info!(request_id, %action, principal, %source, resources, %outcome, "served a call");
+            } else {
+                tracing::debug!(request_id, %action, principal, %source, resources, %outcome, "rejected a call");
+            }
+        }
+    }
+}
+
 impl Drop for Call {
     fn drop(&mut self) {
+        self.log();
         // A call that failed after changing the state gets two records: one with the change and one for the
         // failure.
         if self.outcome == OK && *self.context.recorded.lock() == Recorded::Yes {
@@ -154,7 +172,8 @@ impl Operations {
             is_admitted: AtomicBool::new(false),
             restricted: OnceLock::new(),
         };
-        Call { operations: self.clone(), context: Arc::new(context), outcome: ABANDONED.to_owned() }
+        let (outcome, request_id) = (ABANDONED.to_owned(), ApiRequest::current_id());
+        Call { operations: self.clone(), context: Arc::new(context), outcome, request_id }
     }
 
     /// Waits until a read of the local state satisfies `consistency` and returns the log index for that read.

@@ -23,6 +23,7 @@ use barque_reconcile::capacity::{BatchAssignment, ProviderShares, TaskAssignment
 use barque_reconcile::{batch, view};
 use barque_state::command::{ClientToken, CompleteCall, NewTask, StartTasks};
 use barque_state::{Command, Output, Rejection, State};
+use barque_telemetry::metrics::Scheduler;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -365,11 +366,7 @@ impl Operations {
                 if let Some(started) = self.previous_result(state, &resolved.cluster, token)? {
                     return Ok(Round::Repeated(started));
                 }
-                let (launch_type, present) = (resolved.launch.launch_type, count_by_provider(&started.tasks));
-                let shares = ProviderShares { launch_type, strategy: &resolved.strategy, present: &present };
-                let placement =
-                    assign(self.replica(), state, &resolved.cluster, &request, shares, rand::random());
-                Ok::<_, OperationError>(Round::Placed(placement))
+                Ok::<_, OperationError>(Round::Placed(self.place_round(state, resolved, &request, &started)))
             })?;
             let BatchAssignment { assignments, unplaced } = match round {
                 Round::Repeated(started) => return Ok(Outcome::Repeated(started)),
@@ -403,6 +400,7 @@ impl Operations {
                     started.failures.push(failure::from_error(&error));
                     return Ok(Outcome::Started { started, token_task_count });
                 }
+                Scheduler::count_conflicts(rejected.len());
                 conflicts = u32::try_from(rejected.len()).unwrap_or(u32::MAX);
             }
             match unplaced {
@@ -425,6 +423,23 @@ impl Operations {
             detail: format!("concurrent requests took the capacity for {} tasks: try again", request.count),
         });
         Ok(Outcome::Started { started, token_task_count })
+    }
+
+    /// Computes one placement round. `started` holds the tasks of the earlier rounds.
+    fn place_round(
+        &self,
+        state: &State,
+        resolved: &ResolvedLaunch,
+        request: &Request,
+        started: &Started,
+    ) -> BatchAssignment {
+        let _timer = Scheduler::RunTask.timer();
+        let (launch_type, present) = (resolved.launch.launch_type, count_by_provider(&started.tasks));
+        let shares = ProviderShares { launch_type, strategy: &resolved.strategy, present: &present };
+        let placement = assign(self.replica(), state, &resolved.cluster, request, shares, rand::random());
+        let unplaced = placement.unplaced.as_ref().map_or(0, |failure| failure.count);
+        Scheduler::RunTask.count(placement.assignments.len() as u64, unplaced.into());
+        placement
     }
 
     /// Starts tasks with as many commands as their size requires. Fails only if no task was started.

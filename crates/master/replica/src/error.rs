@@ -40,6 +40,21 @@ pub enum ProposeError {
     Stopped(String),
 }
 
+impl ProposeError {
+    /// Returns the name of the variant, as a label value.
+    pub(crate) const fn reason(&self) -> &'static str {
+        match self {
+            Self::NoLeader => "no_leader",
+            Self::OutcomeUnknown => "outcome_unknown",
+            Self::TooLarge { .. } => "too_large",
+            Self::FeatureLevel(_) => "feature_level",
+            Self::DiskFull(_) => "disk_full",
+            Self::Overloaded(_) => "overloaded",
+            Self::Stopped(_) => "stopped",
+        }
+    }
+}
+
 /// The reason a read failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ReadError {

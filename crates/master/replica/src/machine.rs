@@ -5,6 +5,7 @@ use crate::clock::Clock;
 use crate::copy::encode;
 use crate::digests::Digests;
 use crate::history::{Change, History};
+use crate::origins::{self, Origins};
 use crate::views::Views;
 use barque_codec::{decode_entry, decode_snapshot, supports};
 use barque_consensus::{Encode, Halt, StateMachine};
@@ -23,6 +24,8 @@ pub(crate) struct Shared {
     pub(crate) history: RwLock<History>,
     pub(crate) digests: RwLock<Digests>,
     pub(crate) views: Mutex<Views>,
+    /// Locked after `state` if both are needed.
+    pub(crate) origins: Mutex<Origins>,
     pub(crate) clock: Clock,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) halt: watch::Sender<Option<String>>,
@@ -35,6 +38,7 @@ impl Default for Shared {
             history: RwLock::default(),
             digests: RwLock::default(),
             views: Mutex::default(),
+            origins: Mutex::default(),
             clock: Clock::start(),
             applied: watch::Sender::new(0),
             halt: watch::Sender::new(None),
@@ -74,7 +78,9 @@ impl StateMachine for Machine {
         let (mut applied, digest) = {
             let mut state = self.shared.state.write();
             let audit = state.audit();
+            let target = origins::target(&state, &entry.command);
             let applied = state.apply(&entry);
+            self.shared.origins.lock().record(&entry, target, &applied.events, &state);
             // The state keeps only the head of the audit trail.
             if self.archive.is_some() && state.audit() != audit {
                 let (_, calls) = self.calls.get_or_insert_with(|| (audit, Vec::new()));
@@ -138,6 +144,7 @@ impl StateMachine for Machine {
             std::mem::replace(&mut *state, restored)
         };
         self.shared.digests.write().reset();
+        *self.shared.origins.lock() = Origins::default();
         if let Some(archive) = &self.archive {
             // These tasks were evicted by entries that this master skipped.
             let state = self.shared.state.read();

@@ -2,18 +2,19 @@
 
 use super::Shared;
 use super::execute::{observed, remove_sandbox};
+use super::observer::Observer;
 use super::spec::task_key;
 use super::worker::{INBOX_MAX, Message, Worker};
 use crate::assignment::{AssignedTask, AssignmentUpdate};
 use crate::checkpoint::TaskState;
 use crate::error::AgentError;
-use barque_model::{StopCode, Task, TaskId, Timestamp};
+use barque_model::{DesiredStatus, StopCode, Task, TaskId, Timestamp};
 use barque_runtime::{ContainerId, ObservedContainer, RuntimeError, RuntimeErrorKind, RuntimeEvent, TaskKey};
 use barque_task_engine::{Fact, Progress, StopCause};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 /// Timeout for listing the runtime's containers.
@@ -33,6 +34,8 @@ pub(crate) enum Command {
     StopsCommitted(Vec<TaskId>),
     /// Clean up these stopped tasks immediately.
     CleanUp(Vec<TaskId>),
+    /// Reply to a liveness probe.
+    Ping(oneshot::Sender<()>),
 }
 
 /// The owner of all task workers.
@@ -93,7 +96,8 @@ impl Supervisor {
             newest_generation: containers.iter().map(|container| container.generation).max().unwrap_or(0),
         };
         for state in restored.into_values() {
-            supervisor.spawn_worker(state, &containers);
+            let observer = Observer::new(state.task.id);
+            supervisor.spawn_worker(state, &containers, observer);
         }
         Ok(supervisor)
     }
@@ -123,6 +127,8 @@ impl Supervisor {
                             self.send_to_worker(task, Message::CleanUp).await;
                         }
                     }
+                    // The probe may have been cancelled.
+                    Some(Command::Ping(reply)) => reply.send(()).unwrap_or_default(),
                     None => return Ok(()),
                 },
                 event = self.events.recv() => match event {
@@ -147,10 +153,11 @@ impl Supervisor {
         Ok(())
     }
 
-    fn spawn_worker(&mut self, state: TaskState, containers: &[ObservedContainer]) {
+    fn spawn_worker(&mut self, state: TaskState, containers: &[ObservedContainer], observer: Observer) {
         let id = state.task.id;
         let (inbox, rx) = mpsc::channel(INBOX_MAX);
-        let mut worker = Worker::new(Arc::clone(&self.shared), state, &observed(containers, id), rx);
+        let mut worker =
+            Worker::new(Arc::clone(&self.shared), state, &observed(containers, id), rx, observer);
         self.workers.insert(id, inbox);
         self.joins.spawn(async move { (id, worker.run().await) });
     }
@@ -232,6 +239,11 @@ impl Supervisor {
         } else {
             Progress::default()
         };
+        let mut observer = Observer::new(id);
+        match assigned.task.desired_status {
+            DesiredStatus::Running => observer.starting(&assigned.task, assigned.request),
+            DesiredStatus::Stopped => observer.stopping(&assigned.task, assigned.request),
+        }
         let state = TaskState {
             generation: assigned.generation,
             task: Arc::new(assigned.task),
@@ -240,7 +252,7 @@ impl Supervisor {
             progress,
             is_stop_committed: false,
         };
-        self.spawn_worker(state, &containers);
+        self.spawn_worker(state, &containers, observer);
     }
 
     /// Removes the containers of orphaned tasks.

@@ -3,6 +3,7 @@
 
 use super::Shared;
 use super::execute::{execute, stop_sandbox};
+use super::observer::Observer;
 use super::spec::task_key;
 use super::view::TaskView;
 use crate::assignment::AssignedTask;
@@ -80,6 +81,7 @@ pub(super) struct Worker {
     arrived_at: Option<Duration>,
     /// Whether log delivery has been resumed for preexisting containers.
     has_resumed: bool,
+    observer: Observer,
 }
 
 impl Worker {
@@ -89,6 +91,7 @@ impl Worker {
         state: TaskState,
         observed: &[Observed],
         inbox: mpsc::Receiver<Message>,
+        observer: Observer,
     ) -> Self {
         let definitions = state.containers();
         let now = shared.clock.now();
@@ -126,6 +129,7 @@ impl Worker {
             is_unassigned: false,
             arrived_at: is_new.then(since_boot),
             has_resumed: !has_history,
+            observer,
         }
     }
 
@@ -153,7 +157,8 @@ impl Worker {
             for action in step.actions {
                 let deadline_ms = self.run.deadline_ms(&action);
                 let (shared, state) = (Arc::clone(&self.shared), Arc::clone(&self.state));
-                self.actions.push(Box::pin(execute(shared, state, action, deadline_ms)));
+                let observer = self.observer.action(&action);
+                self.actions.push(Box::pin(observer.observe(execute(shared, state, action, deadline_ms))));
             }
             if self.run.is_stopped() && !std::mem::replace(&mut self.is_sandbox_stopped, true) {
                 let stopped = stop_sandbox(Arc::clone(&self.shared), self.run.id());
@@ -233,6 +238,9 @@ impl Worker {
             Message::Assigned(encoded_assignment) => {
                 if encoded_assignment.task.desired_status == DesiredStatus::Stopped {
                     self.run.observe(Fact::StopRequested, now);
+                }
+                if encoded_assignment.task.desired_status > self.state.task.desired_status {
+                    self.observer.stopping(&encoded_assignment.task, encoded_assignment.request);
                 }
                 self.is_unassigned = false;
                 // After a change of master all tasks are resent, and most are unchanged.
@@ -348,6 +356,7 @@ impl Worker {
         if self.reported.as_ref() == Some(&report) {
             return;
         }
+        self.observer.report(&report);
         let is_transitioning = match self.state.task.desired_status {
             DesiredStatus::Running => report.last_status < TaskStatus::Running && report.stop_code.is_none(),
             DesiredStatus::Stopped => report.last_status < TaskStatus::Stopped,

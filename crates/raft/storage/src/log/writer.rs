@@ -8,6 +8,7 @@ use crate::error::Fatal;
 use crate::types::{DirectoryIdentity, Entry, LogId, TypeConfig, Vote};
 use crate::worker::Done;
 use barque_buggify::buggify;
+use barque_telemetry::metrics::{self, Timer};
 use openraft::storage::IOFlushed;
 use raft_engine::env::FileSystem;
 use raft_engine::{Command, LogBatch};
@@ -171,6 +172,7 @@ fn write_commit_marker<F: FileSystem>(shared: &Shared<F>) -> Result<(), Fatal> {
 /// Writes and syncs a batch. raft-engine panics if the sync fails and returns an error if the write fails;
 /// both are fatal.
 fn sync<F: FileSystem>(shared: &Shared<F>, batch: &mut LogBatch) -> Result<(), Fatal> {
+    let _timer = Timer::start(metrics::master().map(|metrics| metrics.fsync_duration.clone()));
     match catch_unwind(AssertUnwindSafe(|| shared.engine.write(batch, true))) {
         Ok(Ok(_)) => Ok(()),
         // Report the underlying I/O error directly.

@@ -1,0 +1,149 @@
+//! The gauges that a master reads for each scrape, from its own memory.
+
+mod workload;
+
+use super::ServerConfig;
+use super::backup::BackupConfig;
+use crate::metrics::{add_certificates, process, route};
+use axum::routing::MethodRouter;
+use barque_consensus::{Role, Status};
+use barque_dispatcher::Dispatcher;
+use barque_identity::{Security, ServerCertificate};
+use barque_operations::Operations;
+use barque_replica::{AlarmKind, Health};
+use barque_telemetry::metrics::{Catalog, install_master};
+use std::sync::Arc;
+use std::time::Duration;
+use workload::Workload;
+
+/// Starts recording metrics, and returns the handler of `/metrics`.
+pub(super) fn start(
+    config: &ServerConfig,
+    operations: &Operations,
+    dispatcher: &Dispatcher,
+    security: &Security,
+    aws: Option<Arc<ServerCertificate>>,
+) -> MethodRouter {
+    let (operations, dispatcher, security) = (operations.clone(), dispatcher.clone(), security.clone());
+    let (name, zone, data_dir) = (config.name.clone(), config.zone.clone(), config.data_dir.clone());
+    let backup_interval = config.backup.as_ref().and_then(BackupConfig::interval);
+    route(install_master(), move || {
+        let sample = Sample {
+            identity: [&name, &zone],
+            status: Some(operations.replica().consensus().status()),
+            health: Some(operations.health()),
+            workload: operations.replica().with_state(Workload::of),
+            sessions: dispatcher.session_count(),
+            backup_interval,
+        };
+        let mut catalog = Catalog::default();
+        sample.add_to(&mut catalog);
+        let (ca, own) = (security.ca_expires_at(), security.certificate_expires_at());
+        let aws = aws.as_ref().and_then(|certificate| certificate.expires_at().ok());
+        add_certificates(&mut catalog, &[("ca", ca), ("master", own), ("aws", aws)]);
+        process::add(&mut catalog, "master", &data_dir);
+        catalog
+    })
+}
+
+/// The values of one scrape. The default serves to describe the metrics.
+#[derive(Debug, Default)]
+pub(crate) struct Sample<'a> {
+    /// The master's name and zone.
+    identity: [&'a str; 2],
+    status: Option<Status>,
+    health: Option<Health>,
+    workload: Workload,
+    sessions: usize,
+    backup_interval: Option<Duration>,
+}
+
+impl Sample<'_> {
+    pub(crate) fn add_to(&self, catalog: &mut Catalog) {
+        catalog.gauges("barque_master_info", "Always 1", ["master", "zone"], [(self.identity, 1.0)]);
+        let sessions = self.sessions as f64;
+        catalog.gauge(
+            "barque_master_agent_sessions",
+            "Agents that have a session with this master",
+            sessions,
+        );
+        catalog.gauge(
+            "barque_backup_interval_seconds",
+            "Interval between scheduled backups, or 0 if there is no schedule",
+            self.backup_interval.unwrap_or_default().as_secs_f64(),
+        );
+        self.add_raft(catalog);
+        self.add_health(catalog);
+        self.workload.add_to(catalog);
+    }
+
+    fn add_raft(&self, catalog: &mut Catalog) {
+        let status = self.status.as_ref();
+        let mut add = |name, help, read: fn(&Status) -> Option<u64>| {
+            catalog.gauge(name, help, status.map(|status| read(status).unwrap_or_default() as f64));
+        };
+        add("barque_raft_term", "Current Raft term. It increases with each election", |status| {
+            Some(status.term)
+        });
+        add("barque_raft_last_log_index", "Index of the last entry in the log", |status| {
+            status.last_log_index
+        });
+        add("barque_raft_commit_index", "Index of the last committed entry", |status| status.committed_index);
+        add("barque_raft_applied_index", "Index of the last applied entry", |status| status.applied_index);
+        add("barque_raft_snapshot_index", "Index of the newest snapshot", |status| status.snapshot_index);
+        let members = status.into_iter().flat_map(|status| {
+            [(["voter"], status.voters.len() as f64), (["learner"], status.learners.len() as f64)]
+        });
+        catalog.gauges(
+            "barque_raft_members",
+            "Masters by `role`, which is `voter` or `learner`",
+            ["role"],
+            members,
+        );
+    }
+
+    fn add_health(&self, catalog: &mut Catalog) {
+        let (health, both) = (self.health.as_ref(), self.status.as_ref().zip(self.health.as_ref()));
+        catalog.gauge(
+            "barque_raft_has_quorum",
+            "1 if this master is in contact with a leader that has a quorum, otherwise 0",
+            health.map(|health| f64::from(health.has_quorum)),
+        );
+        catalog.gauge(
+            "barque_raft_is_leader",
+            "1 if this master is the leader and has a quorum, otherwise 0",
+            both.map(|(status, health)| f64::from(status.role == Role::Leader && health.has_quorum)),
+        );
+        catalog.gauge(
+            "barque_raft_failure_tolerance",
+            "Number of further voters that can fail before the quorum is lost",
+            health.map(|health| f64::from(health.failure_tolerance)),
+        );
+        let members = both.into_iter().flat_map(|(status, health)| {
+            status
+                .members
+                .iter()
+                .filter_map(|(id, node)| Some(([node.name.as_str()], health.members.get(id)?)))
+        });
+        catalog.gauges(
+            "barque_raft_member_reachable",
+            "1 if the master `member` responds, as far as this master knows, otherwise 0",
+            ["member"],
+            members.clone().map(|(name, member)| (name, f64::from(member.is_reachable))),
+        );
+        catalog.gauges(
+            "barque_raft_member_lag_entries",
+            "Committed entries that the master `member` lacks",
+            ["member"],
+            members.map(|(name, member)| (name, member.lag_entries as f64)),
+        );
+        let active = health.into_iter().flat_map(|health| &health.alarms).map(|alarm| (alarm.kind, 1.0));
+        let alarms = AlarmKind::ALL.into_iter().map(|kind| (kind, 0.0)).chain(active);
+        catalog.gauges(
+            "barque_alarms",
+            "Active alarms by kind, as `barque status` lists them. Every kind has a series",
+            ["kind"],
+            alarms.map(|(kind, count)| ([kind.as_str()], count)),
+        );
+    }
+}

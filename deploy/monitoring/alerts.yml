@@ -1,0 +1,200 @@
+# Prometheus alert rules for Barque. They expect the job names and the `installation` label of prometheus.yml.
+# Each `runbook` is a path in Barque's documentation. Test changes with `promtool test rules alerts_test.yml`.
+groups:
+  - name: barque-masters
+    rules:
+      - alert: BarqueQuorumLost
+        expr: |
+          group by (installation) (up{job="barque-master"})
+          unless on (installation) barque_raft_has_quorum == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No master of {{ $labels.installation }} has a quorum, so the API is unavailable."
+          runbook: deploy/docs/runbooks/alerts.md#barquequorumlost
+
+      - alert: BarqueMasterDown
+        expr: up{job="barque-master"} == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape the master at {{ $labels.instance }}."
+          runbook: deploy/docs/runbooks/alerts.md#barquemasterdown
+
+      - alert: BarqueMasterUnreachable
+        expr: |
+          min by (installation, member) (
+            barque_raft_member_reachable and on (installation, instance) barque_raft_has_quorum == 1
+          ) == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The other masters cannot reach {{ $labels.member }}."
+          runbook: deploy/docs/runbooks/alerts.md#barquemasterunreachable
+
+      - alert: BarqueNoFailureTolerance
+        expr: |
+          max by (installation) (barque_raft_failure_tolerance) == 0
+          and on (installation) barque_raft_has_quorum == 1
+          and on (installation) barque_raft_members{role="voter"} > 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "One more failed master would cost {{ $labels.installation }} its quorum."
+          runbook: deploy/docs/runbooks/alerts.md#barquenofailuretolerance
+
+      - alert: BarqueMasterLagging
+        expr: max by (installation) (barque_alarms{kind="master_lagging"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A master of {{ $labels.installation }} is far behind the leader."
+          runbook: deploy/docs/runbooks/alerts.md#barquemasterlagging
+
+      - alert: BarqueFrequentElections
+        expr: max by (installation) (changes(barque_raft_term[15m])) > 4
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.installation }} has had more than four elections in 15 minutes."
+          runbook: deploy/docs/runbooks/alerts.md#barquefrequentelections
+
+      - alert: BarqueSlowFsync
+        expr: histogram_quantile(0.99, rate(barque_raft_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Syncs of the Raft log on {{ $labels.instance }} take longer than 250 ms."
+          runbook: deploy/docs/runbooks/alerts.md#barqueslowfsync
+
+      - alert: BarqueApiErrors
+        expr: |
+          sum by (installation) (rate(barque_api_requests_total{outcome="server_error"}[5m]))
+          / sum by (installation) (rate(barque_api_requests_total{outcome=~"success|server_error"}[5m])) > 0.05
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 5% of the valid API requests to {{ $labels.installation }} fail."
+          runbook: deploy/docs/runbooks/alerts.md#barqueapierrors
+
+      - alert: BarqueMasterDiskFull
+        expr: max by (installation) (barque_alarms{kind="disk_full"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A master's disk is nearly full, so {{ $labels.installation }} rejects new work."
+          runbook: deploy/docs/runbooks/alerts.md#barquemasterdiskfull
+
+      - alert: BarqueBackupFailed
+        expr: max by (installation) (barque_alarms{kind="backup_failed"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The latest backup of {{ $labels.installation }} failed."
+          runbook: deploy/docs/runbooks/alerts.md#barquebackupfailed
+
+      - alert: BarqueBackupOverdue
+        expr: max by (installation) (barque_alarms{kind="backup_overdue"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A scheduled backup of {{ $labels.installation }} is overdue."
+          runbook: deploy/docs/runbooks/alerts.md#barquebackupoverdue
+
+  - name: barque-workloads
+    rules:
+      - alert: BarqueAgentDown
+        expr: up{job="barque-agent"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape the agent at {{ $labels.instance }}."
+          runbook: deploy/docs/runbooks/alerts.md#barqueagentdown
+
+      - alert: BarqueAgentsDisconnected
+        expr: max by (installation) (barque_alarms{kind="agents_disconnected"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "ACTIVE instances of {{ $labels.installation }} are disconnected from the masters."
+          runbook: deploy/docs/runbooks/alerts.md#barqueagentsdisconnected
+
+      - alert: BarqueDuplicateAgent
+        expr: max by (installation) (barque_alarms{kind="duplicate_agent"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Two agents of {{ $labels.installation }} use the same instance ID."
+          runbook: deploy/docs/runbooks/alerts.md#barqueduplicateagent
+
+      - alert: BarqueTasksUnplaced
+        expr: sum by (installation) (rate(barque_placement_attempts_total{scheduler="service",result="unplaced"}[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Services of {{ $labels.installation }} have tasks that no instance can run."
+          runbook: deploy/docs/runbooks/alerts.md#barquetasksunplaced
+
+      - alert: BarqueTasksFailingToStart
+        expr: sum by (installation) (rate(barque_agent_tasks_stopped_total{stop_code="TaskFailedToStart"}[10m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Tasks of {{ $labels.installation }} keep failing to start."
+          runbook: deploy/docs/runbooks/alerts.md#barquetasksfailingtostart
+
+  - name: barque-hosts
+    rules:
+      - alert: BarqueCertificateExpiring
+        expr: |
+          min by (installation, certificate) (barque_certificate_expiry_timestamp_seconds{certificate=~"ca|aws"})
+          - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.installation }} expires within 14 days."
+          runbook: deploy/docs/runbooks/alerts.md#barquecertificateexpiring
+
+      - alert: BarqueAgentCertificateNotRenewed
+        expr: barque_certificate_expiry_timestamp_seconds{certificate="agent"} - time() < 6 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of the agent at {{ $labels.instance }} expires within 6 hours."
+          runbook: deploy/docs/runbooks/alerts.md#barqueagentcertificatenotrenewed
+
+      - alert: BarqueDiskSpaceLow
+        expr: barque_data_disk_free_bytes / barque_data_disk_size_bytes < 0.15
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Less than 15% of the data disk of {{ $labels.instance }} is free."
+          runbook: deploy/docs/runbooks/alerts.md#barquediskspacelow
+
+      - alert: BarqueFileDescriptorsLow
+        expr: process_open_fds{job=~"barque-(master|agent)"} / process_max_fds > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 80% of its file descriptors."
+          runbook: deploy/docs/runbooks/alerts.md#barquefiledescriptorslow
