@@ -51,6 +51,7 @@ pub(super) async fn serve_grpc(
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     Server::builder()
+        .layer(barque_control::TelemetryLayer)
         .layer(authorization)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))

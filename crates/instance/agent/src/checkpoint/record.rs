@@ -124,6 +124,7 @@ impl TaskState {
             task: Some(self.task.to_proto()),
             definition: Some(self.definition.to_proto()),
             image_digests: BTreeMap::clone(&self.image_digests),
+            ..wire::Assignment::default()
         };
         wire::TaskRecord { assignment: Some(assignment), ..wire::TaskRecord::default() }.encode_to_vec()
     }
