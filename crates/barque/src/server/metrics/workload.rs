@@ -181,6 +181,21 @@ mod tests {
         let mut lines: Vec<&str> =
             text.lines().filter(|line| !line.starts_with('#') && !line.contains("level")).collect();
         lines.sort_unstable();
-        expect_test::expect![[r#""#]].assert_eq(&lines.join("\n"));
+        expect_test::expect![[r#"
+            barque_cpu_units{ecs_cluster="default",state="registered"} 3072.0
+            barque_cpu_units{ecs_cluster="default",state="reserved"} 512.0
+            barque_instances{ecs_cluster="default",status="ACTIVE",connected="false"} 1.0
+            barque_instances{ecs_cluster="default",status="ACTIVE",connected="true"} 1.0
+            barque_memory_bytes{ecs_cluster="default",state="registered"} 5368709120.0
+            barque_memory_bytes{ecs_cluster="default",state="reserved"} 268435456.0
+            barque_service_desired_tasks{ecs_cluster="default"} 7.0
+            barque_services{ecs_cluster="default",rollout_state="COMPLETED"} 0.0
+            barque_services{ecs_cluster="default",rollout_state="FAILED"} 0.0
+            barque_services{ecs_cluster="default",rollout_state="IN_PROGRESS"} 1.0
+            barque_stopped_tasks 1.0
+            barque_tasks{ecs_cluster="default",phase="pending"} 1.0
+            barque_tasks{ecs_cluster="default",phase="running"} 2.0
+            barque_tasks{ecs_cluster="default",phase="stopping"} 1.0
+            barque_waiting_tasks 0.0"#]].assert_eq(&lines.join("\n"));
     }
 }
