@@ -150,7 +150,7 @@ impl Drop for ApiRequest {
 /// A proposal to the Raft log, which may be part of an API request.
 #[derive(Debug)]
 pub struct Proposal {
-    timer: Timer,
+    _timer: Timer,
     span: Option<Span>,
 }
 
@@ -169,19 +169,23 @@ impl Proposal {
     pub fn begin() -> Self {
         let start = |context: &Arc<Context>| Some(Span::start(context.id, context.span?, "raft commit"));
         let timer = Timer::start(metrics::master().map(|metrics| metrics.proposal_duration.clone()));
-        Self { timer, span: CURRENT.try_with(start).ok().flatten() }
+        Self { _timer: timer, span: CURRENT.try_with(start).ok().flatten() }
     }
 
-    /// Ends the proposal with the entry's log index or the reason for the failure.
-    pub fn end(self, result: Result<u64, &'static str>) {
-        drop(self.timer);
-        if let (Some(metrics), Err(reason)) = (metrics::master(), result) {
+    /// Ends a proposal that was committed at `index`.
+    pub fn committed(self, index: u64) {
+        if let Some(span) = self.span {
+            span.with("barque.raft.index", index).end(None);
+        }
+    }
+
+    /// Ends a proposal that failed. `reason` becomes a label value.
+    pub fn failed(self, reason: &'static str) {
+        if let Some(metrics) = metrics::master() {
             metrics.proposal_failures.with([reason]).inc();
         }
-        match (self.span, result) {
-            (Some(span), Ok(index)) => span.with("barque.raft.index", index).end(None),
-            (Some(span), Err(reason)) => span.end(Some(reason.to_owned())),
-            (None, _) => {}
+        if let Some(span) = self.span {
+            span.end(Some(reason.to_owned()));
         }
     }
 }

@@ -192,7 +192,10 @@ impl Replica {
             None => self.consensus.propose(payload, deadline).await,
         };
         let result = result.map(|proposed| proposed.outcome).map_err(ProposeError::from);
-        proposal.end(result.as_ref().map(|applied| applied.index).map_err(ProposeError::reason));
+        match &result {
+            Ok(applied) => proposal.committed(applied.index),
+            Err(error) => proposal.failed(error.reason()),
+        }
         result
     }
 
