@@ -2,6 +2,7 @@
 //! and systemd. `cargo xtask machines` runs these tests.
 
 mod incidents;
+mod lifecycle;
 mod maintenance;
 mod site;
 

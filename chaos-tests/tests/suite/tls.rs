@@ -115,7 +115,8 @@ async fn check_administrator_key_is_not_logged(installation: &Installation) {
         if output.contains("barque key create admin") { Ok(()) } else { Err(output) }
     })
     .await;
-    let printed = text(installation, &["key", "create", "admin", "--endpoint", &format!("https://{}", master.grpc)]);
+    let printed =
+        text(installation, &["key", "create", "admin", "--endpoint", &format!("https://{}", master.grpc)]);
     let mut values = printed.lines().filter_map(|line| Some(line.split_once('=')?.1.to_owned()));
     let (access_key_id, secret_access_key) = (values.next().unwrap(), values.next().unwrap());
     let aws = format!("https://{}", master.aws);

@@ -135,7 +135,8 @@ async fn plan_join(options: &JoinOptions) -> Result<(Option<MasterPlan>, Option<
         master = Some(plan);
     }
     if has_agent {
-        let plan = AgentPlan::new(&host, options.cluster.as_deref(), options.master, token, &mut checks).await?;
+        let plan =
+            AgentPlan::new(&host, options.cluster.as_deref(), options.master, token, &mut checks).await?;
         plan.check_masters(&mut checks).await?;
         agent = Some(plan);
     }

@@ -25,12 +25,12 @@ pub(crate) async fn call_any<T>(
     security: &Security,
     call: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
 ) -> Result<T, Error> {
-    let call_one = async |address: &str| -> Result<T, String> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
+    let call_one = async |address: &str| -> Result<T, Error> {
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
         let channel = security.connect(&endpoint).await.map_err(|error| root_cause(&error))?;
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, call(channel)).await;
         let response = response.map_err(|_elapsed| "the request timed out")?;
-        response.map(Response::into_inner).map_err(|status| status.message().to_owned())
+        response.map(Response::into_inner).map_err(|status| status.message().into())
     };
     let call_one = &call_one;
     let mut calls: FuturesUnordered<_> =
@@ -62,7 +62,8 @@ pub(crate) async fn get(
         cluster: config.cluster.clone(),
         name: config.agent_config()?.name,
     };
-    let call = async |channel| RegistrationServiceClient::new(channel).get_registration(request.clone()).await;
+    let call =
+        async |channel| RegistrationServiceClient::new(channel).get_registration(request.clone()).await;
     call_any(masters, security, call).await
 }
 

@@ -14,7 +14,8 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Appends the addresses (`host:port`) that the context does not list. Returns whether there were any.
 pub(crate) fn add_endpoints<'a>(context: &mut Context, masters: impl IntoIterator<Item = &'a str>) -> bool {
-    let (scheme, count) = (if context.identity.is_some() { "https" } else { "http" }, context.endpoints.len());
+    let (scheme, count) =
+        (if context.identity.is_some() { "https" } else { "http" }, context.endpoints.len());
     for master in masters.into_iter().filter(|master| !master.is_empty()) {
         if !context.endpoints.iter().any(|address| host(address) == master) {
             context.endpoints.push(format!("{scheme}://{master}"));
@@ -47,5 +48,6 @@ pub(crate) async fn refresh(used: &Context, channel: Channel) -> Option<()> {
     // Another command may have changed the file during the call.
     let mut contexts = Contexts::load(&path).ok()?;
     let context = contexts.contexts.values_mut().find(|context| is_used(context))?;
-    add_endpoints(context, masters.iter().map(|master| master.grpc.as_str())).then(|| contexts.save(&path).ok())?
+    add_endpoints(context, masters.iter().map(|master| master.grpc.as_str()))
+        .then(|| contexts.save(&path).ok())?
 }

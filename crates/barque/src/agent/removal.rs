@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 /// Returns an error if the runtime cannot be opened or fails to remove a task.
 pub(crate) async fn remove_tasks(config: &AgentFile) -> Result<usize, Error> {
     let (runtime, _) = driver(config).await?;
-    let mut tasks: BTreeSet<TaskKey> = runtime.list().await?.into_iter().map(|container| container.id.task).collect();
+    let mut tasks: BTreeSet<TaskKey> =
+        runtime.list().await?.into_iter().map(|container| container.id.task).collect();
     // A sandbox of the `oci` runtime may have no containers.
     let sandboxes = std::fs::read_dir(config.data_dir.join("oci/tasks")).into_iter().flatten().flatten();
     tasks.extend(sandboxes.filter_map(|entry| entry.file_name().into_string().ok()).map(TaskKey));

@@ -27,19 +27,32 @@ struct Account {
 /// Checks the files of the configuration at `path`. Root can read everything, so the other checks miss these
 /// problems. A configuration other than the service's is assumed to be for the calling user.
 pub(super) fn check(path: &Path, config: &ServerConfig) -> Vec<Finding> {
-    let is_service = path.canonicalize().is_ok_and(|path| Path::new(SERVICE_CONFIG).canonicalize().is_ok_and(|own| own == path));
-    let Some(name) = (is_service && geteuid().is_root()).then(service_user).flatten() else { return Vec::new() };
+    let is_service = path
+        .canonicalize()
+        .is_ok_and(|path| Path::new(SERVICE_CONFIG).canonicalize().is_ok_and(|own| own == path));
+    let Some(name) = (is_service && geteuid().is_root()).then(service_user).flatten() else {
+        return Vec::new();
+    };
     let Some(account) = Account::find(&name) else {
         let advice = format!("useradd --system --home-dir /var/lib/barque --shell /usr/sbin/nologin {name}");
-        return vec![Finding::failure("permissions", format!("the service's user {name} does not exist"), advice)];
+        return vec![Finding::failure(
+            "permissions",
+            format!("the service's user {name} does not exist"),
+            advice,
+        )];
     };
-    let keys = [&config.authority, &config.aws_certificate, &config.aws_certificate_key].into_iter().flatten().cloned();
+    let keys = [&config.authority, &config.aws_certificate, &config.aws_certificate_key]
+        .into_iter()
+        .flatten()
+        .cloned();
     let backup_key = config.backup.iter().map(|backup| backup.key_file.clone());
-    let files = keys.chain(backup_key).chain([config.encryption.secret_file(&config.data_dir), path.to_owned()]);
+    let files =
+        keys.chain(backup_key).chain([config.encryption.secret_file(&config.data_dir), path.to_owned()]);
     let mut findings: Vec<Finding> = files.filter_map(|file| account.check(&file, READ)).collect();
     findings.extend(account.check(&config.data_dir, READ | WRITE | SEARCH));
     if findings.is_empty() {
-        findings.push(Finding::ok("permissions", format!("the user {name} can read the configuration and keys")));
+        findings
+            .push(Finding::ok("permissions", format!("the user {name} can read the configuration and keys")));
     }
     findings
 }
@@ -47,10 +60,16 @@ pub(super) fn check(path: &Path, config: &ServerConfig) -> Vec<Finding> {
 /// Returns the user that the master runs as, or `None` if that is root or the host has no systemd.
 fn service_user() -> Option<String> {
     let arguments = ["show", "--property", "User,LoadState", "barque-server.service"];
-    let output = Command::new("systemctl").args(arguments).output().ok().filter(|output| output.status.success())?;
+    let output =
+        Command::new("systemctl").args(arguments).output().ok().filter(|output| output.status.success())?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let configured = text.lines().find_map(|line| line.strip_prefix("User=")).filter(|_| text.contains("LoadState=loaded"));
-    Some(configured.unwrap_or(DEFAULT_USER)).filter(|name| !["", "root", "0"].contains(name)).map(str::to_owned)
+    let configured = text
+        .lines()
+        .find_map(|line| line.strip_prefix("User="))
+        .filter(|_| text.contains("LoadState=loaded"));
+    Some(configured.unwrap_or(DEFAULT_USER))
+        .filter(|name| !["", "root", "0"].contains(name))
+        .map(str::to_owned)
 }
 
 impl Account {
@@ -101,7 +120,8 @@ mod tests {
         let check = |dir_mode, key_mode, groups: &[u32]| {
             fs::set_permissions(dir.path(), fs::Permissions::from_mode(dir_mode)).unwrap();
             fs::set_permissions(&key, fs::Permissions::from_mode(key_mode)).unwrap();
-            let account = Account { name: "barque".into(), user: metadata.uid() + 1, groups: groups.to_vec() };
+            let account =
+                Account { name: "barque".into(), user: metadata.uid() + 1, groups: groups.to_vec() };
             // The test does not control the directories above its own.
             let is_reachable = dir.path().ancestors().skip(1).all(|above| account.may(above, SEARCH));
             is_reachable.then(|| account.check(&key, READ).map(|finding| finding.advice).unwrap_or_default())

@@ -70,7 +70,8 @@ impl Preflight {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "the connection timed out".to_owned(),
             };
-            let advice = "allow the Raft port through the firewalls between the masters, in both directions".into();
+            let advice =
+                "allow the Raft port through the firewalls between the masters, in both directions".into();
             self.add([Finding::failure("master", format!("{address}: {cause}"), advice)]);
         }
     }

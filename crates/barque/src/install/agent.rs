@@ -32,11 +32,12 @@ pub(super) fn settings(mut table: Table) -> Result<AgentFile, Error> {
 }
 
 /// Stores the proxy variables of this process in `table`, because the service does not inherit them. Returns
-/// the resulting settings.
-fn adopt_proxy(table: &mut Table) -> Result<AgentFile, Error> {
+/// whether the agent has a proxy.
+fn adopt_proxy(table: &mut Table) -> Result<bool, Error> {
     let before = settings(table.clone())?;
     let mut after = before.clone();
     after.adopt_host_proxy();
+    let has_proxy = after.http_proxy.is_some() || after.https_proxy.is_some();
     for (key, old, new) in [
         ("http_proxy", before.http_proxy, after.http_proxy),
         ("https_proxy", before.https_proxy, after.https_proxy),
@@ -44,7 +45,7 @@ fn adopt_proxy(table: &mut Table) -> Result<AgentFile, Error> {
     ] {
         table.extend(new.filter(|new| Some(new) != old.as_ref()).map(|new| (key.to_owned(), new.into())));
     }
-    settings(table.clone())
+    Ok(has_proxy)
 }
 
 /// Returns the certificate in the agent's data directory.
@@ -91,9 +92,14 @@ impl AgentPlan {
         }
         barque_model::ClusterName::new(&config.cluster).map_err(|error| error.to_string())?;
         if let Some(cluster) = cluster.filter(|cluster| *cluster != config.cluster) {
-            return Err(format!("ECS_CLUSTER in ecs.config is {}, which overrides --cluster {cluster}", config.cluster).into());
+            return Err(format!(
+                "ECS_CLUSTER in ecs.config is {}, which overrides --cluster {cluster}",
+                config.cluster
+            )
+            .into());
         }
-        let is_usable = |own: &Credentials| token.matches_credentials(own) && own.renewable_until() > SystemTime::now();
+        let is_usable =
+            |own: &Credentials| token.matches_credentials(own) && own.renewable_until() > SystemTime::now();
         let credentials = read_credentials(&config).filter(is_usable);
         match stored.filter(|stored| !stored.is_uninstalled && credentials.is_some()) {
             Some(stored) => host::check_unchanged(&stored.table, &table, &["name", "zone", "cluster"])?,
@@ -105,7 +111,10 @@ impl AgentPlan {
 
     /// Returns the masters to contact.
     fn seeds(&self) -> Vec<String> {
-        let own = self.credentials.as_ref().map(|_| known_masters::read(&self.config.data_dir, self.token.masters()));
+        let own = self
+            .credentials
+            .as_ref()
+            .map(|_| known_masters::read(&self.config.data_dir, self.token.masters()));
         own.unwrap_or_else(|| self.token.masters().to_vec())
     }
 
@@ -117,7 +126,8 @@ impl AgentPlan {
 
     /// Returns the transport security for `credentials`, or for a host that has only the token.
     fn security(&self, credentials: Option<&Credentials>) -> Result<Security, Error> {
-        let security = credentials.map_or_else(|| Security::from_join_token(&self.token), Security::from_credentials)?;
+        let security =
+            credentials.map_or_else(|| Security::from_join_token(&self.token), Security::from_credentials)?;
         Ok(security.with_proxy(self.config.proxy()))
     }
 
@@ -129,7 +139,10 @@ impl AgentPlan {
             format!("no master accepted this host: {error}{}", self.credentials.as_ref().map_or("", |_| hint))
         })?;
         if !response.is_cluster_available {
-            return Err(format!("cluster {cluster} does not exist: run `barque cluster create {cluster}` on a master").into());
+            return Err(format!(
+                "cluster {cluster} does not exist: run `barque cluster create {cluster}` on a master"
+            )
+            .into());
         }
         if !response.conflicting_instance.is_empty() && !response.is_connected {
             return Err(format!(

@@ -35,13 +35,17 @@ pub(super) async fn write(
     let stored = contexts.contexts.remove(CONTEXT).and_then(|context| context.aws);
     let stored = stored.map(|aws| (aws.access_key_id, aws.secret_access_key));
     let key = access_key(admin.channel(&config.control_addr)?, config, stored).await;
-    let (access_key_id, secret_access_key) =
-        key.map_err(|status| format!("failed to create the administrator's access key: {}", status.message()))?;
+    let (access_key_id, secret_access_key) = key
+        .map_err(|status| format!("failed to create the administrator's access key: {}", status.message()))?;
     layout::write(Path::new(OPERATOR_FILE), admin.credentials.to_pem().as_bytes(), 0o600, (0, 0))?;
     layout::write(Path::new(CA_CERTIFICATE_FILE), ca.certificate_pem().as_bytes(), 0o644, (0, 0))?;
     let others = masters.iter().filter(|address| **address != config.control_addr);
     let context = Context {
-        endpoints: [&config.control_addr].into_iter().chain(others).map(|address| format!("https://{address}")).collect(),
+        endpoints: [&config.control_addr]
+            .into_iter()
+            .chain(others)
+            .map(|address| format!("https://{address}"))
+            .collect(),
         identity: Some(OPERATOR_FILE.into()),
         aws: Some(AwsSettings {
             endpoint: format!("https://{}", config.aws_addr),
@@ -97,7 +101,9 @@ async fn access_key(
     match policies.get_policy(GetPolicyRequest { name: name.clone(), ..GetPolicyRequest::default() }).await {
         Ok(_) => {}
         Err(status) if status.code() == Code::NotFound => {
-            policies.put_policy(PutPolicyRequest { name: name.clone(), document: ALLOW_ALL_DOCUMENT.into() }).await?;
+            policies
+                .put_policy(PutPolicyRequest { name: name.clone(), document: ALLOW_ALL_DOCUMENT.into() })
+                .await?;
         }
         Err(status) => return Err(status),
     }

@@ -55,7 +55,10 @@ impl HostOptions {
             return Err(format!("invalid zone '{zone}': use a name such as {DEFAULT_ZONE}").into());
         }
         if let Some(address) = self.address.filter(|ip| ip.is_unspecified() || ip.is_multicast()) {
-            return Err(format!("other hosts cannot connect to {address}: set --address to an address of this host").into());
+            return Err(format!(
+                "other hosts cannot connect to {address}: set --address to an address of this host"
+            )
+            .into());
         }
         table.insert("name".into(), name.into());
         table.insert("zone".into(), zone.into());
@@ -66,7 +69,8 @@ impl HostOptions {
 /// Rejects options that would change one of `keys` in the configuration of a service that has data.
 pub(super) fn check_unchanged(stored: &Table, new: &Table, keys: &[&str]) -> Result<(), Error> {
     for key in keys {
-        if let Some((stored, new)) = stored.get(*key).zip(new.get(*key)).filter(|(stored, new)| stored != new) {
+        if let Some((stored, new)) = stored.get(*key).zip(new.get(*key)).filter(|(stored, new)| stored != new)
+        {
             return Err(format!(
                 "this host is already set up with {key} = {stored}, not {new}: omit the option, or run \
                  `barque uninstall --purge` first"
@@ -81,19 +85,25 @@ pub(super) fn check_unchanged(stored: &Table, new: &Table, keys: &[&str]) -> Res
 pub(super) fn detect_address(masters: &[String]) -> Result<IpAddr, Error> {
     let source_for = |remote: &str| {
         let remote = remote.to_socket_addrs().ok()?.next()?;
-        let any: IpAddr = if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let any: IpAddr =
+            if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         // Connecting a UDP socket selects a route and sends nothing.
         let socket = UdpSocket::bind((any, 0)).ok()?;
         socket.connect(remote).ok()?;
         Some(socket.local_addr().ok()?.ip())
     };
-    if let Some(address) = masters.iter().map(String::as_str).chain([ANY_REMOTE_ADDRESS]).find_map(source_for) {
+    if let Some(address) = masters.iter().map(String::as_str).chain([ANY_REMOTE_ADDRESS]).find_map(source_for)
+    {
         return Ok(address);
     }
-    let addresses = nix::ifaddrs::getifaddrs()?.filter_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip()));
+    let addresses =
+        nix::ifaddrs::getifaddrs()?.filter_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip()));
     match addresses.filter(|ip| !ip.is_loopback() && !ip.is_link_local()).collect::<Vec<_>>().as_slice() {
         [only] => Ok(IpAddr::V4(*only)),
-        _ => Err("failed to determine this host's address, because it has no default route: set --address".into()),
+        _ => {
+            Err("failed to determine this host's address, because it has no default route: set --address"
+                .into())
+        }
     }
 }
 

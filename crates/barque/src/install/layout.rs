@@ -62,7 +62,9 @@ pub(super) fn create_dir(dir: &Path, mode: u32) -> Result<(), Error> {
         return Ok(());
     }
     let created = DirBuilder::new().recursive(true).mode(mode).create(dir);
-    created.and_then(|()| fs::set_permissions(dir, Permissions::from_mode(mode))).map_err(failed_to("create", dir))
+    created
+        .and_then(|()| fs::set_permissions(dir, Permissions::from_mode(mode)))
+        .map_err(failed_to("create", dir))
 }
 
 /// Atomically replaces a file. `owner` is a user ID and a group ID.
@@ -125,7 +127,9 @@ pub(super) fn set_aside(data_dir: &Path) -> Result<PathBuf, Error> {
     let target = data_dir.join(format!("{PREVIOUS_PREFIX}{time}"));
     let entries = entries(data_dir)?;
     create_dir(&target, 0o700)?;
-    for entry in entries.iter().filter(|entry| !entry.file_name().to_string_lossy().starts_with(PREVIOUS_PREFIX)) {
+    for entry in
+        entries.iter().filter(|entry| !entry.file_name().to_string_lossy().starts_with(PREVIOUS_PREFIX))
+    {
         fs::rename(entry.path(), target.join(entry.file_name())).map_err(failed_to("move", &entry.path()))?;
     }
     report(&format!("Moved data that is no longer in use to {}.", target.display()));
@@ -143,8 +147,12 @@ pub(super) fn remove_dir(dir: &Path) -> Result<(), Error> {
         }
     }
     let mounts = procfs::process::Process::myself()?.mountinfo()?;
-    if let Some(mount) = mounts.iter().find(|mount| mount.mount_point.starts_with(&dir) && mount.mount_point != dir) {
-        return Err(format!("failed to unmount {}: unmount it and try again", mount.mount_point.display()).into());
+    if let Some(mount) =
+        mounts.iter().find(|mount| mount.mount_point.starts_with(&dir) && mount.mount_point != dir)
+    {
+        return Err(
+            format!("failed to unmount {}: unmount it and try again", mount.mount_point.display()).into()
+        );
     }
     for entry in entries(&dir)? {
         let (path, is_dir) = (entry.path(), entry.file_type().is_ok_and(|kind| kind.is_dir()));

@@ -72,13 +72,17 @@ fn has_data(data_dir: &Path) -> bool {
 }
 
 fn parse(table: &Table) -> Result<ServerConfig, Error> {
-    table.clone().try_into().map_err(|error| format!("{}: {error}", Service::Master.config_file().display()).into())
+    table
+        .clone()
+        .try_into()
+        .map_err(|error| format!("{}: {error}", Service::Master.config_file().display()).into())
 }
 
 /// Returns the gRPC addresses of all masters that a master's host knows, including its own.
 pub(super) fn known_masters(config: &ServerConfig) -> Vec<String> {
     let initial = config.masters.iter().map(|master| master.control_addr.clone());
-    let configured: Vec<String> = [config.control_addr.clone()].into_iter().chain(initial).chain(config.join.clone()).collect();
+    let configured: Vec<String> =
+        [config.control_addr.clone()].into_iter().chain(initial).chain(config.join.clone()).collect();
     known_masters::read(&config.data_dir, &configured)
 }
 
@@ -97,7 +101,9 @@ fn configure(mut base: Table, options: &HostOptions, masters: &[String]) -> Resu
     options.apply(&mut base, Stored::installed(Service::Agent)?.as_ref())?;
     if options.address.is_some() || !base.contains_key("raft_addr") {
         let ip = options.address.map_or_else(|| host::detect_address(masters), Ok)?;
-        base.extend(PORTS.map(|(key, port)| (key.to_owned(), Value::from(SocketAddr::new(ip, port).to_string()))));
+        base.extend(
+            PORTS.map(|(key, port)| (key.to_owned(), Value::from(SocketAddr::new(ip, port).to_string()))),
+        );
     }
     base.entry("data_dir").or_insert(Service::Master.default_data_dir().into());
     base.entry("authority").or_insert(CA_FILE.into());
@@ -109,7 +115,10 @@ fn check_no_unknown_data() -> Result<(), Error> {
     let dir = Service::Master.default_data_dir();
     if has_data(Path::new(dir)) {
         let file = Service::Master.config_file().display();
-        return Err(format!("{dir} holds a master's data: restore {file}, or run `barque uninstall --purge`").into());
+        return Err(format!(
+            "{dir} holds a master's data: restore {file}, or run `barque uninstall --purge`"
+        )
+        .into());
     }
     Ok(())
 }
@@ -117,13 +126,16 @@ fn check_no_unknown_data() -> Result<(), Error> {
 impl MasterPlan {
     /// Plans the first master of a new installation, or the completion or resumption of an earlier one.
     pub(super) fn first(options: &HostOptions, checks: &mut Preflight) -> Result<Self, Error> {
-        let is_obsolete = |old: &Existing| old.is_uninstalled && (Path::new(LEFT_MARKER).exists() || !old.has_data());
+        let is_obsolete =
+            |old: &Existing| old.is_uninstalled && (Path::new(LEFT_MARKER).exists() || !old.has_data());
         let (table, ca, obsolete_dir) = match Existing::read()? {
             Some(old) if is_obsolete(&old) => (new_installation(options)?, None, Some(old.config.data_dir)),
             Some(old) if !old.is_uninstalled && !old.config.join.is_empty() => {
-                return Err("this host has joined an existing installation as a master: run `barque join-token` \
+                return Err(
+                    "this host has joined an existing installation as a master: run `barque join-token` \
                             to add hosts to it, or `barque uninstall` to leave it"
-                    .into());
+                        .into(),
+                );
             }
             // A run that failed before the first start may have used a wrong name or address.
             Some(old) if !old.has_data() && old.config.masters.len() == 1 => {
@@ -132,7 +144,9 @@ impl MasterPlan {
             Some(old) => {
                 let table = configure(old.table.clone(), options, &[])?;
                 host::check_unchanged(&old.table, &table, &IDENTIFYING_KEYS)?;
-                let ca = old.ca()?.ok_or("this master's CA file is missing: restore it, or run `barque uninstall --purge`")?;
+                let ca = old.ca()?.ok_or(
+                    "this master's CA file is missing: restore it, or run `barque uninstall --purge`",
+                )?;
                 (table, Some(ca), None)
             }
             None => {
@@ -147,16 +161,23 @@ impl MasterPlan {
     }
 
     /// Plans a master that joins the installation of `token`, or is already its member.
-    pub(super) async fn joining(options: &HostOptions, token: &JoinToken, checks: &mut Preflight) -> Result<Self, Error> {
+    pub(super) async fn joining(
+        options: &HostOptions,
+        token: &JoinToken,
+        checks: &mut Preflight,
+    ) -> Result<Self, Error> {
         let existing = Existing::read()?;
-        let own_ca = existing.as_ref().map(Existing::ca).transpose()?.flatten().filter(|ca| token.matches_ca(ca));
+        let own_ca =
+            existing.as_ref().map(Existing::ca).transpose()?.flatten().filter(|ca| token.matches_ca(ca));
         let is_foreign = |old: &&Existing| old.is_uninstalled && own_ca.is_none();
         let reused = existing.as_ref().filter(|old| !is_foreign(old));
         if existing.is_none() {
             check_no_unknown_data()?;
         }
-        let mut table = configure(reused.map(|old| old.table.clone()).unwrap_or_default(), options, token.masters())?;
-        let seeds = [token.masters(), &reused.map(|old| known_masters(&old.config)).unwrap_or_default()].concat();
+        let mut table =
+            configure(reused.map(|old| old.table.clone()).unwrap_or_default(), options, token.masters())?;
+        let seeds =
+            [token.masters(), &reused.map(|old| known_masters(&old.config)).unwrap_or_default()].concat();
         let ca = match own_ca {
             Some(ca) if reused.is_some_and(|old| !old.is_uninstalled) => ca,
             Some(_) | None => {
@@ -174,7 +195,9 @@ impl MasterPlan {
             Err(error) => return Err(no_quorum(error)),
         };
         let is_member = |name: &str| status.masters.iter().any(|master| master.name == name);
-        let is_current = |old: &&Existing| is_member(&old.config.name) && old.cluster_id().as_ref() == Some(&status.cluster_id);
+        let is_current = |old: &&Existing| {
+            is_member(&old.config.name) && old.cluster_id().as_ref() == Some(&status.cluster_id)
+        };
         let current = reused.filter(is_current);
         let masters = addresses(&status);
         if let Some(old) = current {
@@ -187,7 +210,8 @@ impl MasterPlan {
             table.retain(|key, _| !["masters", "cluster_id", "join_token"].contains(&key));
             let others = masters.iter().filter(|address| **address != own.control_addr);
             table.insert("join".into(), others.cloned().collect::<Vec<_>>().into());
-            let peers = status.masters.iter().filter(|master| master.role == "LEADER" && master.name != own.name);
+            let peers =
+                status.masters.iter().filter(|master| master.role == "LEADER" && master.name != own.name);
             checks.raft_ports(peers.map(|master| master.raft.as_str())).await;
         }
         let config = parse(&table)?;
@@ -217,7 +241,8 @@ impl MasterPlan {
         let group = self.install()?;
         let (config, admin) = (&self.config, Admin::new(&self.ca, &self.config.name)?);
         let own = [config.control_addr.clone()];
-        let goal = format!("join a quorum (the other masters must be able to connect to {})", config.raft_addr);
+        let goal =
+            format!("join a quorum (the other masters must be able to connect to {})", config.raft_addr);
         let goal = if config.masters.len() == 1 { "start" } else { &goal };
         let mut status = Service::Master.wait_until(goal, async || admin.status(&own).await).await?;
         let deadline = Instant::now() + PROMOTION_TIMEOUT;
@@ -234,7 +259,8 @@ impl MasterPlan {
         if config.masters.len() == 1 && config.cluster_id.is_some() {
             self.finish_bootstrap(&admin, group).await?;
         }
-        let is_voter = status.masters.iter().any(|master| master.name == config.name && membership::is_voter(master));
+        let is_voter =
+            status.masters.iter().any(|master| master.name == config.name && membership::is_voter(master));
         report(&format!(
             "Master {} is ready at {} in zone {}, as a {}.\n{}",
             config.name,
@@ -254,7 +280,8 @@ impl MasterPlan {
         if let Some(dir) = &self.obsolete_dir {
             Service::Master.stop()?;
             layout::create_dir(dir, 0o700)?;
-            std::os::unix::fs::chown(dir, Some(user), Some(group)).map_err(layout::failed_to("change the owner of", dir))?;
+            std::os::unix::fs::chown(dir, Some(user), Some(group))
+                .map_err(layout::failed_to("change the owner of", dir))?;
             let previous = layout::set_aside(dir)?;
             for file in [ca_file, Service::Master.config_file()] {
                 let name = file.file_name().unwrap_or_default();
@@ -275,7 +302,8 @@ impl MasterPlan {
     /// master that has lost its disk could bootstrap a second Raft cluster instead of rejoining.
     async fn finish_bootstrap(&self, admin: &Admin, group: u32) -> Result<(), Error> {
         let channel = admin.channel(&self.config.control_addr)?;
-        let failed = |status: tonic::Status| format!("failed to set up the installation: {}", status.message());
+        let failed =
+            |status: tonic::Status| format!("failed to set up the installation: {}", status.message());
         let mut masters = MastersClient::new(channel.clone());
         masters.raise_feature_level(RaiseFeatureLevelRequest::default()).await.map_err(failed)?;
         let cluster = CreateClusterRequest { name: "default".into(), ..CreateClusterRequest::default() };
@@ -301,12 +329,18 @@ fn with_initial_member(mut table: Table) -> Result<Table, Error> {
 
 /// Rejects setting aside the data of a master that has a quorum in another Raft cluster with the same CA, such
 /// as the original of a restored copy.
-async fn check_not_serving(admin: &Admin, existing: Option<&Existing>, joined: &GetStatusResponse) -> Result<(), Error> {
+async fn check_not_serving(
+    admin: &Admin,
+    existing: Option<&Existing>,
+    joined: &GetStatusResponse,
+) -> Result<(), Error> {
     let is_other = |old: &&Existing| old.cluster_id().is_some_and(|id| id != joined.cluster_id);
     if let Some(old) = existing.filter(is_other)
         && admin.status(std::slice::from_ref(&old.config.control_addr)).await.is_ok()
     {
-        return Err("this host is a working master of another Raft cluster: run `barque uninstall` first".into());
+        return Err(
+            "this host is a working master of another Raft cluster: run `barque uninstall` first".into()
+        );
     }
     Ok(())
 }

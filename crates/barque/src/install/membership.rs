@@ -21,7 +21,8 @@ fn voters(masters: &[Master]) -> usize {
 ///
 /// Returns an error if another member has the name or the address.
 pub(super) fn find<'a>(masters: &'a [Master], own: &MasterConfig) -> Result<Option<&'a Master>, Error> {
-    let Some(member) = masters.iter().find(|member| member.name == own.name || member.raft == own.raft_addr) else {
+    let Some(member) = masters.iter().find(|member| member.name == own.name || member.raft == own.raft_addr)
+    else {
         return Ok(None);
     };
     let Master { name, raft, .. } = member;
@@ -51,17 +52,40 @@ pub(super) fn is_promotion_pending(masters: &[Master]) -> bool {
         let has_voter = masters.iter().any(|voter| is_voter(voter) && voter.zone == learner.zone);
         voters < FAULT_TOLERANT_VOTERS || has_one_zone || !has_voter
     };
-    let candidates = masters.iter().filter(|master| !is_voter(master) && !master.non_voter && is_needed(master));
+    let candidates =
+        masters.iter().filter(|master| !is_voter(master) && !master.non_voter && is_needed(master));
     voters < 7 && candidates.count() > voters % 2
 }
 
-/// Describes how many failures the masters tolerate.
+/// Describes how many failures the masters tolerate, and what reduces that number.
 pub(super) fn describe_tolerance(masters: &[Master]) -> String {
+    let mut text = describe_voters(masters);
+    for master in masters.iter().filter(|master| is_voter(master) && !master.reachable) {
+        text += &format!("\nMaster {} is currently unreachable.", master.name);
+    }
+    let has_majority = |zone: &&String| {
+        2 * masters.iter().filter(|master| is_voter(master) && master.zone == **zone).count()
+            > voters(masters)
+    };
+    if let Some(zone) = masters.iter().map(|master| &master.zone).find(has_majority)
+        && voters(masters) >= FAULT_TOLERANT_VOTERS
+        && masters.iter().any(|master| master.zone != *zone)
+    {
+        text += &format!("\nZone {zone} has a majority of the voters, so its loss is not tolerated.");
+    }
+    text
+}
+
+fn describe_voters(masters: &[Master]) -> String {
     let (voters, missing) = (voters(masters), FAULT_TOLERANT_VOTERS.saturating_sub(masters.len()));
     match voters.saturating_sub(1) / 2 {
-        0 if missing > 0 => format!("The installation tolerates no master failure: add {missing} more for that."),
+        0 if missing > 0 => {
+            format!("The installation tolerates no master failure: add {missing} more for that.")
+        }
         0 => "The installation tolerates no master failure: see `barque status`.".to_owned(),
-        failures => format!("The installation has {voters} voting masters and tolerates the failure of {failures}."),
+        failures => {
+            format!("The installation has {voters} voting masters and tolerates the failure of {failures}.")
+        }
     }
 }
 
@@ -92,11 +116,20 @@ mod tests {
     }
 
     #[test]
+    fn reports_a_zone_with_a_majority() {
+        assert!(describe_tolerance(&members("a a b c+")).contains("Zone a has a majority"));
+        for balanced in ["a b c", "a a a", "a b+"] {
+            assert!(!describe_tolerance(&members(balanced)).contains("Zone"), "{balanced}");
+        }
+    }
+
+    #[test]
     fn rejects_the_name_or_address_of_another_member() {
         let masters = members("a b");
         let find = |name: &str, raft_addr: &str| {
             let (zone, control_addr, aws_addr) = Default::default();
-            let own = MasterConfig { name: name.into(), raft_addr: raft_addr.into(), zone, control_addr, aws_addr };
+            let own =
+                MasterConfig { name: name.into(), raft_addr: raft_addr.into(), zone, control_addr, aws_addr };
             find(&masters, &own).map(|member| member.is_some()).map_err(|error| error.to_string())
         };
         assert_eq!(find("m1", "10.0.0.1:7020"), Ok(true));

@@ -122,7 +122,11 @@ impl Service {
     /// # Errors
     ///
     /// Returns the last cause and the end of the service's log if the service keeps exiting or times out.
-    pub(super) async fn wait_until<T>(self, goal: &str, check: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+    pub(super) async fn wait_until<T>(
+        self,
+        goal: &str,
+        check: impl AsyncFn() -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let restarts = || self.property("NRestarts").parse::<u32>().unwrap_or_default();
         let (deadline, initial_restarts) = (Instant::now() + READY_TIMEOUT, restarts());
         let cause = loop {
@@ -140,7 +144,8 @@ impl Service {
             tokio::time::sleep(POLL_INTERVAL).await;
         };
         let unit = self.unit();
-        let log = run("journalctl", &["--unit", unit, "--lines", "10", "--output", "cat"]).unwrap_or_default();
+        let log =
+            run("journalctl", &["--unit", unit, "--lines", "10", "--output", "cat"]).unwrap_or_default();
         Err(format!(
             "{unit} failed to {goal}: {cause}\nThe end of its log:\n{log}\nCorrect the cause and repeat this \
              command, or run `barque uninstall`."
@@ -180,7 +185,10 @@ pub(super) fn create_user() -> Result<(u32, u32), Error> {
     }
     if User::from_name(USER)?.is_none() {
         let (home, shell) = (STATE_DIR, "/usr/sbin/nologin");
-        run("useradd", &["--system", "--gid", USER, "--no-create-home", "--home-dir", home, "--shell", shell, USER])?;
+        run(
+            "useradd",
+            &["--system", "--gid", USER, "--no-create-home", "--home-dir", home, "--shell", shell, USER],
+        )?;
     }
     let ids = User::from_name(USER)?.zip(Group::from_name(USER)?);
     let (user, group) = ids.ok_or("failed to look up the new user barque")?;
@@ -203,7 +211,9 @@ fn install_binary() -> Result<&'static str, Error> {
     let current = std::env::current_exe()?;
     let is_current = |path: &&str| Path::new(path).canonicalize().is_ok_and(|path| path == current);
     let is_system_wide = current.starts_with("/usr") || current.starts_with("/opt");
-    if let Some(path) = [PACKAGED_BINARY, LOCAL_BINARY].into_iter().find(is_current).filter(|_| is_system_wide) {
+    if let Some(path) =
+        [PACKAGED_BINARY, LOCAL_BINARY].into_iter().find(is_current).filter(|_| is_system_wide)
+    {
         return Ok(path);
     }
     let target = Path::new(LOCAL_BINARY);
@@ -228,7 +238,8 @@ pub(super) fn remove_binary() -> Result<(), Error> {
 /// Runs a system tool and returns its trimmed output.
 fn run(program: &str, arguments: &[&str]) -> Result<String, Error> {
     // `su` without `-` omits the directories of `useradd`.
-    let path = format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", std::env::var("PATH").unwrap_or("/usr/bin".into()));
+    let path =
+        format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", std::env::var("PATH").unwrap_or("/usr/bin".into()));
     let output = Command::new(program).args(arguments).env("PATH", path).stdin(Stdio::null()).output();
     let output = output.map_err(|error| format!("failed to run {program}: {error}"))?;
     if !output.status.success() {
@@ -245,7 +256,10 @@ mod tests {
     #[test]
     fn units_start_the_installed_binary_with_the_installed_configuration() {
         for (service, command) in [(Service::Master, "server"), (Service::Agent, "agent")] {
-            let line = format!("\nExecStart={LOCAL_BINARY} {command} --config {}\n", service.config_file().display());
+            let line = format!(
+                "\nExecStart={LOCAL_BINARY} {command} --config {}\n",
+                service.config_file().display()
+            );
             assert!(service.unit_text(LOCAL_BINARY).contains(&line), "{line}");
         }
     }

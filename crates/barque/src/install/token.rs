@@ -38,7 +38,9 @@ impl TokenSource {
     /// Returns the token, which must be for `role` and name at least one master.
     pub(super) fn read(&self, role: Role) -> Result<JoinToken, Error> {
         let text = match (&self.token_file, self.token.as_deref()) {
-            (Some(file), _) => std::fs::read_to_string(file).map_err(super::layout::failed_to("read", file))?,
+            (Some(file), _) => {
+                std::fs::read_to_string(file).map_err(super::layout::failed_to("read", file))?
+            }
             (None, Some("-") | None) => secret::read("Join token")?,
             (None, Some(token)) => token.to_owned(),
         };
@@ -59,7 +61,9 @@ fn parse(text: &str, role: Role) -> Result<JoinToken, Error> {
         .into());
     }
     if token.masters().is_empty() {
-        return Err("this token has no master addresses: run `barque join-token` on a master to get one".into());
+        return Err(
+            "this token has no master addresses: run `barque join-token` on a master to get one".into()
+        );
     }
     Ok(token)
 }
@@ -94,12 +98,15 @@ pub(crate) struct JoinTokenOptions {
 
 /// Runs `barque join-token`.
 pub(super) async fn print(options: &JoinTokenOptions) -> Result<(), Error> {
-    let config = options.of.read().map_err(|error| format!("{error}; run this command as root on a master"))?;
-    let ca = authority::read(config.authority.as_deref().ok_or("this master has no CA, so it needs no tokens")?)?;
+    let config =
+        options.of.read().map_err(|error| format!("{error}; run this command as root on a master"))?;
+    let ca =
+        authority::read(config.authority.as_deref().ok_or("this master has no CA, so it needs no tokens")?)?;
     let known = master::known_masters(&config);
     // Without a quorum, the token still works once the masters are back.
     let status = Admin::new(&ca, &config.name)?.status(&known).await;
-    let masters = status.map_or(known, |status| status.masters.into_iter().map(|master| master.grpc).collect());
+    let masters =
+        status.map_or(known, |status| status.masters.into_iter().map(|master| master.grpc).collect());
     let role = if options.master { Role::Master } else { Role::Agent };
     let token = issue(&ca, role, options.hours, &masters);
     let line = if options.quiet { token.to_string() } else { command(&token) };
@@ -123,7 +130,12 @@ pub(super) fn print_join_commands(ca: &CertificateAuthority, masters: &[String])
 }
 
 /// Issues a token that is valid for `hours`, or for the role's default period.
-pub(super) fn issue(ca: &CertificateAuthority, role: Role, hours: Option<u32>, masters: &[String]) -> JoinToken {
+pub(super) fn issue(
+    ca: &CertificateAuthority,
+    role: Role,
+    hours: Option<u32>,
+    masters: &[String],
+) -> JoinToken {
     let lifetime = |default| Duration::from_secs(u64::from(hours.unwrap_or(default)) * 60 * 60);
     let token = if role == Role::Master {
         JoinToken::for_masters(ca, lifetime(MASTER_TOKEN_HOURS))

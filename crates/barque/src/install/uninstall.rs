@@ -51,7 +51,10 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
         remove_instance(config).await?;
     }
     Service::Master.remove()?;
-    let data_dirs = master.map(|master| master.config.data_dir).into_iter().chain(agent.map(|(config, _)| config.data_dir));
+    let data_dirs = master
+        .map(|master| master.config.data_dir)
+        .into_iter()
+        .chain(agent.map(|(config, _)| config.data_dir));
     let data_dirs: Vec<PathBuf> = data_dirs.collect();
     if options.purge {
         purge(data_dirs)?;
@@ -74,7 +77,10 @@ fn tolerate<T>(result: Result<T, Error>, is_forced: bool) -> Result<Option<T>, E
             warn(&error.to_string());
             Ok(None)
         }
-        Err(error) => Err(format!("{error}\nThis host is still installed. To uninstall it anyway, pass --force.").into()),
+        Err(error) => {
+            Err(format!("{error}\nThis host is still installed. To uninstall it anyway, pass --force.")
+                .into())
+        }
     }
 }
 
@@ -96,7 +102,14 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
     if own.is_empty() {
         return Ok(true);
     }
-    let Some(successor) = others.iter().filter(|master| !master.non_voter).max_by_key(|master| master.reachable) else {
+    let own_address = std::slice::from_ref(&existing.config.control_addr);
+    if !Service::Master.is_active() && admin.status(own_address).await.is_ok() {
+        warn(&format!("master {name} stays a member, because it runs outside this host's service"));
+        return Ok(false);
+    }
+    let Some(successor) =
+        others.iter().filter(|master| !master.non_voter).max_by_key(|master| master.reachable)
+    else {
         warn(&format!("{name} is the last master: the installation is unavailable from now on"));
         return Ok(false);
     };
@@ -109,7 +122,8 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
     let removed = client.remove_master(RemoveMasterRequest { name: name.clone() }).await;
     // A leader that removes itself may fail to respond, so the other masters have the last word.
     let addresses: Vec<String> = others.into_iter().map(|master| master.grpc).collect();
-    let remaining = admin.status(&addresses).await.ok().filter(|status| !status.masters.iter().any(is_member));
+    let remaining =
+        admin.status(&addresses).await.ok().filter(|status| !status.masters.iter().any(is_member));
     let Some(remaining) = remaining else {
         return removed.map(|_| true).map_err(|status| failed(status.message()).into());
     };
@@ -117,7 +131,10 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
     if let Some(responder) = remaining.masters.iter().find(|master| master.name == remaining.answered_by)
         && let Err(status) = credentials::delete_user(admin.channel(&responder.grpc)?, name).await
     {
-        warn(&format!("failed to delete this master's administrator (see `barque user ls`): {}", status.message()));
+        warn(&format!(
+            "failed to delete this master's administrator (see `barque user ls`): {}",
+            status.message()
+        ));
     }
     Ok(true)
 }
@@ -130,9 +147,17 @@ async fn remove_instance(config: &AgentFile) -> Result<(), Error> {
         Ok(count) => report(&format!("Removed the containers of {count} tasks.")),
         Err(error) => warn(&format!("failed to remove the containers: {error}")),
     }
-    if let Some(credentials) = agent::read_credentials(config) {
-        let (masters, id) = (known_masters::read(&config.data_dir, &config.masters), credentials.identity().name());
-        match registration::deregister(&masters, &Security::from_credentials(&credentials)?.with_proxy(config.proxy())).await {
+    // The certificate in a copied directory belongs to the original, which must stay registered.
+    let is_copy = config.agent_config().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent));
+    if let Some(credentials) = agent::read_credentials(config).filter(|_| !is_copy) {
+        let (masters, id) =
+            (known_masters::read(&config.data_dir, &config.masters), credentials.identity().name());
+        match registration::deregister(
+            &masters,
+            &Security::from_credentials(&credentials)?.with_proxy(config.proxy()),
+        )
+        .await
+        {
             Ok(()) => report(&format!("Deregistered instance {id}.")),
             Err(error) => warn(&format!(
                 "failed to deregister the instance ({error}): run `barque instance deregister {id} --force` on a master"
@@ -153,11 +178,11 @@ async fn remove_instance(config: &AgentFile) -> Result<(), Error> {
 /// Returns whether an agent or a shim runs in this network namespace, such as those of `barque dev`.
 fn has_other_agent() -> bool {
     let namespace = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/net")).ok();
-    let is_agent = |arguments: Vec<String>| {
-        matches!(arguments.as_slice(), [binary, role, ..] if binary.contains("barque") && (role == "agent" || role == "oci-shim"))
-    };
+    let is_agent = |arguments: Vec<String>| matches!(arguments.as_slice(), [binary, role, ..] if binary.contains("barque") && (role == "agent" || role == "oci-shim"));
     let mut processes = procfs::process::all_processes().into_iter().flatten().flatten();
-    processes.any(|process| process.cmdline().is_ok_and(is_agent) && namespace(&process.pid.to_string()) == namespace("self"))
+    processes.any(|process| {
+        process.cmdline().is_ok_and(is_agent) && namespace(&process.pid.to_string()) == namespace("self")
+    })
 }
 
 /// Returns the files in `/etc/barque` that the installer creates. The configurations come last, so that a

@@ -35,7 +35,10 @@ pub(super) async fn run(operations: &Operations, security: &Security, has_key: b
 
 /// Records the addresses of the masters whenever they change, for the commands that run on this host. Never
 /// returns.
-pub(super) async fn record_masters(data_dir: &std::path::Path, replica: &barque_replica::Replica) -> Infallible {
+pub(super) async fn record_masters(
+    data_dir: &std::path::Path,
+    replica: &barque_replica::Replica,
+) -> Infallible {
     let mut recorded = Vec::new();
     loop {
         let members = replica.consensus().status().members;

@@ -62,10 +62,12 @@ impl RegistrationService for Registrations {
             self.operations.audit_non_principal_call("", source, "barque:GetRegistration", "Unauthenticated");
             return Err(Status::unauthenticated(error.to_string()));
         }
-        let cluster = ClusterName::new(&cluster).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let cluster =
+            ClusterName::new(&cluster).map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.wait_for_current_state().await?;
         let replica = self.operations.replica();
-        let masters = replica.consensus().status().members.into_values().map(|node| node.control_addr).collect();
+        let masters =
+            replica.consensus().status().members.into_values().map(|node| node.control_addr).collect();
         Ok(Response::new(replica.with_state(|state| {
             let conflicting = state.instances().find(|other| {
                 other.connected && other.cluster == cluster && other.name == name && Some(other.id) != own
@@ -79,7 +81,10 @@ impl RegistrationService for Registrations {
         })))
     }
 
-    async fn deregister(&self, request: Request<DeregisterRequest>) -> Result<Response<DeregisterResponse>, Status> {
+    async fn deregister(
+        &self,
+        request: Request<DeregisterRequest>,
+    ) -> Result<Response<DeregisterResponse>, Status> {
         let Some((id, false)) = certified_instance(&request) else {
             return Err(Status::unauthenticated("deregistration requires the instance's valid certificate"));
         };
@@ -88,7 +93,8 @@ impl RegistrationService for Registrations {
         let cluster = self.operations.replica().with_state(|state| Some(state.instance(id)?.cluster.clone()));
         if let Some(cluster) = cluster {
             let (caller, instance) = (Caller { principal: format!("barque:agent/{id}") }, id.to_string());
-            let result = self.operations.deregister_instance(&caller, Some(cluster.as_str()), &instance, true);
+            let result =
+                self.operations.deregister_instance(&caller, Some(cluster.as_str()), &instance, true);
             result.await.map_err(|error| Status::unavailable(error.to_string()))?;
             let action = "ecs:DeregisterContainerInstance";
             self.operations.audit_non_principal_call(&format!("agent/{id}"), source, action, "OK");

@@ -74,8 +74,13 @@ pub async fn check_overlay(config: &BridgeConfig) -> Result<OverlayStatus, Netwo
     let Some((network, hosts)) = current else { return Ok(OverlayStatus::Available(BTreeMap::new())) };
     let receiver = match port {
         Some(port) => Ok((port, VXLAN_HEADER_BYTES)),
-        None => rustix::net::socket_with(AddressFamily::PACKET, SocketType::RAW, SocketFlags::CLOEXEC, Some(eth::ARP))
-            .map(|socket| (socket, 0)),
+        None => rustix::net::socket_with(
+            AddressFamily::PACKET,
+            SocketType::RAW,
+            SocketFlags::CLOEXEC,
+            Some(eth::ARP),
+        )
+        .map(|socket| (socket, 0)),
     };
     let receiver = receiver.map_err(|errno| NetworkError::Probe(errno.into()))?;
     let senders = open_senders(&hosts).map_err(NetworkError::Probe)?;
@@ -91,7 +96,8 @@ fn peer_lists(config: &BridgeConfig) -> Vec<(Ipv4Net, Vec<Ipv4Addr>)> {
         let hosts: Vec<Ipv4Addr> = text.lines().filter_map(|line| line.parse().ok()).collect();
         Some((entry.metadata().ok()?.modified().ok()?, (network, hosts)))
     };
-    let mut lists: Vec<_> = fs::read_dir(&config.state).into_iter().flatten().flatten().filter_map(read).collect();
+    let mut lists: Vec<_> =
+        fs::read_dir(&config.state).into_iter().flatten().flatten().filter_map(read).collect();
     lists.sort();
     lists.into_iter().map(|(_, list)| list).collect()
 }
@@ -142,7 +148,10 @@ fn probe(
             for (peer, socket) in senders {
                 if has_packet && buffer[*offset..].starts_with(&mac(peer)) {
                     results.insert(*peer, PeerReachability::Replied);
-                } else if socket.take_error()?.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
+                } else if socket
+                    .take_error()?
+                    .is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+                {
                     results.insert(*peer, PeerReachability::PortClosed);
                 }
             }

@@ -99,13 +99,16 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
     let states = [StateDir::new(), StateDir::new()];
     create_link(hosts[0].pid(), hosts[1].pid()).await;
     let shell = async |number: usize, script: &'static str| {
-        let run = move || async move { Command::new("sh").args(["-ec", script]).status().map_err(setup_failed) };
+        let run =
+            move || async move { Command::new("sh").args(["-ec", script]).status().map_err(setup_failed) };
         assert!(run_in_netns_of(hosts[number].pid(), run).await.unwrap().success(), "{script}");
     };
     let check = async |number: usize| {
         let config = BridgeConfig { state: states[number].path().to_owned(), ..BridgeConfig::default() };
         std::fs::write(config.state.join("bqn0abe000016.peers"), "192.0.2.1\n192.0.2.2\n").unwrap();
-        run_in_netns_of(hosts[number].pid(), move || async move { check_overlay(&config).await }).await.unwrap()
+        run_in_netns_of(hosts[number].pid(), move || async move { check_overlay(&config).await })
+            .await
+            .unwrap()
     };
     let expected = |peer: usize, result| OverlayStatus::Available(BTreeMap::from([(HOSTS[peer], result)]));
 

@@ -38,7 +38,11 @@ pub(crate) fn remove_rules(table: &str, names: &[String]) -> io::Result<()> {
         let handle = find_attr(rule, NFTA_RULE_HANDLE).and_then(<[u8]>::first_chunk);
         if let (true, Some(chain), Some(handle)) = (is_ours, text(rule, NFTA_RULE_CHAIN), handle) {
             let mut request = transaction.request().op_delrule_do(&header(INET4));
-            request.encode().push_table(&table_name).push_chain(chain).push_handle(u64::from_be_bytes(*handle));
+            request
+                .encode()
+                .push_table(&table_name)
+                .push_chain(chain)
+                .push_handle(u64::from_be_bytes(*handle));
         }
     }
     transaction.commit()
