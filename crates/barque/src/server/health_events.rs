@@ -24,7 +24,10 @@ pub(super) async fn run(replica: &Replica, name: &str) -> Infallible {
     let (mut tracker, mut announced_term, mut unready_since) = (Tracker::default(), None, None);
     let mut had_quorum = false;
     loop {
-        let (current, health, now) = (*leadership.borrow_and_update(), replica.health(), Instant::now());
+        // A separate statement releases the channel's read lock, which `health` takes too. Taking it twice
+        // deadlocks if the leader changes in between.
+        let current = *leadership.borrow_and_update();
+        let (health, now) = (replica.health(), Instant::now());
         if health.has_quorum {
             let mut events = Vec::new();
             let is_recording = current.is_local && replica.supports_master_events();
