@@ -1,8 +1,8 @@
 //! Joins a new master to an existing cluster and determines the cluster ID.
 
 use super::ServerConfig;
-use crate::authority;
 use crate::error::Error;
+use crate::{authority, known_masters, systemd};
 use barque_identity::{JoinToken, Security, fetch_ca};
 use barque_proto::peer::v1::peer_service_client::PeerServiceClient;
 use barque_proto::peer::v1::{GetReleaseRequest, JoinClusterRequest};
@@ -43,6 +43,7 @@ pub(super) async fn ensure_ca_file(config: &ServerConfig) -> Result<(), Error> {
         );
     }
     let token = JoinToken::parse(token)?;
+    systemd::ready("waiting for a master to send the CA");
     loop {
         match fetch_ca(&config.join, &token).await {
             Ok(ca) => {
@@ -87,8 +88,12 @@ pub(super) async fn cluster_id(config: &ServerConfig, security: &Security) -> Re
     if let Some(owner) = Owner::from_data_dir(&config.data_dir)? {
         return Ok(owner.cluster_id);
     }
+    systemd::ready("waiting for a master to report the cluster ID");
+    // The masters in `join` may all have been replaced since this one first joined.
+    let mut masters = known_masters::read(&config.data_dir, &config.join);
+    masters.retain(|address| *address != config.control_addr);
     loop {
-        for address in &config.join {
+        for address in &masters {
             match call_master(security, address, async |mut client| {
                 client.get_release(GetReleaseRequest::default()).await
             })
@@ -96,7 +101,11 @@ pub(super) async fn cluster_id(config: &ServerConfig, security: &Security) -> Re
             {
                 Ok(response) => return Ok(response.into_inner().cluster_id),
                 Err(status) => {
-                    tracing::warn!(address, %status, "failed to fetch the cluster ID from master")
+                    tracing::warn!(
+                        address,
+                        cause = status.message(),
+                        "failed to fetch the cluster ID from master"
+                    )
                 }
             }
         }
@@ -170,7 +179,9 @@ pub(super) async fn request_membership(
                     tracing::info!(through = address, "joined the cluster");
                     break;
                 }
-                Err(status) => tracing::warn!(address, %status, "failed to join the cluster; retrying"),
+                Err(status) => {
+                    tracing::warn!(address, cause = status.message(), "failed to join the cluster; retrying")
+                }
             }
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
