@@ -91,11 +91,13 @@ mod tests {
         let (sent, is_hung) = (Cell::new(0), Cell::new(false));
         let sent_during = async |intervals: u32| {
             sent.set(0);
-            tokio::time::sleep(interval * intervals).await;
+            // The clock is paused, so this takes no real time.
+            let _ = tokio::time::timeout(interval * intervals, std::future::pending::<()>()).await;
             sent.get()
         };
         let probe = async || {
             while is_hung.get() {
+                // polls: the end of the simulated hang
                 tokio::time::sleep(interval).await;
             }
         };

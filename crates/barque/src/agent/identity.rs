@@ -3,10 +3,12 @@
 use super::AgentFile;
 use crate::error::Error;
 use crate::systemd;
+use barque_agent::FailureLog;
 use barque_identity::{Credentials, IdentityError, JoinToken, Security, enrol, is_loopback, renew};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
+use tokio::time::Instant;
 
 /// Interval between checks for whether renewal is due.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
@@ -44,10 +46,14 @@ pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
     let token = JoinToken::parse(&token)?;
     fs::create_dir_all(&config.data_dir)?;
     systemd::ready("waiting for a master to issue a certificate");
+    let mut failures = FailureLog::default();
     let credentials = loop {
         match enrol(&config.masters, &token, &config.proxy()).await {
             Ok(credentials) => break credentials,
-            Err(error) => tracing::warn!(%error, "failed to enroll; retrying"),
+            Err(error) if failures.is_due("", &error.to_string(), Instant::now()) => {
+                tracing::warn!(%error, "failed to enroll; retrying");
+            }
+            Err(_) => {}
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     };
@@ -59,11 +65,14 @@ pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
 /// Renews the certificate whenever it is due, immediately if it expired while the host was down. Never
 /// returns.
 pub(super) async fn run_rotation(config: &AgentFile, security: &Security) {
+    let mut failures = FailureLog::default();
     while security.is_tls() {
         let delay = match renew_if_due(config, security).await {
             Ok(()) => RENEWAL_CHECK_INTERVAL,
             Err(error) => {
-                tracing::warn!(%error, "failed to renew the certificate; retrying");
+                if failures.is_due("", &error.to_string(), Instant::now()) {
+                    tracing::warn!(%error, "failed to renew the certificate; retrying");
+                }
                 RETRY_BACKOFF
             }
         };

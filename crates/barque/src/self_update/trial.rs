@@ -1,6 +1,7 @@
 //! Runs a new binary in this process's role until it proves that it can reach its peers.
 
 use super::{TRIAL_BINARY_VARIABLE, TrialRole, Update};
+use crate::systemd;
 use std::io::Write;
 use std::process::Stdio;
 use std::time::Duration;
@@ -53,6 +54,7 @@ pub(crate) async fn run(
         .arg("--on-trial")
         .env_remove(role.outcome_variable)
         .env_remove(TRIAL_BINARY_VARIABLE);
+    systemd::detach(command.as_std_mut());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().map_err(TrialError::Spawn)?;
     let outcome = tokio::select! {

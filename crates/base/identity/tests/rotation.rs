@@ -3,8 +3,8 @@
 
 use barque_identity::authorization::AuthorizationLayer;
 use barque_identity::{
-    CertificateAuthority, CertificateIssuer, Clients, Credentials, Identity, JoinToken, Role, Security,
-    enrol, renew, root_cause,
+    CertificateAuthority, CertificateIssuer, Clients, Credentials, Identity, JoinToken, Proxy, Role,
+    Security, enrol, renew, root_cause,
 };
 use barque_proto::agent::v1::IssueCertificateRequest;
 use barque_proto::agent::v1::certificate_service_client::CertificateServiceClient;
@@ -87,7 +87,7 @@ async fn rotation_under_traffic_retires_old_root() {
     }
     let addresses: Vec<String> = masters.iter().map(|(address, _)| address.clone()).collect();
     let first_token = JoinToken::new(&ca, HOUR);
-    let mut agent = enrol(&addresses, &first_token).await.unwrap();
+    let mut agent = enrol(&addresses, &first_token, &Proxy::default()).await.unwrap();
     let agent_security = Security::from_credentials(&agent).unwrap();
     // This client keeps one connection open and never learns the new root.
     let stale_security = Security::from_credentials(&agent).unwrap();
@@ -109,7 +109,9 @@ async fn rotation_under_traffic_retires_old_root() {
                 panic!("step {step}: {}", task.await.unwrap());
             }
         }
-        agent = renew(&addresses, &Credentials::from_pem(&agent.to_pem()).unwrap()).await.unwrap();
+        agent = renew(&addresses, &Credentials::from_pem(&agent.to_pem()).unwrap(), &Proxy::default())
+            .await
+            .unwrap();
         agent_security.replace(&agent).unwrap();
         let ann = ca.issue(&Identity::new(Role::Operator, "ann").unwrap(), &[], HOUR).unwrap();
         operators.push(Security::from_credentials(&ann).unwrap());
@@ -131,6 +133,6 @@ async fn rotation_under_traffic_retires_old_root() {
         assert!(reach(begun, address).await.is_err());
         reach(switched, address).await.unwrap();
     }
-    enrol(&addresses, &first_token).await.unwrap_err();
-    enrol(&addresses, &JoinToken::new(&ca, HOUR)).await.unwrap();
+    enrol(&addresses, &first_token, &Proxy::default()).await.unwrap_err();
+    enrol(&addresses, &JoinToken::new(&ca, HOUR), &Proxy::default()).await.unwrap();
 }

@@ -3,8 +3,8 @@
 
 use barque_identity::authorization::AuthorizationLayer;
 use barque_identity::{
-    CertificateAuthority, CertificateIssuer, Clients, Credentials, Identity, JoinToken, Role, Security,
-    enrol, fetch_ca, renew,
+    CertificateAuthority, CertificateIssuer, Clients, Credentials, Identity, JoinToken, Proxy, Role,
+    Security, enrol, fetch_ca, renew,
 };
 use expect_test::expect;
 use std::collections::BTreeMap;
@@ -59,12 +59,14 @@ async fn agent_joins_with_token_and_keeps_identity_on_renewal() {
     let ca = Arc::new(CertificateAuthority::generate().unwrap());
     let masters = vec!["127.0.0.1:1".to_owned(), master(&ca, Clients::Any).await];
     let token = JoinToken::parse(&JoinToken::new(&ca, HOUR).to_string()).unwrap();
-    let credentials = enrol(&masters, &token).await.unwrap();
+    let credentials = enrol(&masters, &token, &Proxy::default()).await.unwrap();
     assert_eq!((credentials.identity().role(), credentials.identity().name().len()), (Role::Agent, 32));
-    let renewed = renew(&masters, &Credentials::from_pem(&credentials.to_pem()).unwrap()).await.unwrap();
+    let renewed = renew(&masters, &Credentials::from_pem(&credentials.to_pem()).unwrap(), &Proxy::default())
+        .await
+        .unwrap();
     assert_eq!(renewed.identity(), credentials.identity());
     assert_ne!(renewed.to_pem(), credentials.to_pem());
-    let other = enrol(&masters, &token).await.unwrap();
+    let other = enrol(&masters, &token, &Proxy::default()).await.unwrap();
     assert_ne!(other.identity(), credentials.identity());
 }
 
@@ -75,7 +77,8 @@ async fn only_agents_can_renew_expired_certificate() {
     let agent = Identity::new(Role::Agent, "i-7").unwrap();
     let expired = ca.issue(&agent, &[], Duration::ZERO).unwrap();
     assert!(!expired.fresh_period().contains(&SystemTime::now()));
-    let renewed = renew(&masters, &Credentials::from_pem(&expired.to_pem()).unwrap()).await.unwrap();
+    let renewed =
+        renew(&masters, &Credentials::from_pem(&expired.to_pem()).unwrap(), &Proxy::default()).await.unwrap();
     assert_eq!(renewed.identity(), &agent);
     assert!(renewed.fresh_period().contains(&SystemTime::now()));
     let operator = operator(&ca, Duration::ZERO);
@@ -92,7 +95,7 @@ async fn fetching_ca_requires_master_token() {
     assert_eq!(fetched.to_pem(), ca.to_pem());
     let error = fetch_ca(&masters, &for_agents).await.unwrap_err().to_string();
     assert!(error.contains("the join token is for an agent, not for a master"), "{error}");
-    let error = enrol(&masters, &token).await.unwrap_err().to_string();
+    let error = enrol(&masters, &token, &Proxy::default()).await.unwrap_err().to_string();
     assert!(error.contains("the join token is for a master, not for an agent"), "{error}");
     // Changing the prefix does not help, because each kind of token has its own signing key.
     let forged = for_agents.to_string().replace("barque-join-", "barque-master-");
@@ -105,10 +108,14 @@ async fn rejects_expired_foreign_or_truncated_token() {
     let (ca, foreign) =
         (Arc::new(CertificateAuthority::generate().unwrap()), CertificateAuthority::generate().unwrap());
     let masters = vec![master(&ca, Clients::Any).await];
-    let old = enrol(&masters, &JoinToken::new(&ca, Duration::ZERO)).await.unwrap_err().to_string();
+    let old = enrol(&masters, &JoinToken::new(&ca, Duration::ZERO), &Proxy::default())
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(old.contains("the join token has expired"), "{old}");
     // The token's holder trusts another CA, so the handshake fails.
-    let foreign = enrol(&masters, &JoinToken::new(&foreign, HOUR)).await.unwrap_err().to_string();
+    let foreign =
+        enrol(&masters, &JoinToken::new(&foreign, HOUR), &Proxy::default()).await.unwrap_err().to_string();
     assert!(foreign.contains("certificate"), "{foreign}");
     let whole = JoinToken::new(&ca, HOUR).to_string();
     for cut in [&whole[..whole.len() - 9], &whole[3..], "", "barque-join-"] {
@@ -166,12 +173,12 @@ async fn rejects_revoked_identity_with_reason() {
     let address = serve(&security, &ca, Clients::Any).await;
     let masters = [address.clone()];
     let token = JoinToken::new(&ca, HOUR);
-    let agent = enrol(&masters, &token).await.unwrap();
+    let agent = enrol(&masters, &token, &Proxy::default()).await.unwrap();
     let ann = Security::from_credentials(&operator(&ca, HOUR)).unwrap();
     assert!(reaches(&address, &ann).await);
 
     security.revoke(revoked(&agent.identity().to_string()));
-    let error = renew(&masters, &agent).await.unwrap_err().to_string();
+    let error = renew(&masters, &agent, &Proxy::default()).await.unwrap_err().to_string();
     assert!(error.ends_with("was revoked: request a new one"), "{error}");
     assert!(reaches(&address, &ann).await, "other identities should be unaffected");
 

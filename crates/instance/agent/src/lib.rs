@@ -87,6 +87,7 @@ pub use readiness::Readiness;
 pub use registry::{RegistryAuth, RegistryAuthError};
 pub use role::RoleCredentials;
 pub use secret::{Secrets, environment_variables};
+pub use session::FailureLog;
 
 /// The `stoppedReason` of a task that was reported as RUNNING but is no longer known to the checkpoint or the
 /// runtime.

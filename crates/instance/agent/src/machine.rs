@@ -88,7 +88,9 @@ pub(crate) fn attributes(
     for name in config.secrets.capabilities() {
         add(Attribute { name: name.to_owned(), value: None });
     }
-    if let Some(address) = config.address.or_else(|| source_address(&config.masters)) {
+    if let Some(address) =
+        config.address.or_else(|| source_address(&config.security.next_hops(&config.masters)))
+    {
         add(with_value(attribute::ADDRESS, &address.to_string()));
     }
     for name in locator.into_iter().flat_map(EndpointLocator::capabilities) {

@@ -45,7 +45,8 @@ pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentErro
 pub(crate) fn host_address(config: &AgentConfig) -> Ipv4Addr {
     // An address reserved for documentation (RFC 5737) matches only the default route.
     let default_route = || source_address(&["203.0.113.1:9".to_owned()]);
-    let address = config.address.or_else(|| source_address(&config.masters)).or_else(default_route);
+    let next_hops = config.security.next_hops(&config.masters);
+    let address = config.address.or_else(|| source_address(&next_hops)).or_else(default_route);
     address.unwrap_or(Ipv4Addr::LOCALHOST)
 }
 

@@ -225,6 +225,13 @@ impl<S: StateMachine> Consensus<S> {
         self.core.leader_token()
     }
 
+    /// Waits until the Raft core and the state machine have handled their queued work, which needs no quorum.
+    /// Returns immediately if the node has halted.
+    pub async fn ping(&self) {
+        // `halted` reports the cause of a failure.
+        let _ = self.core.raft.with_state_machine(|_| Box::pin(async {})).await;
+    }
+
     /// Waits until the node halts permanently and returns the reason. The process should then exit.
     pub async fn halted(&self) -> Halt {
         self.core.until_halted().await

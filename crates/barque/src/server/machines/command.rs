@@ -42,6 +42,7 @@ impl CommandDriver {
     async fn run(&self, order: &FleetOrder) -> Result<(), CommandError> {
         let (program, arguments) = self.command.split_first().ok_or(CommandError::Empty)?;
         let mut command = Command::new(program);
+        crate::systemd::detach(command.as_std_mut());
         if let Some(Machine { size, zones }) = &order.machine {
             command
                 .env("BARQUE_CPU_UNITS", size.cpu_units.to_string())
