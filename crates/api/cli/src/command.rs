@@ -9,6 +9,7 @@ mod completions;
 mod cp;
 mod events;
 mod exec;
+mod get;
 mod image;
 mod instance;
 mod key;
@@ -78,6 +79,8 @@ pub enum Command {
     /// Manage the alarms that deployments monitor
     #[command(subcommand)]
     Alarm(alarm::Alarm),
+    /// Show the resources of AWS services other than ECS, without their secret values
+    Get(get::Get),
     /// Manage the tags of any resource with an ARN
     #[command(subcommand)]
     Tag(tag::Tag),
@@ -142,6 +145,7 @@ impl Command {
             Self::Network(command) => command.run().await.map(success),
             Self::SecurityGroup(command) => command.run().await.map(success),
             Self::Alarm(command) => command.run().await.map(success),
+            Self::Get(command) => command.run().await.map(success),
             Self::Tag(command) => command.run().await.map(success),
             Self::Setting(command) => command.run().await.map(success),
             Self::Run(command) => command.run().await,

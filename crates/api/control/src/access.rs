@@ -197,6 +197,10 @@ const CALLS: &[(&str, &[Rule])] = &[
     ),
     ("Alarms/ListAlarms", &[Rule::reads("barque:ListAlarms", &[])]),
     ("Alarms/SetAlarmState", &[Rule::changes("barque:SetAlarmState", &[]).with_audit_resources(NAMED)]),
+    ("Resources/ListResourceKinds", &[Rule::reads("barque:ListResourceKinds", &[])]),
+    // These expose the configuration of every service, so they are named apart from `Get*` and `List*`.
+    ("Resources/GetResource", &[Rule::reads("barque:InspectResources", &[])]),
+    ("Resources/ListResources", &[Rule::reads("barque:InspectResources", &[])]),
     ("Placements/PlanTasks", &[Rule::reads("barque:PlanTasks", &[CLUSTER])]),
     ("Placements/PlanRebalancing", &[Rule::reads("barque:PlanRebalancing", &[CLUSTER])]),
     ("Masters/GetStatus", &[Rule::reads("barque:GetStatus", &[])]),

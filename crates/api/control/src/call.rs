@@ -8,6 +8,7 @@ use std::time::Duration;
 use barque_model_codec::batch;
 use barque_operations::access::Principal;
 use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged};
+use barque_service_kit::Catalog;
 use prost::Message;
 use tonic::{Response, Status};
 
@@ -41,6 +42,7 @@ pub(crate) const PAGE_ITEMS: (usize, usize) = (100, 1000);
 pub(crate) struct Api {
     pub(crate) operations: Operations,
     pub(crate) node: Arc<NodeIdentity>,
+    pub(crate) catalog: Arc<Catalog>,
     caller: Arc<Caller>,
     calls: Quota,
     streams: Quota,
@@ -48,9 +50,10 @@ pub(crate) struct Api {
 
 impl Api {
     /// Creates an API that acts as the root user until a caller is set.
-    pub(crate) fn new(operations: Operations, node: NodeIdentity) -> Self {
+    pub(crate) fn new(operations: Operations, node: NodeIdentity, catalog: Catalog) -> Self {
         Self {
             node: Arc::new(node),
+            catalog: Arc::new(catalog),
             caller: Arc::new(Caller { principal: operations.root_principal() }),
             operations,
             calls: Quota::new(CALLS_MAX),
@@ -106,6 +109,12 @@ impl Api {
     }
 }
 
+/// Returns the number of items for a requested page size, in which 0 means the default.
+pub(crate) fn page_size(requested: u32) -> usize {
+    let (default_size, max_size) = PAGE_ITEMS;
+    if requested == 0 { default_size } else { usize::try_from(requested).unwrap_or(max_size).min(max_size) }
+}
+
 /// Fetches a page with `list` and converts it with `to_response`, halving the page size until the message
 /// fits the size limit.
 pub(crate) async fn page<T, M: Message, F: Future<Output = Result<Paged<T>, OperationError>>>(
@@ -114,10 +123,8 @@ pub(crate) async fn page<T, M: Message, F: Future<Output = Result<Paged<T>, Oper
     list: impl Fn(Page) -> F,
     to_response: impl Fn(Paged<T>) -> M,
 ) -> Result<M, Status> {
-    let (default_size, max_size) = PAGE_ITEMS;
-    let size = usize::try_from(size).unwrap_or(max_size);
     let token = Some(token).filter(|token| !token.is_empty());
-    let mut limit = if size == 0 { default_size } else { size.min(max_size) };
+    let mut limit = page_size(size);
     loop {
         let message = to_response(list(Page { limit, token: token.clone() }).await.map_err(status)?);
         if message.encoded_len() <= RESPONSE_BYTES_MAX || limit == 1 {

@@ -97,6 +97,7 @@ fn specific_code(rejection: &Rejection) -> Option<Code> {
         | Rejection::FeatureLevelTooLow(_)
         | Rejection::Network(_)
         | Rejection::Access(_)
+        | Rejection::Store(_)
         | Rejection::Capacity(_) => None,
     }
 }

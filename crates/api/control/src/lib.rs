@@ -25,7 +25,7 @@
 //! - One per service of `control.proto`: `clusters`, `instances`, `machines`, `capacity_providers`,
 //!   `task_definitions`, `tasks`, `services`, `task_sets`, `alarms`, `placements`, `networks`,
 //!   `security_groups`, `masters`, `tags`, `account_settings`, `watches` with `past_events`.
-//! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), and `backups`.
+//! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), `backups` and `resources`.
 //! - `guard` authorizes calls with the rules in `access`.
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
 //! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
@@ -55,6 +55,7 @@ mod placements;
 mod policies;
 mod quota;
 mod reflection;
+mod resources;
 mod security_groups;
 mod service_deployments;
 mod services;
@@ -86,6 +87,7 @@ use barque_proto::control::v1::masters_server::MastersServer;
 use barque_proto::control::v1::networks_server::NetworksServer;
 use barque_proto::control::v1::placements_server::PlacementsServer;
 use barque_proto::control::v1::policies_server::PoliciesServer;
+use barque_proto::control::v1::resources_server::ResourcesServer;
 use barque_proto::control::v1::security_groups_server::SecurityGroupsServer;
 use barque_proto::control::v1::services_server::ServicesServer;
 use barque_proto::control::v1::tags_server::TagsServer;
@@ -94,6 +96,7 @@ use barque_proto::control::v1::task_sets_server::TaskSetsServer;
 use barque_proto::control::v1::tasks_server::TasksServer;
 use barque_proto::control::v1::users_server::UsersServer;
 use barque_proto::control::v1::watches_server::WatchesServer;
+use barque_service_kit::Catalog;
 use tonic::service::Routes;
 
 use crate::call::Api;
@@ -109,11 +112,11 @@ pub struct NodeIdentity {
 }
 
 /// Returns all services of the native API, including server reflection and health checking, to be served over
-/// HTTP/2.
+/// HTTP/2. `catalog` has the kinds that the `Resources` service shows.
 #[must_use]
-pub fn routes(operations: Operations, node: NodeIdentity) -> Routes {
+pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog) -> Routes {
     let health = health::service(operations.replica().clone());
-    let api = Api::new(operations, node);
+    let api = Api::new(operations, node, catalog);
     macro_rules! guarded {
         ($server:ident) => {
             Guard::new(api.clone(), |api| {
@@ -132,6 +135,7 @@ pub fn routes(operations: Operations, node: NodeIdentity) -> Routes {
         .add_service(guarded!(ServicesServer))
         .add_service(guarded!(TaskSetsServer))
         .add_service(guarded!(AlarmsServer))
+        .add_service(guarded!(ResourcesServer))
         .add_service(guarded!(PlacementsServer))
         .add_service(guarded!(MastersServer))
         .add_service(guarded!(WatchesServer))

@@ -3,7 +3,7 @@
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
 
 /// The services advertised to callers. Internal master-to-master services are omitted.
-const SERVICES: [&str; 22] = [
+const SERVICES: [&str; 23] = [
     "barque.control.v1.AccountSettings",
     "barque.control.v1.Alarms",
     "barque.control.v1.Audit",
@@ -18,6 +18,7 @@ const SERVICES: [&str; 22] = [
     "barque.control.v1.Placements",
     "barque.control.v1.SecurityGroups",
     "barque.control.v1.Policies",
+    "barque.control.v1.Resources",
     "barque.control.v1.Services",
     "barque.control.v1.TaskDefinitions",
     "barque.control.v1.TaskSets",

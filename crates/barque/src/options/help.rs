@@ -9,7 +9,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
     ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "alarm"]),
     (
         "Inspect and debug",
-        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain"],
+        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain", "get"],
     ),
     ("Manage clusters", &["cluster", "instance", "capacity", "network", "security-group", "tag", "setting"]),
     ("Control access", &["user", "key", "policy", "authority", "audit"]),

@@ -14,6 +14,7 @@ mod policy;
 mod revocation;
 mod security_group;
 mod service;
+mod store;
 mod tag;
 mod task;
 mod task_definition;
@@ -84,6 +85,7 @@ impl ToProto<Replicated> for Command {
             Self::RevokeIdentity(command) => Wire::RevokeIdentity(command.to_proto()),
             Self::RecordCalls(command) => Wire::RecordCalls(command.to_proto()),
             Self::RecordMasterEvent(command) => Wire::RecordMasterEvent(command.to_proto()),
+            Self::Commit(command) => Wire::Commit(command.to_proto()),
             Self::RaiseFeatureLevel(level) => {
                 Wire::RaiseFeatureLevel(log::RaiseFeatureLevel { level: *level })
             }
@@ -161,6 +163,7 @@ impl FromProto<Replicated> for Command {
             Wire::RevokeIdentity(proto) => Self::RevokeIdentity(FromProto::from_proto(proto)?),
             Wire::RecordCalls(proto) => Self::RecordCalls(FromProto::from_proto(proto)?),
             Wire::RecordMasterEvent(proto) => Self::RecordMasterEvent(FromProto::from_proto(proto)?),
+            Wire::Commit(proto) => Self::Commit(FromProto::from_proto(proto)?),
             Wire::RaiseFeatureLevel(proto) => Self::RaiseFeatureLevel(proto.level),
         })
     }

@@ -25,11 +25,12 @@ use std::ops::RangeInclusive;
 use barque_model::{TaggedResource, Verbatim};
 use barque_model_codec::Release;
 use barque_state::command::{AdvanceDeployment, ChangeTags, DeploymentStep};
+use barque_state::store::STORE_LEVEL;
 use barque_state::{Command, SCHEDULING_LEVEL};
 use thiserror::Error;
 
 /// The feature levels that this release supports.
-pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=4;
+pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=5;
 
 /// Returns whether this release supports `level`. A new state has level 0, which is treated as 1.
 #[must_use]
@@ -101,6 +102,7 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::RecordCalls(_)
         | Command::RaiseFeatureLevel(_) => 1,
         Command::RecordMasterEvent(_) => 2,
+        Command::Commit(commit) => commit.level.max(STORE_LEVEL),
     }
 }
 

@@ -25,6 +25,7 @@ pub mod feature_level;
 mod marker;
 mod rejection;
 mod request;
+mod row;
 pub mod snapshot;
 
 pub use entry::{ProposedEntry, decode_entry, encode_entry};

@@ -1,6 +1,7 @@
 mod access;
 mod capacity;
 mod network;
+mod store;
 
 use barque_model::Invalid;
 use barque_model::id::ServiceKey;
@@ -73,6 +74,7 @@ impl ToProto<Replicated> for Rejection {
             Self::Capacity(rejection) => Reason::Capacity(rejection.to_proto()),
             Self::Network(rejection) => Reason::Network(rejection.to_proto()),
             Self::Access(rejection) => Reason::Access(rejection.to_proto()),
+            Self::Store(rejection) => Reason::Store(rejection.to_proto()),
         };
         wire::Rejection { reason: Some(reason) }
     }
@@ -149,6 +151,7 @@ impl FromProto<Replicated> for Rejection {
             Reason::Capacity(rejection) => Self::Capacity(FromProto::from_proto(rejection)?),
             Reason::Network(rejection) => Self::Network(FromProto::from_proto(rejection)?),
             Reason::Access(rejection) => Self::Access(FromProto::from_proto(rejection)?),
+            Reason::Store(rejection) => Self::Store(FromProto::from_proto(rejection)?),
         })
     }
 }

@@ -148,6 +148,7 @@ fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value
         .chain(lazy_records(parts.users.iter().map(|value| &**value), Value::User))
         .chain(lazy_records(parts.policies.iter().map(|value| &**value), Value::Policy))
         .chain(lazy_records(&parts.revocations, Value::Revocation))
+        .chain(lazy_records(&parts.rows, Value::Row))
         .chain(lazy_records(
             Some(&parts.audit).filter(|head| **head != AuditHead::default()),
             Value::AuditHead,
@@ -189,6 +190,7 @@ fn decode_value(value: Value) -> Result<Insertion, DecodeError> {
         Value::User(proto) => shared(proto, |parts| &mut parts.users),
         Value::Policy(proto) => shared(proto, |parts| &mut parts.policies),
         Value::Revocation(proto) => owned(proto, |parts, value| parts.revocations.push(value)),
+        Value::Row(proto) => owned(proto, |parts, value| parts.rows.push(value)),
         Value::AuditHead(proto) => owned(proto, |parts, value| parts.audit = value),
         Value::AccountSetting(proto) => owned(proto, |parts, value| parts.account_settings.push(value)),
         Value::SecurityGroup(proto) => shared(proto, |parts| &mut parts.security_groups),

@@ -81,6 +81,7 @@ impl ViewCache {
                 | Event::AccountSettingChanged(_)
                 | Event::NetworkChanged
                 | Event::AccessChanged(_)
+                | Event::ResourceChanged(_)
                 | Event::MasterChanged(_) => {}
             }
         }

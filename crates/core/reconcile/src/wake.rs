@@ -55,6 +55,7 @@ pub fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
         | Event::AccountSettingChanged(_)
         | Event::NetworkChanged
         | Event::AccessChanged(_)
+        | Event::ResourceChanged(_)
         | Event::MasterChanged(_)
         | Event::FeatureLevelRaised(_) => Vec::new(),
     }

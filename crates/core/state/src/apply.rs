@@ -22,7 +22,7 @@ mod user;
 
 pub use service::after_step;
 
-use crate::command::{Command, RecordMasterEvent};
+use crate::command::{Command, Commit, RecordMasterEvent};
 use crate::digest;
 use crate::entry::{Applied, Entry, Output};
 use crate::event::{Event, MasterChange};
@@ -127,8 +127,15 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
         Command::RevokeIdentity(command) => revocation::revoke(change, command),
         Command::RecordCalls(command) => audit::record(change, command),
         Command::RecordMasterEvent(command) => Ok(record_master_event(change, command)),
+        Command::Commit(command) => commit(change, command),
         Command::RaiseFeatureLevel(level) => raise_feature_level(change, *level),
     }
+}
+
+fn commit(change: &mut Change<'_>, command: &Commit) -> Result<Output, Rejection> {
+    let changed = change.state.store.commit(change.index, command).map_err(Rejection::Store)?;
+    change.events.extend(changed.into_iter().map(Event::ResourceChanged));
+    Ok(Output::Done)
 }
 
 fn raise_feature_level(change: &mut Change<'_>, level: u32) -> Result<Output, Rejection> {

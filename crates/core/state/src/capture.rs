@@ -6,6 +6,7 @@ use crate::table::{Requests, ShardedMap};
 use alloc::string::String;
 use alloc::sync::Arc;
 use barque_model::{Task, TaskId};
+use barque_store::Store;
 
 /// A copy-on-write view of the state. The large tables (up to 100 000 values) stay shared until
 /// [`Capture::to_parts`], because copying them touches every value and would block `apply`.
@@ -14,6 +15,7 @@ pub struct Capture {
     tasks: ShardedMap<TaskId, Arc<Task>>,
     tokens: ShardedMap<String, TokenRecord>,
     requests: Requests,
+    store: Store,
     small_tables: StateParts,
 }
 
@@ -25,6 +27,7 @@ impl State {
             tasks: self.tasks.all().clone(),
             tokens: self.tokens.all().clone(),
             requests: self.requests.clone(),
+            store: self.store.clone(),
             small_tables: self.small_tables(),
         }
     }
@@ -44,6 +47,7 @@ impl Capture {
             tasks: self.tasks.values().cloned().collect(),
             tokens: self.tokens.iter().map(|(token, record)| (token.clone(), record.clone())).collect(),
             requests: self.requests.iter().map(|(id, record)| (id, record.clone())).collect(),
+            rows: self.store.rows().cloned().collect(),
             ..self.small_tables.clone()
         }
     }

@@ -34,6 +34,7 @@ impl State {
         check_deduplication_tables(self, &mut violations);
         task::check(self, &mut violations);
         service::check(self, &mut violations);
+        violations.extend(self.store.check());
         violations
     }
 }
@@ -56,6 +57,7 @@ fn check_indexes(state: &State, violations: &mut Vec<String>) {
         ("policies", rebuilt.policies == state.policies),
         ("revocations", rebuilt.revocations == state.revocations),
         ("account settings", rebuilt.account_settings == state.account_settings),
+        ("resource store", rebuilt.store == state.store),
     ];
     for (table, _) in comparisons.into_iter().filter(|(_, is_equal)| !is_equal) {
         violations.push(format!("an index of the {table} differs from a scan"));

@@ -25,6 +25,7 @@ pub use account_setting::SetAccountSetting;
 pub use alarm::SetAlarmState;
 pub use attribute::{DeleteAttributes, PutAttributes};
 pub use audit::RecordCalls;
+pub use barque_store::Commit;
 pub use capacity_provider::{
     CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider,
 };
@@ -159,6 +160,8 @@ pub enum Command {
     RecordCalls(RecordCalls),
     /// See [`RecordMasterEvent`].
     RecordMasterEvent(RecordMasterEvent),
+    /// See [`Commit`].
+    Commit(Commit),
     /// Raises the feature level, which enables that level's commands. The level never decreases.
     RaiseFeatureLevel(u32),
 }

@@ -25,6 +25,7 @@ use crate::state::State;
 use alloc::string::ToString;
 use barque_model::id::{CapacityProviderName, ClusterName, ServiceKey, TaskDefinitionId};
 use barque_model::{SecurityGroupId, Tag};
+use barque_store::{Key, OnDelete, VersionedRow};
 
 /// Marks an entry whose request had already been applied.
 const REPEATED: u64 = 2;
@@ -99,10 +100,14 @@ impl Fold {
         self.write_u64(word as u64);
     }
 
-    /// Hashes a string, length first, so that the boundary between consecutive strings is unambiguous.
     fn text(&mut self, text: &str) {
-        self.write_u64(text.len() as u64);
-        for chunk in text.as_bytes().chunks(8) {
+        self.bytes(text.as_bytes());
+    }
+
+    /// Hashes bytes, length first, so that the boundary between consecutive values is unambiguous.
+    fn bytes(&mut self, bytes: &[u8]) {
+        self.write_u64(bytes.len() as u64);
+        for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
             for (to, from) in word.iter_mut().zip(chunk) {
                 *to = *from;
@@ -142,6 +147,7 @@ impl Fold {
                 self.text(&change.master);
                 self.text(&change.message);
             }
+            Event::ResourceChanged(key) => self.row(state, key),
             Event::NetworkChanged => self.network(state),
             Event::SecurityGroupChanged(id) => self.security_group(state, *id),
             Event::TagsChanged(resource) => {
@@ -182,6 +188,33 @@ impl Fold {
         let capacity = state.cluster(name).map(|cluster| &cluster.settings.capacity);
         for provider in capacity.into_iter().flat_map(|capacity| &capacity.providers) {
             self.text(provider.as_str());
+        }
+    }
+
+    /// Hashes the whole row, because the state machine cannot know which parts decisions depend on.
+    fn row(&mut self, state: &State, key: &Key) {
+        self.text(&key.kind);
+        self.text(&key.id);
+        let Some(VersionedRow { version, row }) = state.store.get(key) else { return self.write_u64(0) };
+        self.write_u64(*version);
+        self.bytes(&row.body);
+        self.bytes(&row.secret);
+        self.write_u64(row.tags.len() as u64);
+        for tag in &row.tags {
+            self.text(&tag.key);
+            self.text(&tag.value);
+        }
+        self.write_u64(row.indexes.len() as u64);
+        for entry in &row.indexes {
+            self.text(&entry.name);
+            self.text(&entry.value);
+            self.write_u64(u64::from(entry.is_unique));
+        }
+        self.write_u64(row.references.len() as u64);
+        for reference in &row.references {
+            self.text(&reference.target.kind);
+            self.text(&reference.target.id);
+            self.write_u64(u64::from(reference.on_delete == OnDelete::Cascade));
         }
     }
 

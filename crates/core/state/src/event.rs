@@ -4,6 +4,7 @@
 use alloc::string::{String, ToString};
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
 use barque_model::{AccountSettingName, PolicyName, SecurityGroupId, TaggedResource, UserName};
+use barque_store::Key;
 
 /// A change that was applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +61,8 @@ pub enum Event {
     AlarmChanged(String),
     /// A user, policy or revocation changed.
     AccessChanged(AccessChange),
+    /// A row of the resource store was put or deleted.
+    ResourceChanged(Key),
     /// An event about a master was recorded.
     MasterChanged(MasterChange),
     /// The feature level was raised.
@@ -99,6 +102,7 @@ impl Event {
             Self::AccessChanged(AccessChange::User(_)) => "UserChanged",
             Self::AccessChanged(AccessChange::Policy(_)) => "PolicyChanged",
             Self::AccessChanged(AccessChange::Identity(_)) => "IdentityRevoked",
+            Self::ResourceChanged(_) => "ResourceChanged",
             Self::MasterChanged(_) => "MasterChanged",
             Self::FeatureLevelRaised(_) => "FeatureLevelRaised",
         }
@@ -136,6 +140,7 @@ impl Event {
             Self::AccessChanged(AccessChange::User(name)) => name.to_string(),
             Self::AccessChanged(AccessChange::Policy(name)) => name.to_string(),
             Self::AccessChanged(AccessChange::Identity(identity)) => identity.clone(),
+            Self::ResourceChanged(key) => key.to_string(),
             Self::MasterChanged(change) => change.master.clone(),
             Self::FeatureLevelRaised(level) => level.to_string(),
         }
@@ -171,6 +176,7 @@ impl Event {
             | Self::SecurityGroupChanged(_)
             | Self::AlarmChanged(_)
             | Self::AccessChanged(_)
+            | Self::ResourceChanged(_)
             | Self::MasterChanged(_)
             | Self::FeatureLevelRaised(_) => None,
         }

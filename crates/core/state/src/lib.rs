@@ -28,6 +28,7 @@
 //! **Modules**
 //! - Input and output: [`command`], [`entry`], [`event`] with its [`Subject`], [`rejection`], and [`request`]
 //!   for deduplication.
+//! - The resources of services other than ECS: [`store`].
 //! - Transitions and storage: `apply/` has one file per aggregate, and `table/` the maps and their indexes.
 //! - Verification: `check` tests the invariants, and `digest` hashes the applied entries.
 //! - Support: [`health`] of tasks, the masters' [`clock`], [`Capture`] for snapshots, and [`builder`] for
@@ -80,6 +81,7 @@ mod subject;
 mod table;
 
 pub use apply::after_step;
+pub use barque_store as store;
 pub use capture::Capture;
 pub use command::Command;
 pub use entry::{Applied, Entry, Output, RequestId};

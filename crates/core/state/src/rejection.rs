@@ -13,6 +13,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::{ClusterName, DeploymentId, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
 use barque_model::{Attribute, Invalid, Port, Resources};
+use barque_store::StoreRejection;
 use core::fmt;
 
 /// A rejected command. The state is unchanged.
@@ -101,6 +102,8 @@ pub enum Rejection {
     Network(NetworkRejection),
     /// See [`AccessRejection`].
     Access(AccessRejection),
+    /// See [`StoreRejection`].
+    Store(StoreRejection),
 }
 
 impl From<Invalid> for Rejection {
@@ -196,6 +199,7 @@ impl fmt::Display for Rejection {
             Self::Capacity(rejection) => rejection.fmt(f),
             Self::Network(rejection) => rejection.fmt(f),
             Self::Access(rejection) => rejection.fmt(f),
+            Self::Store(rejection) => rejection.fmt(f),
         }
     }
 }

@@ -21,6 +21,7 @@ use barque_model::{
     SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, SubnetId, Task,
     TaskDefinition, TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
 };
+use barque_store::{Store, VersionedRow};
 
 /// The replicated state. Cloning shares all values and copies only the maps.
 #[derive(Debug, Clone, Default)]
@@ -54,6 +55,7 @@ pub struct State {
     pub(crate) policies: BTreeMap<PolicyName, Arc<Policy>>,
     pub(crate) revocations: Arc<BTreeMap<String, Revocation>>,
     pub(crate) audit: AuditHead,
+    pub(crate) store: Store,
 }
 
 /// The state's values, for snapshots. Indexes are omitted and rebuilt from the values.
@@ -105,6 +107,8 @@ pub struct StateParts {
     pub revocations: Vec<Revocation>,
     /// The head of the audit trail.
     pub audit: AuditHead,
+    /// The rows of the resource store, sorted by key.
+    pub rows: Vec<VersionedRow>,
 }
 
 impl State {
@@ -519,13 +523,19 @@ impl State {
         self.audit
     }
 
+    /// Returns the resources of the services other than ECS.
+    #[must_use]
+    pub const fn store(&self) -> &Store {
+        &self.store
+    }
+
     /// Returns the record of a request, unless it has expired.
     #[must_use]
     pub fn request(&self, id: RequestId) -> Option<&RequestRecord> {
         self.requests.get(id)
     }
 
-    /// Returns all parts except tasks, client tokens and requests.
+    /// Returns all parts except tasks, client tokens, requests and rows.
     pub(crate) fn small_tables(&self) -> StateParts {
         StateParts {
             now: self.now,
@@ -555,6 +565,7 @@ impl State {
             policies: self.policies.values().cloned().collect(),
             revocations: self.revocations.values().cloned().collect(),
             audit: self.audit,
+            rows: Vec::new(),
         }
     }
 
@@ -569,6 +580,7 @@ impl State {
             deleted_capacity_providers: parts.deleted_capacity_providers,
             network: parts.network,
             audit: parts.audit,
+            store: parts.rows.into_iter().collect(),
             ..Self::default()
         };
         for group in parts.security_groups {

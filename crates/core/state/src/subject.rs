@@ -70,6 +70,7 @@ impl Subject {
             | Event::AlarmChanged(_)
             | Event::NetworkChanged
             | Event::SecurityGroupChanged(_)
+            | Event::ResourceChanged(_)
             | Event::MasterChanged(_)
             | Event::FeatureLevelRaised(_) => Self::Absent,
         }

@@ -5,7 +5,9 @@
 //! - A violation is printed as `seed N at T ms: INVARIANT: DETAILS`. `xtask` parses this line.
 //! - The outcomes and their combined digest do not depend on the number of threads, unless `--fail-fast` ends the run.
 //!
-//! **Not here**: the simulators and the invariants that they check.
+//! **Not here**: the simulators and the invariants that they check, except for the shared [`bank`] workload.
+
+pub mod bank;
 
 use clap::Args;
 use serde::{Deserialize, Serialize};

@@ -8,6 +8,7 @@ use barque_model::{
     ContainerInstance, DesiredStatus, HealthStatus, PlacementConstraint, Resources, Service, StopCode, Task,
     TaskId, TaskStatus,
 };
+use barque_seed_runner::bank;
 use barque_state::State;
 
 /// Number of entries between full state checks, which are expensive.
@@ -48,7 +49,12 @@ impl Services {
             let errors = if index.is_multiple_of(SCAN_INTERVAL_ENTRIES) { state.check() } else { Vec::new() };
             (!errors.is_empty()).then(|| ("the state is consistent", errors.join("; ")))
         };
-        too_few.or_else(|| find_overcommit(state)).or_else(|| find_conflict(state)).or_else(scan)
+        let in_store = || bank::find_violation(state.store());
+        too_few
+            .or_else(|| find_overcommit(state))
+            .or_else(|| find_conflict(state))
+            .or_else(in_store)
+            .or_else(scan)
     }
 }
 

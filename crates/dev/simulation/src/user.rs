@@ -12,9 +12,12 @@ use barque_model::{
     Verbatim,
 };
 use barque_replica::{Consistency, Replica};
+use barque_rng::Random;
+use barque_seed_runner::bank;
 use barque_state::command::{
     CreateCluster, CreateService, RegisterTaskDefinition, ServiceChanges, StopTasks, UpdateService,
 };
+use barque_state::store::STORE_LEVEL;
 use barque_state::{Command, EARLY_RELEASE_LEVEL, Output, State};
 
 use crate::oracle::Oracle;
@@ -41,6 +44,7 @@ pub(crate) fn spawn(replica: &Replica, oracle: &Oracle, write_pause_ms_max: u64)
     }
     tokio::spawn(read(replica.clone(), oracle.clone()));
     tokio::spawn(change_services(replica.clone(), oracle.clone()));
+    tokio::spawn(commit(replica.clone(), oracle.clone()));
 }
 
 async fn pause(ms_max: u64) {
@@ -95,6 +99,27 @@ async fn read(replica: Replica, oracle: Oracle) {
         let seen =
             replica.with_state(|state| known.iter().map(|(family, _)| latest(state, family)).collect());
         oracle.check_read(replica.consensus().node_id(), &known, seen);
+    }
+}
+
+/// Commits to the resource store until the faults are repaired. It uses no read barrier, so that the store
+/// must reject stale commits.
+async fn commit(replica: Replica, oracle: Oracle) {
+    let mut random = Random::new(system::below(u64::MAX));
+    // The cluster first runs at a lower feature level for a while.
+    pause(5000).await;
+    while !oracle.is_repaired() {
+        if !oracle.is_idle() {
+            let command = replica.with_state(|state| {
+                if state.feature_level() < STORE_LEVEL {
+                    return Command::RaiseFeatureLevel(STORE_LEVEL);
+                }
+                Command::Commit(bank::next_commit(state.store(), &mut random))
+            });
+            // The observer checks the resulting state.
+            let _ = replica.propose(USER, command).await;
+        }
+        pause(600).await;
     }
 }
 

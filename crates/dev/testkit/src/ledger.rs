@@ -6,6 +6,7 @@ use barque_model::id::ServiceKey;
 use barque_model::{
     DesiredStatus, SchedulingStrategy, Service, StopCode, TaskId, TaskStatus, Timestamp, limits,
 };
+use barque_seed_runner::bank;
 use barque_state::command::StartTasks;
 use barque_state::{Applied, Command, Entry, Event as Change, RequestId, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +80,11 @@ impl World {
             self.check_placement(master_index, start, applied);
             self.check_total(master_index, start, applied);
             self.check_size(entry);
+        }
+        if matches!(entry.command, Command::Commit(_))
+            && let Some((invariant, found)) = bank::find_violation(self.masters[master_index].state.store())
+        {
+            self.violate(invariant, found);
         }
         if entry.index.is_multiple_of(SCAN_INTERVAL_ENTRIES) {
             let errors = self.masters[master_index].state.check();

@@ -11,6 +11,7 @@ use barque_model::{
 };
 use barque_placement::{Placed, Request, place};
 use barque_rng::Random;
+use barque_seed_runner::bank;
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{
     ChangeTags, ClientToken, CreateService, NewTask, ServiceChanges, SetInstanceStatus, StartTasks,
@@ -109,6 +110,17 @@ impl World {
     pub(crate) fn update(&mut self, key: ServiceKey, changes: ServiceChanges) {
         let deployment = DeploymentId::from_entropy(self.random.next_u64());
         self.submit(Command::UpdateService(UpdateService { key, changes, deployment }));
+    }
+
+    /// Sends a burst of commits, each based on the possibly stale state of one master, and schedules the next.
+    pub(crate) fn random_commits(&mut self) {
+        let wait = self.random.within(200..4000);
+        self.schedule(wait, Event::Commit);
+        for _ in 0..self.random.within(1..4) {
+            let master = self.any_master();
+            let commit = bank::next_commit(self.masters[master].state.store(), &mut self.random);
+            self.submit(Command::Commit(commit));
+        }
     }
 
     /// Sends one random request and schedules the next.

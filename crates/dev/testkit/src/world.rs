@@ -67,6 +67,8 @@ pub(crate) enum Event {
     RepairLink { machine: usize },
     /// A user sends a request.
     User,
+    /// Users commit to the resource store.
+    Commit,
     /// A watcher polls.
     Watch(usize),
 }
@@ -145,6 +147,10 @@ impl World {
             trace,
             random,
         };
+        // Half of the runs use the resource store, so that the others keep a log with idle periods.
+        if seed.is_multiple_of(2) {
+            world.schedule(100, Event::Commit);
+        }
         world.log_trace(|world| format!("{:?}", world.faults));
         world
     }
@@ -238,6 +244,7 @@ impl World {
             Event::RepairLink { machine } => self.machines[machine].is_cut = false,
             Event::CutLink { machine, outage_ms } => self.cut_agent(machine, outage_ms),
             Event::User => self.random_request(),
+            Event::Commit => self.random_commits(),
             Event::Watch(watcher) => self.watch(watcher),
         }
     }
@@ -250,7 +257,8 @@ impl World {
         let is_user_request = |proposal: &Proposal| proposal.entry.principal == USER;
         self.events.retain(|_, event| {
             let is_late = matches!(event, Event::Append(proposal) if is_user_request(proposal));
-            !is_late && !matches!(event, Event::Incident(..) | Event::CutLink { .. } | Event::User)
+            !is_late
+                && !matches!(event, Event::Incident(..) | Event::CutLink { .. } | Event::User | Event::Commit)
         });
         for master in 0..self.masters.len() {
             self.masters[master].pending.retain(|_, waiting| !is_user_request(&waiting.proposal));

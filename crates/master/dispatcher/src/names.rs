@@ -151,6 +151,7 @@ impl Publisher for Names {
             | Event::NetworkChanged
             | Event::SecurityGroupChanged(_)
             | Event::AccessChanged(_)
+            | Event::ResourceChanged(_)
             | Event::MasterChanged(_)
             | Event::FeatureLevelRaised(_) => Vec::new(),
         }

@@ -80,6 +80,7 @@ fn instance_of(event: &Event) -> Option<InstanceId> {
         | Event::NetworkChanged
         | Event::SecurityGroupChanged(_)
         | Event::AccessChanged(_)
+        | Event::ResourceChanged(_)
         | Event::MasterChanged(_)
         | Event::FeatureLevelRaised(_) => None,
     }

@@ -152,6 +152,7 @@ fn affected_task(event: &Event) -> Option<TaskId> {
         | Event::NetworkChanged
         | Event::SecurityGroupChanged(_)
         | Event::AccessChanged(_)
+        | Event::ResourceChanged(_)
         | Event::MasterChanged(_)
         | Event::FeatureLevelRaised(_) => None,
     }

@@ -2,6 +2,7 @@
 
 use barque_model::Invalid;
 use barque_replica::{ArchiveError, ProposeError, ReadError};
+use barque_state::store::StoreRejection;
 use barque_state::{AccessRejection, CapacityRejection, Rejection};
 use barque_streams::NotConnected;
 use thiserror::Error;
@@ -139,6 +140,7 @@ impl From<Rejection> for OperationError {
             | Rejection::FeatureLevelTooLow(_) => ErrorKind::Client,
             Rejection::Capacity(rejection) => capacity_error_kind(rejection),
             Rejection::Access(rejection) => access_error_kind(rejection),
+            Rejection::Store(rejection) => store_error_kind(rejection),
         };
         Self { rejection: Some(rejection), ..Self::new(kind, message) }
     }
@@ -166,6 +168,18 @@ fn access_error_kind(rejection: &AccessRejection) -> ErrorKind {
         AccessRejection::UserExists(_) => ErrorKind::Conflict,
         AccessRejection::TooManyKeys(_) | AccessRejection::TooManyPolicies(_) => ErrorKind::LimitExceeded,
         AccessRejection::PolicyInUse(..) => ErrorKind::ResourceInUse,
+    }
+}
+
+fn store_error_kind(rejection: &StoreRejection) -> ErrorKind {
+    match rejection {
+        // Nothing was changed, and SDKs retry throttling errors with backoff.
+        StoreRejection::Conflict => ErrorKind::Throttled,
+        StoreRejection::Duplicate { .. } => ErrorKind::Conflict,
+        StoreRejection::MissingReference(_) => ErrorKind::ResourceNotFound,
+        StoreRejection::InUse { .. } => ErrorKind::ResourceInUse,
+        StoreRejection::QuotaExceeded { .. } | StoreRejection::Full => ErrorKind::LimitExceeded,
+        StoreRejection::Invalid(_) => ErrorKind::InvalidParameter,
     }
 }
 

@@ -95,6 +95,7 @@ pub(crate) fn from_rejection(
         | Rejection::FeatureLevelTooLow(_)
         | Rejection::Network(NetworkRejection::InUse)
         | Rejection::Access(_)
+        | Rejection::Store(_)
         | Rejection::Capacity(_) => "REFUSED",
     };
     Failure { arn: scope.instance(cluster, instance), reason: reason.into(), detail: rejection.to_string() }

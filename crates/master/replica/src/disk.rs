@@ -3,6 +3,7 @@
 //! reports and the reconciliation of running services continue.
 
 use barque_state::command::{ServiceChanges, UpdateService};
+use barque_state::store::{Commit, Write};
 use barque_state::{Command, State};
 use barque_storage::{Reserve, Space};
 use parking_lot::Mutex;
@@ -154,6 +155,11 @@ pub(crate) fn is_allowed_when_disk_full(state: &State, principal: &str, command:
                 | Command::RevokeIdentity(_)
         )
         || matches!(command, Command::UpdateService(update) if scales_in(state, update))
+        || matches!(command, Command::Commit(commit) if only_deletes(commit))
+}
+
+fn only_deletes(commit: &Commit) -> bool {
+    commit.writes.iter().all(|write| matches!(write, Write::Delete(_)))
 }
 
 fn scales_in(state: &State, UpdateService { key, changes, .. }: &UpdateService) -> bool {

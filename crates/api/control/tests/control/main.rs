@@ -7,6 +7,7 @@ mod agents;
 mod calls;
 mod machines;
 mod matrix;
+mod resources;
 mod streams;
 mod tools;
 mod watch;

@@ -1146,7 +1146,8 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         task_set_command().boxed(),
         caller_command().boxed(),
         capacity_command().boxed(),
-        access_command().boxed()
+        access_command().boxed(),
+        crate::store::any_commit()
     ]
 }
 
@@ -1357,6 +1358,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                 vec(policy().prop_map(Arc::new), up_to(3)),
                 vec(revocation(), up_to(3)),
                 (any::<u64>(), any::<[u8; 32]>()).prop_map(|(count, digest)| AuditHead { count, digest }),
+                crate::store::any_rows(),
             ),
         ),
     )
@@ -1373,7 +1375,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                 let (now, last_applied, feature_level, digest) = scalars;
                 let (closed_services, tokens, requests, account_settings, network, alarms, groups, access) =
                     rest;
-                let (users, policies, revocations, audit) = access;
+                let (users, policies, revocations, audit, rows) = access;
                 let (task_definitions, last_revisions) = task_definitions;
                 StateParts {
                     now,
@@ -1399,6 +1401,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                     policies,
                     revocations,
                     audit,
+                    rows,
                 }
             },
         )

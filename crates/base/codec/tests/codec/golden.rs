@@ -26,10 +26,6 @@ fn golden_dir(level: u32) -> PathBuf {
 }
 
 /// Returns the contents of a golden file. With `BARQUE_WRITE_GOLDEN` set, a missing file is generated first.
-pub(crate) fn golden_bytes(file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
-    golden_bytes_at(1, file, generate)
-}
-
 pub(crate) fn golden_bytes_at(level: u32, file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
     let path = golden_dir(level).join(file);
     if std::env::var_os("BARQUE_WRITE_GOLDEN").is_some() && !path.exists() {
@@ -38,7 +34,7 @@ pub(crate) fn golden_bytes_at(level: u32, file: &str, generate: impl FnOnce() ->
     std::fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn entry(command: Command) -> ProposedEntry {
+pub(crate) fn entry(command: Command) -> ProposedEntry {
     ProposedEntry {
         proposed_at: Timestamp(1_700_000_000_123),
         request: RequestId(0x0f0e_0d0c_0b0a_0908_0706_0504_0302_0100),
@@ -73,6 +69,7 @@ fn snapshots_match_golden_files() {
         ("snapshot.bin", samples::parts()),
         ("snapshot-later.bin", samples::later_parts()),
         ("snapshot-deleted-provider.bin", samples::deleted_provider_parts()),
+        ("snapshot-store.bin", crate::store::sample_parts()),
     ] {
         let encoded = || {
             let mut bytes = Vec::new();
@@ -113,6 +110,8 @@ fn every_golden_file_has_sample() {
     expected.extend(others.map(|name| (1, name.to_owned())));
     expected.insert((4, "snapshot-verbatim.bin".to_owned()));
     expected.insert((4, "snapshot-deleted-provider.bin".to_owned()));
+    expected
+        .extend(["snapshot-store.bin", "recorded.bin", "recorded.digest"].map(|name| (5, name.to_owned())));
     let files = |level| std::fs::read_dir(golden_dir(level)).unwrap().map(move |file| (level, file.unwrap()));
     let found: BTreeSet<(u32, String)> = FEATURE_LEVEL
         .flat_map(files)

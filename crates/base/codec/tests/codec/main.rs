@@ -9,4 +9,5 @@ mod recorded_log;
 mod round_trip;
 mod sample_definition;
 mod samples;
+mod store;
 mod verbatim;

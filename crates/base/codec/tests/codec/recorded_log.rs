@@ -16,33 +16,41 @@ use barque_model::*;
 use barque_state::command::*;
 use barque_state::{Command, RequestId, State};
 
-use crate::golden::golden_bytes;
+use crate::golden::golden_bytes_at;
+
+/// Returns each recorded log with the feature level that added it.
+fn recordings() -> [(u32, Vec<u8>); 2] {
+    [(1, script()), (5, crate::store::script())]
+        .map(|(level, script)| (level, golden_bytes_at(level, "recorded.bin", || entries(script).concat())))
+}
 
 #[test]
 fn recorded_log_reproduces_recorded_digests() {
-    let log = golden_bytes("recorded.bin", || entries().concat());
-    let digests = golden_bytes("recorded.digest", || replay(&log).into_bytes());
-    let replayed = replay(&log);
-    for (actual, recorded) in replayed.lines().zip(std::str::from_utf8(&digests).unwrap().lines()) {
-        assert_eq!(actual, recorded, "this entry is applied differently than when it was recorded");
+    for (level, log) in recordings() {
+        let digests = golden_bytes_at(level, "recorded.digest", || replay(&log).into_bytes());
+        let replayed = replay(&log);
+        for (actual, recorded) in replayed.lines().zip(std::str::from_utf8(&digests).unwrap().lines()) {
+            assert_eq!(actual, recorded, "this entry is applied differently than when it was recorded");
+        }
+        assert_eq!(replayed.as_bytes(), digests);
     }
-    assert_eq!(replayed.as_bytes(), digests);
 }
 
 #[test]
 fn snapshot_at_any_index_preserves_state() {
-    let log = golden_bytes("recorded.bin", || entries().concat());
-    let mut uninterrupted = State::default();
-    let mut restored = State::default();
-    for (index, bytes) in (1..).zip(messages(&log)) {
-        let entry = decode_entry(index, bytes).unwrap();
-        uninterrupted.apply(&entry);
-        restored.apply(&entry);
-        let mut snapshot = Vec::new();
-        encode_snapshot(&restored.to_parts(), &mut snapshot).unwrap();
-        restored = State::from_parts(decode_snapshot(&mut snapshot.as_slice()).unwrap());
-        assert_eq!(restored.to_parts(), uninterrupted.to_parts(), "entry {index}");
-        assert_eq!(restored.check(), Vec::<String>::new(), "entry {index}");
+    for (_, log) in recordings() {
+        let mut uninterrupted = State::default();
+        let mut restored = State::default();
+        for (index, bytes) in (1..).zip(messages(&log)) {
+            let entry = decode_entry(index, bytes).unwrap();
+            uninterrupted.apply(&entry);
+            restored.apply(&entry);
+            let mut snapshot = Vec::new();
+            encode_snapshot(&restored.to_parts(), &mut snapshot).unwrap();
+            restored = State::from_parts(decode_snapshot(&mut snapshot.as_slice()).unwrap());
+            assert_eq!(restored.to_parts(), uninterrupted.to_parts(), "entry {index}");
+            assert_eq!(restored.check(), Vec::<String>::new(), "entry {index}");
+        }
     }
 }
 
@@ -70,8 +78,8 @@ fn messages(mut log: &[u8]) -> Vec<&[u8]> {
     messages
 }
 
-/// Encodes the script as length-prefixed entries, one second apart.
-fn entries() -> Vec<Vec<u8>> {
+/// Encodes a script as length-prefixed entries, one second apart.
+fn entries(script: Vec<Command>) -> Vec<Vec<u8>> {
     let mut number = 0_u64;
     let mut entry = |command| {
         number += 1;
@@ -87,7 +95,7 @@ fn entries() -> Vec<Vec<u8>> {
         message.extend_from_slice(&bytes);
         message
     };
-    let mut all: Vec<Vec<u8>> = script().into_iter().map(&mut entry).collect();
+    let mut all: Vec<Vec<u8>> = script.into_iter().map(&mut entry).collect();
     // A retried proposal appears in the log twice.
     all.push(all[3].clone());
     all

@@ -701,6 +701,7 @@ fn access_commands() -> Vec<(&'static str, Command)> {
             "set_access_key_status",
             Command::SetAccessKeyStatus(SetAccessKeyStatus { id: id.clone(), is_active: true }),
         ),
+        ("commit", crate::store::sample()),
         ("delete_access_key", Command::DeleteAccessKey(DeleteAccessKey { id })),
         ("put_policy", Command::PutPolicy(PutPolicy { name: policy(), document: "{}".into() })),
         ("delete_policy", Command::DeletePolicy(DeletePolicy { name: policy() })),
@@ -807,7 +808,7 @@ fn requests() -> Vec<(RequestId, RequestRecord)> {
     numbered(done.into_iter().chain(rejections().into_iter().map(RequestOutcome::Rejected)))
 }
 
-fn numbered(outcomes: impl Iterator<Item = RequestOutcome>) -> Vec<(RequestId, RequestRecord)> {
+pub(crate) fn numbered(outcomes: impl Iterator<Item = RequestOutcome>) -> Vec<(RequestId, RequestRecord)> {
     (1..)
         .zip(outcomes)
         .map(|(index, outcome)| {

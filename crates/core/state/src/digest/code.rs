@@ -3,6 +3,7 @@
 use crate::command::Command;
 use crate::event::{AccessChange, Event};
 use crate::rejection::{AccessRejection, CapacityRejection, NetworkRejection, Rejection};
+use barque_store::StoreRejection;
 
 pub(super) fn of_command(command: &Command) -> u64 {
     match command {
@@ -59,6 +60,7 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::RecordCalls(_) => 649,
         Command::CompleteCall(_) => 680,
         Command::RecordMasterEvent(_) => 720,
+        Command::Commit(_) => 760,
     }
 }
 
@@ -94,6 +96,7 @@ pub(super) fn of_event(event: &Event) -> u64 {
         Event::AccessChanged(AccessChange::Policy(_)) => 641,
         Event::AccessChanged(AccessChange::Identity(_)) => 642,
         Event::MasterChanged(_) => 720,
+        Event::ResourceChanged(_) => 760,
     }
 }
 
@@ -132,6 +135,19 @@ pub(super) fn of_rejection(rejection: &Rejection) -> u64 {
         Rejection::Capacity(rejection) => of_capacity(rejection),
         Rejection::Network(rejection) => of_network(rejection),
         Rejection::Access(rejection) => of_access(rejection),
+        Rejection::Store(rejection) => of_store(rejection),
+    }
+}
+
+fn of_store(rejection: &StoreRejection) -> u64 {
+    match rejection {
+        StoreRejection::Conflict => 760,
+        StoreRejection::Duplicate { .. } => 761,
+        StoreRejection::MissingReference(_) => 762,
+        StoreRejection::InUse { .. } => 763,
+        StoreRejection::QuotaExceeded { .. } => 764,
+        StoreRejection::Full => 765,
+        StoreRejection::Invalid(_) => 766,
     }
 }
 

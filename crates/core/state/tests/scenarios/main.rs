@@ -17,6 +17,7 @@ mod request;
 mod security_group;
 mod service;
 mod stop;
+mod store;
 mod tag;
 mod task;
 mod task_definition;

@@ -78,7 +78,7 @@ fn show_event(event: &Event) -> String {
         Event::FeatureLevelRaised(level) => format!("FeatureLevelRaised {level}"),
         Event::TagsChanged(resource) => format!("TagsChanged {resource}"),
         Event::AlarmChanged(name) => format!("AlarmChanged {name}"),
-        Event::AccessChanged(_) => format!("{} {}", event.kind(), event.id()),
+        Event::AccessChanged(_) | Event::ResourceChanged(_) => format!("{} {}", event.kind(), event.id()),
         Event::AccountSettingChanged(name) => format!("AccountSettingChanged {name}"),
     }
 }

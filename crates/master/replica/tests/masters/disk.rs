@@ -1,9 +1,12 @@
 //! Disk exhaustion, using a small tmpfs as the data directory.
 
-use crate::fixture::{accept, create_cluster, has_cluster, linearizable, register_instance, wait_until};
+use crate::fixture::{
+    accept, commit, create_cluster, has_cluster, linearizable, put_row, register_instance, wait_until,
+};
 use barque_consensus::{ConsensusConfig, Node};
 use barque_replica::{ProposeError, Replica, ReplicaConfig};
 use barque_state::command::{DeleteCluster, RegisterInstance};
+use barque_state::store::{Key, STORE_LEVEL, Write as RowWrite};
 use barque_state::{Command, RequestId};
 use std::fs::File;
 use std::io::Write;
@@ -87,6 +90,8 @@ async fn full_disk_rejects_new_work_without_halting() {
     for cluster in ["default", "old"] {
         accept(&replica, create_cluster(cluster)).await;
     }
+    accept(&replica, Command::RaiseFeatureLevel(STORE_LEVEL)).await;
+    accept(&replica, put_row("old")).await;
     wait_until("the reserve is allocated", || disk.0.path().join("raft/RESERVE").exists().then_some(()))
         .await;
 
@@ -99,6 +104,8 @@ async fn full_disk_rejects_new_work_without_halting() {
     linearizable(&replica).await;
     let delete = DeleteCluster { name: crate::fixture::name("old") };
     accept(&replica, Command::DeleteCluster(delete)).await;
+    assert!(matches!(replica.propose("test", put_row("new")).await, Err(ProposeError::DiskFull(_))));
+    accept(&replica, commit(RowWrite::Delete(Key::new("test:row", "old")))).await;
     register_large(&replica, 1, 10).await.expect("agent commands are still accepted");
 
     // Fill the rest of the disk. Once the log has used up the reserve, the master stalls.

@@ -1,10 +1,13 @@
 //! Creating a cluster from the state of another one.
 
-use crate::fixture::{CLUSTER_ID, Masters, accept, create_cluster, has_cluster, linearizable, wait_until};
+use crate::fixture::{
+    CLUSTER_ID, Masters, accept, create_cluster, has_cluster, has_row, linearizable, put_row, wait_until,
+};
 use barque_consensus::{ConsensusConfig, Node, StartError};
 use barque_replica::{ProposeError, Replica, ReplicaConfig, StateCopy, Survivor};
 use barque_seal::Sealer;
-use barque_state::RequestId;
+use barque_state::store::STORE_LEVEL;
+use barque_state::{Command, RequestId};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::path::Path;
@@ -79,6 +82,8 @@ async fn survivor_forms_new_cluster_that_excludes_old_members() {
 async fn state_copy_creates_new_cluster() {
     let masters = Masters::one().await;
     accept(masters.only(), create_cluster("blue")).await;
+    accept(masters.only(), Command::RaiseFeatureLevel(STORE_LEVEL)).await;
+    accept(masters.only(), put_row("blue")).await;
     let mut bytes = Vec::new();
     let copy = masters.only().copy().await.unwrap();
     copy.write(&mut bytes).unwrap();
@@ -93,6 +98,7 @@ async fn state_copy_creates_new_cluster() {
     wait_until("the restored master is the leader", || restored.consensus().leader_token()).await;
     linearizable(&restored).await;
     assert!(has_cluster(&restored, "blue") && !has_cluster(&restored, "later"));
+    assert!(has_row(&restored, "blue"));
     accept(&restored, create_cluster("next")).await;
     restored.shutdown().await;
 }

@@ -1,7 +1,11 @@
 //! Tests with three masters.
 
-use crate::fixture::{Masters, accept, create_cluster, has_cluster, linearizable, wait_until};
+use crate::fixture::{
+    Masters, accept, create_cluster, has_cluster, has_row, linearizable, put_row, wait_until,
+};
 use barque_replica::Consistency;
+use barque_state::Command;
+use barque_state::store::STORE_LEVEL;
 
 #[tokio::test]
 async fn follower_write_is_visible_locally_and_after_barrier() {
@@ -60,6 +64,8 @@ async fn snapshot_installation_expires_cursors_and_matches_leader() {
     let known = masters.running[&lagging].with_state(barque_state::State::last_applied);
     masters.stop(lagging).await;
     let leader = masters.leader().await;
+    accept(&masters.running[&leader], Command::RaiseFeatureLevel(STORE_LEVEL)).await;
+    accept(&masters.running[&leader], put_row("missed")).await;
     let mut written = 0;
     while masters.running[&leader].consensus().status().purged_index < Some(known + 100) {
         accept(&masters.running[&leader], create_cluster(&format!("c-{written}"))).await;
@@ -70,6 +76,7 @@ async fn snapshot_installation_expires_cursors_and_matches_leader() {
     let restarted = &masters.running[&lagging];
     linearizable(restarted).await;
     assert!(has_cluster(restarted, "early") && has_cluster(restarted, &format!("c-{}", written - 1)));
+    assert!(has_row(restarted, "missed"));
     let expired = restarted.changes_after(known, 1).unwrap_err();
     assert!(expired.oldest > known + 100 - 1, "{expired}");
     restarted.changes_after(expired.oldest, 1).unwrap();

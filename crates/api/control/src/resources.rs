@@ -1,0 +1,101 @@
+//! Read-only access to the resource store. Secret values are never returned.
+
+use barque_model_codec::{ToProto, batch};
+use barque_proto::control::v1::resources_server::Resources;
+use barque_proto::control::v1::{
+    GetResourceRequest, GetResourceResponse, ListResourceKindsRequest, ListResourceKindsResponse,
+    ListResourcesRequest, ListResourcesResponse, Resource, ResourceKind,
+};
+use barque_proto::types::v1::{RowKey, RowReference};
+use barque_service_kit::StoreError;
+use barque_state::store::{Key, OnDelete, Reference, Selector, Store, VersionedRow};
+use tonic::{Request, Response, Status};
+
+use crate::call::{Api, RESPONSE_BYTES_MAX, page_size};
+use crate::error::status;
+use crate::input::{invalid, non_empty};
+
+#[tonic::async_trait]
+impl Resources for Api {
+    async fn list_resource_kinds(
+        &self,
+        request: Request<ListResourceKindsRequest>,
+    ) -> Result<Response<ListResourceKindsResponse>, Status> {
+        self.read(request.into_inner().stale, async {
+            let store = self.store();
+            let kind = |name: &str| ResourceKind { name: name.to_owned(), count: store.count(name) };
+            Ok(ListResourceKindsResponse { kinds: self.catalog.kinds().map(kind).collect() })
+        })
+        .await
+    }
+
+    async fn get_resource(
+        &self,
+        request: Request<GetResourceRequest>,
+    ) -> Result<Response<GetResourceResponse>, Status> {
+        let GetResourceRequest { kind, id, stale } = request.into_inner();
+        self.check_kind(&kind)?;
+        self.read(stale, async {
+            let (store, key) = (self.store(), Key { kind, id });
+            let Some(row) = store.get(&key) else { return Err(status(StoreError::NotFound(key).into())) };
+            Ok(GetResourceResponse { resource: Some(self.resource(row)?) })
+        })
+        .await
+    }
+
+    async fn list_resources(
+        &self,
+        request: Request<ListResourcesRequest>,
+    ) -> Result<Response<ListResourcesResponse>, Status> {
+        let request = request.into_inner();
+        self.check_kind(&request.kind)?;
+        self.read(request.stale, async {
+            // The token is the first ID of the next page.
+            let start = non_empty(&request.page_token).map(|id| Key::new(&request.kind, id));
+            let selector = Selector::Prefix(Key::new(&request.kind, &request.id_prefix));
+            let store = self.store();
+            let (mut response, mut bytes) = (ListResourcesResponse::default(), 0);
+            for row in store.select(&selector, start.as_ref()) {
+                let resource = self.resource(row)?;
+                bytes += batch::element_bytes(&resource);
+                let count = response.resources.len();
+                if count == page_size(request.page_size) || count > 0 && bytes > RESPONSE_BYTES_MAX {
+                    response.next_page_token = resource.id;
+                    break;
+                }
+                response.resources.push(resource);
+            }
+            Ok(response)
+        })
+        .await
+    }
+}
+
+impl Api {
+    fn store(&self) -> Store {
+        self.operations.replica().with_state(|state| state.store().clone())
+    }
+
+    fn check_kind(&self, kind: &str) -> Result<(), Status> {
+        if self.catalog.kinds().any(|known| known == kind) {
+            return Ok(());
+        }
+        Err(invalid(format!("kind: '{kind}' is not a resource kind; `barque get` lists the kinds")))
+    }
+
+    fn resource(&self, VersionedRow { version, row }: &VersionedRow) -> Result<Resource, Status> {
+        let reference = |Reference { target, on_delete }: &Reference| RowReference {
+            target: Some(RowKey { kind: target.kind.clone(), id: target.id.clone() }),
+            cascade: *on_delete == OnDelete::Cascade,
+        };
+        Ok(Resource {
+            kind: row.key.kind.clone(),
+            id: row.key.id.clone(),
+            version: *version,
+            json: self.catalog.to_json(row).map_err(|error| status(error.into()))?,
+            tags: row.tags.to_proto(),
+            references: row.references.iter().map(reference).collect(),
+            has_secret: !row.secret.is_empty(),
+        })
+    }
+}

@@ -1,0 +1,80 @@
+//! Runs reads and transactions against the replicated state.
+
+use crate::store_error::StoreError;
+use crate::transaction::Transaction;
+use crate::view::View;
+use barque_operations::{Caller, Consistency, OperationError, Operations};
+use barque_state::Rejection;
+use barque_store::StoreRejection;
+use std::time::Duration;
+
+/// Maximum number of times that a transaction runs. Each rejection means that another writer succeeded, so
+/// this many concurrent writers of one resource always complete.
+const ATTEMPTS_MAX: u32 = 16;
+
+/// Upper bound of the random delay before a retry. The bound doubles from 2 ms up to this value.
+const BACKOFF_MS_MAX: u64 = 200;
+
+/// Runs `query` on a snapshot that satisfies `consistency`.
+///
+/// # Errors
+///
+/// Returns the error of `query`, or [`StoreError::Operation`] if no leader confirms the read.
+pub async fn read<T, E: From<StoreError>>(
+    operations: &Operations,
+    consistency: Consistency,
+    query: impl FnOnce(&View<'_>) -> Result<T, E>,
+) -> Result<T, E> {
+    read_barrier(operations, consistency).await?;
+    query(&snapshot(operations))
+}
+
+/// Runs `mutation` in a transaction after a read barrier, and commits its writes together with the audit
+/// record of the current call. If a concurrent write invalidates the transaction, it runs again.
+///
+/// # Errors
+///
+/// Returns the error of `mutation`, [`StoreRejection::Conflict`] if every attempt was invalidated, or
+/// [`StoreError::Operation`] if the commit failed. Only a timeout leaves the outcome unknown.
+pub async fn transact<T, E: From<StoreError>>(
+    operations: &Operations,
+    caller: &Caller,
+    mut mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
+) -> Result<T, E> {
+    read_barrier(operations, Consistency::Linearizable).await?;
+    // A retry needs no barrier: this master has applied the rejected commit and everything before it.
+    for attempt in 0..ATTEMPTS_MAX {
+        if attempt > 0 {
+            let delay_ms = rand::random_range(0..BACKOFF_MS_MAX.min(1 << attempt));
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        }
+        let mut transaction = Transaction::new(snapshot(operations), rand::random());
+        let output = mutation(&mut transaction)?;
+        let Some(commit) = transaction.into_commit() else { return Ok(output) };
+        let Err(error) = operations.commit(caller, commit).await else { return Ok(output) };
+        match error.rejection {
+            // A constraint that held in the snapshot fails only after a concurrent write. The next attempt
+            // reports it to the service, at the write that violates it.
+            Some(Rejection::Store(
+                StoreRejection::Conflict
+                | StoreRejection::Duplicate { .. }
+                | StoreRejection::MissingReference(_)
+                | StoreRejection::InUse { .. }
+                | StoreRejection::QuotaExceeded { .. },
+            )) => {}
+            Some(Rejection::Store(rejection)) => return Err(StoreError::Rejected(rejection).into()),
+            Some(_) | None => return Err(StoreError::Operation(error).into()),
+        }
+    }
+    Err(StoreError::Rejected(StoreRejection::Conflict).into())
+}
+
+async fn read_barrier(operations: &Operations, consistency: Consistency) -> Result<(), StoreError> {
+    operations.ready(consistency).await.map_err(OperationError::from)?;
+    Ok(())
+}
+
+fn snapshot(operations: &Operations) -> View<'_> {
+    let (now, sealer) = (operations.replica().now(), operations.sealer().ok());
+    operations.replica().with_state(|state| View::new(state, now, operations.scope(), sealer))
+}

@@ -1,0 +1,190 @@
+//! Optimistic, serializable transactions.
+
+use crate::resource::{Resource, Stored, secret_owner};
+use crate::store_error::StoreError;
+use crate::view::View;
+use barque_model::Tag;
+use barque_operations::{ErrorKind, OperationError};
+use barque_store::{Commit, Key, Row, STORE_LEVEL, Selector, Store, StoreRejection, Write};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+
+/// A set of reads and writes that take effect atomically.
+///
+/// It dereferences to a [`View`] that includes its own writes. Each write is checked at once, so the service
+/// can map a violation to AWS's error at the call that caused it. A failed write has no effect.
+///
+/// A transaction may run several times. It must have no side effects, and must take the time from
+/// [`View::now`] and IDs from [`Transaction::uuid`] or [`Transaction::random_string`].
+pub struct Transaction<'a> {
+    view: View<'a>,
+    /// The store before the first write.
+    base: Store,
+    writes: Vec<Write>,
+    /// The highest feature level that a write requires.
+    level: u32,
+    rng: StdRng,
+}
+
+impl std::fmt::Debug for Transaction<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Transaction").field("writes", &self.writes.len()).finish_non_exhaustive()
+    }
+}
+
+impl<'a> Deref for Transaction<'a> {
+    type Target = View<'a>;
+
+    fn deref(&self) -> &View<'a> {
+        &self.view
+    }
+}
+
+impl<'a> Transaction<'a> {
+    /// Begins a transaction on a snapshot. `seed` determines the generated IDs, so it must be unpredictable
+    /// outside tests.
+    #[must_use]
+    pub fn new(view: View<'a>, seed: [u8; 32]) -> Self {
+        let base = view.store.clone();
+        Self { view, base, writes: Vec::new(), level: STORE_LEVEL, rng: StdRng::from_seed(seed) }
+    }
+
+    /// Creates a resource, or replaces its message and keeps its tags and secret.
+    ///
+    /// # Errors
+    ///
+    /// - [`StoreError::Rejected`] for a duplicate unique value, a missing reference, or an exceeded quota or
+    ///   size limit.
+    /// - [`StoreError::FeatureLevel`] if some master may not understand the resource.
+    /// - [`StoreError::Undecodable`] if the write would drop fields from a later release.
+    pub fn put<R: Resource>(&mut self, resource: &R) -> Result<(), StoreError> {
+        let (needed, level) = (resource.feature_level().max(STORE_LEVEL), self.view.feature_level);
+        if needed > level {
+            return Err(StoreError::FeatureLevel { kind: R::KIND, needed, level });
+        }
+        let mut row = Row::new(R::key(&resource.id()), resource.encode_to_vec());
+        (row.indexes, row.references) = (resource.indexes(), resource.references());
+        if let Some(old) = self.row(&row.key) {
+            Stored::<R>::decode(old)?;
+            (row.tags, row.secret) = (old.tags.clone(), old.secret.clone());
+        }
+        self.put_row(row, R::QUOTA)?;
+        self.level = self.level.max(needed);
+        Ok(())
+    }
+
+    /// Replaces all tags of a resource. The caller validates them.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StoreError::NotFound`], or [`StoreError::Rejected`] if the resource becomes too large.
+    pub fn set_tags<R: Resource>(&mut self, id: &str, mut tags: Vec<Tag>) -> Result<(), StoreError> {
+        tags.sort();
+        let row = Row { tags, ..self.existing_row(R::key(id))? };
+        self.put_row(row, R::QUOTA)
+    }
+
+    /// Encrypts and stores the secret value of a resource, or removes it for `None`. A resource has at most
+    /// one, so each version of a secret is a resource of its own.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Transaction::set_tags`]. Also fails if this master has no encryption key.
+    pub fn set_secret<R: Resource>(&mut self, id: &str, plaintext: Option<&[u8]>) -> Result<(), StoreError> {
+        let row = self.existing_row(R::key(id))?;
+        let secret = match plaintext {
+            Some(plaintext) => self
+                .sealer()?
+                .seal(&secret_owner(&row.key), plaintext)
+                .map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?,
+            None => Vec::new(),
+        };
+        self.put_row(Row { secret, ..row }, R::QUOTA)
+    }
+
+    /// Deletes a resource and those that the delete cascades to. Returns whether it existed.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StoreError::Rejected`] if the resource is in use or the cascade is too large.
+    pub fn delete<R: Resource>(&mut self, id: &str) -> Result<bool, StoreError> {
+        let key = R::key(id);
+        if self.row(&key).is_none() {
+            return Ok(false);
+        }
+        // Later reads depend on the path of the cascade. Rows without referrers are not part of it.
+        for deleted in self.write(Write::Delete(key))? {
+            let referrers = Selector::Referrers(deleted);
+            if self.base.select(&referrers, None).next().is_some() {
+                self.record_read(referrers);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Generates a version 4 UUID.
+    pub fn uuid(&mut self) -> String {
+        let bits = self.rng.random::<u128>() & !(0xf << 76 | 0b11 << 62) | 4 << 76 | 0b10 << 62;
+        let hex = format!("{bits:032x}");
+        [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+    }
+
+    /// Generates `length` characters from an ASCII alphabet, with a cryptographically secure generator.
+    pub fn random_string(&mut self, alphabet: &[u8], length: usize) -> String {
+        (0..length).filter_map(|_| alphabet.choose(&mut self.rng).copied().map(char::from)).collect()
+    }
+
+    /// Returns the command to propose, or `None` if the transaction changed nothing.
+    #[must_use]
+    pub fn into_commit(self) -> Option<Commit> {
+        let Self { view, base, writes, level, .. } = self;
+        (!writes.is_empty()).then(|| {
+            let conditions = view.reads.into_inner().into_iter().map(|read| base.condition(read)).collect();
+            Commit { level, conditions, writes }
+        })
+    }
+
+    fn existing_row(&self, key: Key) -> Result<Row, StoreError> {
+        self.row(&key).cloned().ok_or(StoreError::NotFound(key))
+    }
+
+    fn put_row(&mut self, row: Row, quota: u32) -> Result<(), StoreError> {
+        if self.row(&row.key) != Some(&row) {
+            self.write(Write::Put { row: Arc::new(row), quota })?;
+        }
+        Ok(())
+    }
+
+    /// Applies a write to the snapshot with the state machine's own rules, and returns the changed keys.
+    fn write(&mut self, write: Write) -> Result<BTreeSet<Key>, StoreRejection> {
+        let commit = Commit { level: self.level, conditions: Vec::new(), writes: vec![write.clone()] };
+        // Conditions are computed from `base`, so this version never leaves the transaction.
+        let outcome = self.view.store.commit(u64::MAX, &commit);
+        let changed = outcome.inspect_err(|rejection| self.record_cause(rejection))?;
+        // Consecutive puts of one row, such as a message followed by its tags, are logged once.
+        if let (Some(Write::Put { row: previous, .. }), Write::Put { row, .. }) = (self.writes.last(), &write)
+            && previous.key == row.key
+        {
+            self.writes.pop();
+        }
+        self.writes.push(write);
+        Ok(changed)
+    }
+
+    /// Records the rows behind a rejection as read, because the service may handle the error and continue.
+    fn record_cause(&self, rejection: &StoreRejection) {
+        match rejection {
+            StoreRejection::Duplicate { existing: key, .. }
+            | StoreRejection::MissingReference(key)
+            | StoreRejection::InUse { referrer: key, .. } => self.record_read(Selector::Key(key.clone())),
+            StoreRejection::Conflict
+            | StoreRejection::QuotaExceeded { .. }
+            | StoreRejection::Full
+            | StoreRejection::Invalid(_) => {}
+        }
+    }
+}

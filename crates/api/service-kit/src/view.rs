@@ -1,0 +1,136 @@
+//! Typed reads of a snapshot of the store.
+
+use crate::resource::{Resource, Sealed, Stored, secret_owner};
+use crate::store_error::StoreError;
+use barque_identity::Sealer;
+use barque_model::{Scope, Timestamp};
+use barque_operations::{ErrorKind, OperationError};
+use barque_state::State;
+use barque_store::{Key, Row, Selector, Store, VersionedRow};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+
+/// A consistent snapshot of all resources.
+///
+/// Lists are lazy and sorted by ID. They take the last ID of the previous page as `after`.
+pub struct View<'a> {
+    pub(crate) store: Store,
+    pub(crate) feature_level: u32,
+    now: Timestamp,
+    scope: &'a Scope,
+    sealer: Option<&'a Sealer>,
+    /// Everything that was read, from which a transaction derives its conditions.
+    pub(crate) reads: Mutex<BTreeSet<Selector>>,
+}
+
+impl std::fmt::Debug for View<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("View").field("now", &self.now).finish_non_exhaustive()
+    }
+}
+
+impl<'a> View<'a> {
+    /// Takes a snapshot of `state` in constant time. Services get their views from [`read`](crate::read) and
+    /// [`transact`](crate::transact); tests and simulators can create them without a replica.
+    #[must_use]
+    pub fn new(state: &State, now: Timestamp, scope: &'a Scope, sealer: Option<&'a Sealer>) -> Self {
+        let (store, feature_level) = (state.store().clone(), state.feature_level());
+        Self { store, feature_level, now: now.max(state.now()), scope, sealer, reads: Mutex::default() }
+    }
+
+    /// Returns the time at which the snapshot was taken.
+    #[must_use]
+    pub const fn now(&self) -> Timestamp {
+        self.now
+    }
+
+    /// Returns the region and account for ARNs.
+    #[must_use]
+    pub const fn scope(&self) -> &'a Scope {
+        self.scope
+    }
+
+    /// Returns a resource by ID.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StoreError::Undecodable`] if the resource is from a later release. So do the items of lists.
+    pub fn get<R: Resource>(&self, id: &str) -> Result<Option<Stored<R>>, StoreError> {
+        self.row(&R::key(id)).map(Stored::decode).transpose()
+    }
+
+    /// Lists the resources whose IDs start with `prefix`.
+    ///
+    /// A transaction conflicts with any change under the prefix, even if it consumes only part of the list.
+    pub fn list<'v, R: Resource>(
+        &'v self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = Result<Stored<R>, StoreError>> + use<'v, R> {
+        decode_all(self.select(Selector::Prefix(R::key(prefix)), R::KIND, after))
+    }
+
+    /// Lists the resources that have `value` in the index `name`; see [`Resource::indexes`].
+    pub fn find<'v, R: Resource>(
+        &'v self,
+        name: &str,
+        value: &str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = Result<Stored<R>, StoreError>> + use<'v, R> {
+        let selector = Selector::Index { kind: R::KIND.into(), name: name.into(), value: value.into() };
+        decode_all(self.select(selector, R::KIND, after))
+    }
+
+    /// Lists the resources that reference `target`; see [`Resource::references`].
+    pub fn referrers<'v, R: Resource>(
+        &'v self,
+        target: &Key,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = Result<Stored<R>, StoreError>> + use<'v, R> {
+        decode_all(self.select(Selector::Referrers(target.clone()), R::KIND, after))
+    }
+
+    /// Decrypts a secret value. The caller must have authorized access to it.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StoreError::Undecryptable`] if this master lacks the key that encrypted the value.
+    pub fn open(&self, secret: &Sealed) -> Result<Vec<u8>, StoreError> {
+        let plaintext = self.sealer()?.open(&secret_owner(&secret.key), secret.ciphertext());
+        plaintext.ok_or_else(|| StoreError::Undecryptable(secret.key.clone()))
+    }
+
+    pub(crate) fn sealer(&self) -> Result<&'a Sealer, OperationError> {
+        let message = "This master has no key for encrypting secrets.";
+        self.sealer.ok_or_else(|| OperationError::new(ErrorKind::UnsupportedFeature, message))
+    }
+
+    pub(crate) fn row(&self, key: &Key) -> Option<&Row> {
+        self.record_read(Selector::Key(key.clone()));
+        self.store.get(key).map(|versioned| &*versioned.row)
+    }
+
+    pub(crate) fn record_read(&self, selector: Selector) {
+        self.reads.lock().insert(selector);
+    }
+
+    /// Returns the matching rows, starting at the first ID of `kind` above `after`.
+    fn select<'v>(
+        &'v self,
+        selector: Selector,
+        kind: &str,
+        after: Option<&str>,
+    ) -> Box<dyn Iterator<Item = &'v VersionedRow> + 'v> {
+        // Appending NUL yields the smallest string above `after`.
+        let start = Key::new(kind, after.map_or_else(String::new, |id| format!("{id}\0")));
+        let rows = self.store.select(&selector, Some(&start));
+        self.record_read(selector);
+        rows
+    }
+}
+
+fn decode_all<'v, R: Resource>(
+    rows: Box<dyn Iterator<Item = &'v VersionedRow> + 'v>,
+) -> impl Iterator<Item = Result<Stored<R>, StoreError>> + use<'v, R> {
+    rows.take_while(|each| each.row.key.kind == R::KIND).map(|each| Stored::decode(&each.row))
+}
