@@ -21,6 +21,8 @@ pub struct Wire {
     access_key_id: String,
     secret: String,
     region: String,
+    signing_name: String,
+    target_prefix: String,
 }
 
 /// An HTTP response.
@@ -57,6 +59,8 @@ impl Wire {
             access_key_id: access_key_id.to_owned(),
             secret: secret.to_owned(),
             region: region.to_owned(),
+            signing_name: "ecs".to_owned(),
+            target_prefix: "AmazonEC2ContainerServiceV20141113".to_owned(),
         }
     }
 
@@ -66,7 +70,13 @@ impl Wire {
         Self { access_key_id: access_key_id.to_owned(), secret: secret.to_owned(), ..self }
     }
 
-    /// Calls an ECS operation with a verbatim body.
+    /// Directs calls to another JSON service than ECS.
+    #[must_use]
+    pub fn with_service(self, signing_name: &str, target_prefix: &str) -> Self {
+        Self { signing_name: signing_name.to_owned(), target_prefix: target_prefix.to_owned(), ..self }
+    }
+
+    /// Calls an operation with a verbatim body.
     ///
     /// # Panics
     ///
@@ -80,7 +90,7 @@ impl Wire {
     #[must_use]
     pub fn head(&self, operation: &str, body: &[u8], length: &str) -> String {
         let timestamp = Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
-        let target = format!("AmazonEC2ContainerServiceV20141113.{operation}");
+        let target = format!("{}.{operation}", self.target_prefix);
         let authorization = self.sign(&timestamp, &target, body);
         format!(
             "POST / HTTP/1.1\r\nHost: {}\r\nConnection: close\r\nContent-Type: application/x-amz-json-1.1\r\n\
@@ -123,11 +133,11 @@ impl Wire {
             self.address,
             hex::encode(Sha256::digest(body))
         );
-        let scope = format!("{day}/{region}/ecs/aws4_request");
+        let scope = format!("{day}/{region}/{}/aws4_request", self.signing_name);
         let text =
             format!("AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{}", hex::encode(Sha256::digest(canonical)));
         let secret = format!("AWS4{}", self.secret);
-        let steps = [day, region, "ecs", "aws4_request", &text];
+        let steps = [day, region, &self.signing_name, "aws4_request", &text];
         let signature = steps.iter().fold(secret.into_bytes(), |key, step| hmac(&key, step.as_bytes()));
         format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders=content-type;host;x-amz-date;x-amz-target, \

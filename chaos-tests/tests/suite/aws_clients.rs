@@ -30,6 +30,14 @@ async fn boto3_runs_docker_task_and_deploys_service() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn boto3_parses_errors_of_unsupported_operations() {
+    if need::python() {
+        let installation = Installation::start(Options::without_agents()).await;
+        script(&installation.file(), "unsupported.py", &[]);
+    }
+}
+
 /// Returns the value at a JSON pointer in a response.
 fn at(response: &Value, pointer: &str) -> Value {
     response.pointer(pointer).unwrap_or_else(|| panic!("no {pointer} in {response}")).clone()

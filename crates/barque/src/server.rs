@@ -186,7 +186,8 @@ async fn serve(
         .with_rate_limits(config.rate_limits());
     let has_key = administrator.is_some();
     let credentials = UserKeys::new(operations.clone(), administrator);
-    let gateway = Gateway::new(operations.clone(), Arc::new(credentials), Limits::default());
+    let gateway =
+        Gateway::new(operations.clone(), barque_services::all(), Arc::new(credentials), Limits::default());
     let node = NodeIdentity { cluster_id, version: env!("CARGO_PKG_VERSION").into() };
     let grpc = routes(&operations, node, &dispatcher, authority, &gateway);
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
@@ -255,7 +256,7 @@ fn routes(
     authority: Option<Arc<CertificateAuthority>>,
     gateway: &Gateway,
 ) -> Routes {
-    let mut routes = barque_control::routes(operations.clone(), node)
+    let mut routes = barque_control::routes(operations.clone(), node, barque_services::catalog())
         .add_service(dispatcher.agent_service())
         .add_service(dispatcher.name_service())
         .add_service(dispatcher.peer_service());

@@ -17,13 +17,13 @@ pub(super) struct Operation {
 pub(super) fn all() -> Vec<Operation> {
     let rows = LIST.lines().filter_map(|line| {
         let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-        let [name, state @ ("supported" | "partial" | "unsupported"), fields] = cells[..] else {
+        let [name, state @ ("supported" | "refused"), fields] = cells[..] else {
             return None;
         };
         let unsupported_fields = fields.split(' ').map(|field| field.trim_matches('`'));
         Some(Operation {
             name,
-            is_unsupported: state == "unsupported",
+            is_unsupported: state == "refused",
             unsupported_fields: unsupported_fields.filter(|field| !field.is_empty()).collect(),
         })
     });

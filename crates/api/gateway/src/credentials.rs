@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use async_trait::async_trait;
 use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
+pub(crate) use barque_service_kit::Caller;
 
 /// The length of every AWS secret access key. The signature library accepts no other.
 pub const SECRET_ACCESS_KEY_LENGTH: usize = 40;
@@ -32,19 +33,6 @@ pub struct AccessKey {
     pub secret: String,
     /// The caller of requests signed with this key.
     pub caller: Caller,
-}
-
-/// The authenticated sender of a request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Caller {
-    /// The 12-digit account ID.
-    pub account: String,
-    /// `arn:aws:iam::ACCOUNT:user/NAME`.
-    pub arn: String,
-    /// The unique ID of the user or role session.
-    pub user_id: String,
-    /// The principal whose permissions apply.
-    pub principal: Principal,
 }
 
 /// The signer of a request and the properties of its connection.

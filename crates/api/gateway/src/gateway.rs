@@ -18,7 +18,7 @@ use barque_identity::{CallerLimiter, ConnectionSlot, Peer};
 use barque_operations::Operations;
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderMap, HeaderValue};
 use tokio::sync::Semaphore;
 use tower::{BoxError, ServiceBuilder};
 
@@ -31,9 +31,7 @@ use crate::limits::Limits;
 use crate::protocol::Protocol;
 use crate::request_id;
 use crate::service::ecs::Ecs;
-use crate::service::ssm::Ssm;
-use crate::service::sts::Sts;
-use crate::service::{Service, Services};
+use crate::service::{KitService, Service, Services, built_in};
 use crate::sigv4;
 
 /// The AWS endpoint, which serves all services on one port.
@@ -61,13 +59,19 @@ impl fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// Creates an endpoint for the region and account of `operations`.
-    pub fn new(operations: Operations, credentials: Arc<dyn Credentials>, limits: Limits) -> Self {
-        Self::with_clock(operations, credentials, limits, Arc::new(SystemTime::now))
+    /// Creates an endpoint for the region and account of `operations`, which serves ECS and `services`.
+    pub fn new(
+        operations: Operations,
+        services: Vec<barque_service_kit::Service>,
+        credentials: Arc<dyn Credentials>,
+        limits: Limits,
+    ) -> Self {
+        Self::with_clock(operations, services, credentials, limits, Arc::new(SystemTime::now))
     }
 
     pub(crate) fn with_clock(
         operations: Operations,
+        services: Vec<barque_service_kit::Service>,
         credentials: Arc<dyn Credentials>,
         limits: Limits,
         clock: Clock,
@@ -75,9 +79,12 @@ impl Gateway {
         let region = operations.scope().region.clone();
         let tickets = Tickets::new(Arc::clone(&credentials), Arc::clone(&clock));
         let sessions = Sessions::new(operations.clone(), tickets.clone(), limits);
-        let ecs = Ecs::new(operations, tickets);
-        let services: Vec<Box<dyn Service>> =
-            vec![Box::new(ecs), Box::new(Sts), Box::new(Ssm::new(sessions.clone()))];
+        let terminals = sessions.clone();
+        let others = services.into_iter().chain(built_in(move |id, caller| terminals.end(id, caller)));
+        let mut services: Vec<Box<dyn Service>> = vec![Box::new(Ecs::new(operations.clone(), tickets))];
+        for service in others {
+            services.push(Box::new(KitService { service, operations: operations.clone() }));
+        }
         Self::with_services(services, Some(sessions), credentials, region, limits, clock)
     }
 
@@ -134,29 +141,18 @@ impl Gateway {
         id: &str,
     ) -> Result<http::Response<Bytes>, ApiError> {
         let Inner { services, credentials, region, clock, slots, .. } = self.0.as_ref();
-        let unknown = |message: String| ApiError::new(Code::UnknownOperation, message);
-        let scope = sigv4::scope(&parts.headers)?;
-        let service = services.find(scope.service).ok_or_else(|| {
-            let (served, requested) = (services.names(), scope.service);
-            unknown(format!("This endpoint serves {served}. The request is signed for '{requested}'."))
-        })?;
+        let name = sigv4::scope(&parts.headers)?.service;
         let body = self.receive(parts, body).await?;
         let _slot = slots.try_acquire().map_err(|_| overloaded())?;
-        let name = service.signing_name();
+        services.check_served(name, parts, &body)?;
         let signer = sigv4::verify(parts, &body, region, name, credentials, clock()).await?;
         if let Some(slot) = parts.extensions.get::<ConnectionSlot>() {
             slot.mark_authenticated();
         }
-        let protocol = protocol
-            .filter(|protocol| parts.method == Method::POST && service.supports(*protocol))
-            .ok_or_else(|| unknown(format!("The service '{name}' is not served in this protocol.")))?;
-        let call = protocol.decode(&parts.headers, &body)?;
-        if call.target_prefix.as_deref() != service.target_prefix() {
-            return Err(unknown(format!("The target does not belong to the service '{name}'.")));
-        }
-        let operation = call.operation.clone();
-        let output = service.call(call, signer).await?;
-        Ok(protocol.success(&operation, &output, service.namespace(), id))
+        let (service, protocol, call) = services.route(name, protocol, parts, &body)?;
+        let input = call.input.into_document(service.schema(), &call.operation)?;
+        let output = service.call(&call.operation, input, signer).await?;
+        Ok(protocol.success(service.schema(), &call.operation, &output, id))
     }
 
     /// Reads the whole body. While it is incomplete, the request counts against its source address's limit of

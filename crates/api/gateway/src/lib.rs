@@ -3,7 +3,7 @@
 //! ```text
 //!             gateway (one request)                        service (documents in, documents out)
 //! HTTP > scope > body > sigv4 > protocol ----document---> ecs: access > schema > validate > operation/<name> > operations
-//!                                  ^                      sts: GetCallerIdentity
+//!                                  ^                      others: the pipeline of barque-service-kit
 //!                                  +--------document---------+
 //! HTTP > data_channel: WebSocket > ticket from ExecuteCommand > terminal in a container
 //! ```
@@ -13,22 +13,22 @@
 //!   credential scope.
 //! - An oversized body is rejected before it is buffered, every message is bounded, and no input causes a
 //!   panic.
-//! - Every operation is authorized before its input is validated. An operation without a rule is available
+//! - Every ECS operation is authorized before its input is validated. An operation without a rule is available
 //!   only to administrators.
+//! - An operation or service that is not implemented gets a 4xx error in the caller's protocol that names the
+//!   operation.
 //! - Unsupported fields are rejected by name, never silently ignored.
-//! - Each service maps operation errors to AWS errors in one file. The gateway's own errors are named for
-//!   each protocol in [`error`].
+//! - ECS maps operation errors to AWS errors in one file.
 //! - Shapes (`service/<service>/shapes.rs`) are generated, and a test compares them with their source table.
 //!
 //! # Not here
-//! The semantics of operations and policies (`barque-operations`), consensus and state, and key storage
-//! (behind [`Credentials`]).
+//! Wire formats and validation (`barque-aws-protocol`), the semantics of operations and policies
+//! (`barque-operations`), consensus and state, and key storage (behind [`Credentials`]).
 //!
 //! # Modules
 //! - [`gateway`] handles one request, and [`serve()`] runs the listener.
 //! - [`sigv4`] and [`credentials`] authenticate callers.
-//! - [`protocol`] implements the wire formats; [`schema`] and [`validate`] check inputs as AWS does.
-//! - [`service`] contains the AWS services, and [`data_channel`] the `ExecuteCommand` terminals.
+//! - [`service`] routes calls and contains ECS, and [`data_channel`] the `ExecuteCommand` terminals.
 //! - [`limits`] defines resource limits, and [`error`] the errors.
 #![cfg_attr(doc, allow(rustdoc::private_intra_doc_links))]
 
@@ -40,21 +40,23 @@ mod data_channel;
 mod error;
 mod gateway;
 mod limits;
-mod protocol;
+mod reference;
 mod request_id;
-mod schema;
 mod serve;
 mod service;
 mod sigv4;
-mod validate;
 
 #[cfg(test)]
 mod testing;
 
+use barque_aws_protocol::{protocol, schema, validate};
+
+pub use barque_service_kit::Caller;
 pub use credentials::{
-    AccessKey, BadSecret, Caller, Credentials, SECRET_ACCESS_KEY_LENGTH, StaticKey, Unavailable, UserKeys,
+    AccessKey, BadSecret, Credentials, SECRET_ACCESS_KEY_LENGTH, StaticKey, Unavailable, UserKeys,
 };
 pub use gateway::Gateway;
 pub use limits::Limits;
+pub use reference::services_reference;
 pub use serve::serve;
 pub use service::ecs::definition_file::{DefinitionFileError, decode_definition_file};

@@ -1,42 +1,79 @@
-//! The AWS services behind the endpoint, selected by the service name in the signature's credential scope.
+//! The AWS services behind the endpoint. A call is routed by the signing name in its credential scope, and then
+//! by its API version, because different APIs can share a signing name.
 
 pub(crate) mod ecs;
-pub(crate) mod ssm;
-pub(crate) mod sts;
+mod ssm;
+mod sts;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use async_trait::async_trait;
 use barque_identity::Peer;
+use barque_operations::Operations;
+use barque_service_kit::{self as kit, Caller, Request};
+use http::Method;
 use http::request::Parts;
 use serde_json::Value;
 
 use crate::credentials::Signer;
-use crate::error::ApiError;
-use crate::protocol::{Call, Protocol, XmlNamespace};
+use crate::error::{ApiError, Code};
+use crate::protocol::{Call, Protocol, operation_name, shorten};
+use crate::schema::Schema;
 
-/// An AWS service, which maps input documents to output documents.
+/// An AWS service, or a part of one, which maps input documents to output documents.
 #[async_trait]
 pub(crate) trait Service: Send + Sync + 'static {
-    /// Returns the SigV4 signing name, such as `ecs`.
-    fn signing_name(&self) -> &'static str;
+    /// Returns the service's model.
+    fn schema(&self) -> &Schema;
 
-    /// Returns the `X-Amz-Target` prefix, if the service uses a JSON protocol.
-    fn target_prefix(&self) -> Option<&str>;
-
-    /// Returns whether the service supports this protocol.
-    fn supports(&self, protocol: Protocol) -> bool;
-
-    /// Returns the service's XML namespace, if it has one.
-    fn namespace(&self) -> XmlNamespace {
-        XmlNamespace("")
+    /// Returns whether this part of the service implements an operation.
+    fn implements(&self, _operation: &str) -> bool {
+        true
     }
 
     /// Executes a call.
-    async fn call(&self, call: Call, signer: Signer) -> Result<Value, ApiError>;
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError>;
 
-    /// Called when a request for `target` fails authentication.
-    fn on_rejected(&self, _target: &str, _source: Option<IpAddr>, _error: &ApiError) {}
+    /// Called when a request for `operation` fails authentication.
+    fn on_rejected(&self, _operation: &str, _source: Option<IpAddr>, _error: &ApiError) {}
+}
+
+/// A service that is built with the service kit.
+pub(crate) struct KitService {
+    pub(crate) service: kit::Service,
+    pub(crate) operations: Operations,
+}
+
+#[async_trait]
+impl Service for KitService {
+    fn schema(&self) -> &Schema {
+        self.service.schema()
+    }
+
+    fn implements(&self, operation: &str) -> bool {
+        self.service.support(operation).is_some()
+    }
+
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
+        let request = Request { operation, caller: &signer.caller, requester: &signer.requester() };
+        Ok(self.service.call(&self.operations, request, input).await?)
+    }
+
+    fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &ApiError) {
+        if self.service.is_audited(operation) {
+            let action = format!("{}:{operation}", self.schema().signing_name());
+            self.operations.audit_non_principal_call("", source, &action, error.code.json_name());
+        }
+    }
+}
+
+/// Returns the services that every gateway has besides ECS. `end_session` ends an `ExecuteCommand` session for a
+/// caller, and returns whether it existed.
+pub(crate) fn built_in(
+    end_session: impl Fn(&str, &Caller) -> bool + Send + Sync + 'static,
+) -> [kit::Service; 2] {
+    [sts::service(), ssm::service(end_session)]
 }
 
 /// The services of an endpoint.
@@ -47,21 +84,79 @@ impl Services {
         Self(services)
     }
 
-    /// Looks up a service by signing name.
-    pub(crate) fn find(&self, signing_name: &str) -> Option<&dyn Service> {
-        self.0.iter().find(|service| service.signing_name() == signing_name).map(AsRef::as_ref)
+    /// Checks that some service has this signing name. `body` is used to name the operation otherwise.
+    pub(crate) fn check_served(
+        &self,
+        signing_name: &str,
+        parts: &Parts,
+        body: &[u8],
+    ) -> Result<(), ApiError> {
+        if self.signed_as(signing_name).next().is_some() {
+            return Ok(());
+        }
+        let (operation, name, served) = (operation_name(parts, body), shorten(signing_name), self.names());
+        Err(unknown(format!(
+            "The operation {operation} of the service '{name}' is not supported by this server, which serves {served}."
+        )))
     }
 
-    /// Notifies the services of a rejected request if it failed authentication.
+    /// Decodes an authenticated request and finds its service.
+    pub(crate) fn route(
+        &self,
+        signing_name: &str,
+        protocol: Option<Protocol>,
+        parts: &Parts,
+        body: &[u8],
+    ) -> Result<(&dyn Service, Protocol, Call), ApiError> {
+        let unsupported = |reason: &str| {
+            let operation = operation_name(parts, body);
+            unknown(format!(
+                "The operation {operation} of the service '{signing_name}' is not supported {reason}."
+            ))
+        };
+        let speaks = |protocol: &Protocol| {
+            self.signed_as(signing_name).any(|service| protocol.serves(service.schema()))
+        };
+        let protocol = protocol.filter(|protocol| parts.method == Method::POST && speaks(protocol));
+        let protocol = protocol.ok_or_else(|| unsupported("in this protocol"))?;
+        let call = protocol.decode(&parts.headers, body)?;
+        let api = call.api.as_deref().unwrap_or_default();
+        // Several parts may share an API. If none implements the operation, any of them reports that.
+        let service = self
+            .signed_as(signing_name)
+            .filter(|service| protocol.serves(service.schema()) && protocol.api(service.schema()) == api)
+            .max_by_key(|service| service.implements(&call.operation))
+            .ok_or_else(|| unsupported(&format!("in the API version '{}'", shorten(api))))?;
+        Ok((service, protocol, call))
+    }
+
+    /// Notifies the service of a request that failed authentication. Only the JSON protocols name the operation
+    /// in a header.
     pub(crate) fn on_rejected(&self, parts: &Parts, error: &ApiError) {
-        let target = parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok());
-        let Some(target) = target.filter(|_| error.code.is_authentication_failure()) else { return };
+        let target =
+            parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok()?.split_once('.'));
+        let Some((prefix, operation)) = target.filter(|_| error.code.is_authentication_failure()) else {
+            return;
+        };
         let source = parts.extensions.get::<Peer>().and_then(|peer| peer.address).map(|address| address.ip());
-        self.0.iter().for_each(|service| service.on_rejected(target, source, error));
+        let services = self.0.iter().filter(|service| service.schema().target_prefix() == prefix);
+        services.for_each(|service| service.on_rejected(operation, source, error));
     }
 
     /// Returns the signing names, separated by commas.
     pub(crate) fn names(&self) -> String {
-        self.0.iter().map(|service| service.signing_name()).collect::<Vec<_>>().join(", ")
+        let names: BTreeSet<&str> = self.0.iter().map(|service| service.schema().signing_name()).collect();
+        Vec::from_iter(names).join(", ")
     }
+
+    fn signed_as<'s>(&'s self, signing_name: &str) -> impl Iterator<Item = &'s dyn Service> {
+        self.0
+            .iter()
+            .map(AsRef::as_ref)
+            .filter(move |service| service.schema().signing_name() == signing_name)
+    }
+}
+
+fn unknown(message: String) -> ApiError {
+    ApiError::new(Code::UnknownOperation, message)
 }

@@ -16,9 +16,8 @@ use crate::credentials::{Signer, StaticKey};
 use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::limits::Limits;
-use crate::protocol::{Call, Protocol};
+use crate::schema::Schema;
 use crate::service::Service;
-use crate::service::sts::Sts;
 
 /// The example key from AWS's documentation.
 pub(crate) const KEY: &str = "AKIAIOSFODNN7EXAMPLE";
@@ -31,35 +30,37 @@ pub(crate) fn recorded_at() -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(1_795_435_200)
 }
 
-/// A fake ECS service that echoes the operation, input and caller.
-pub(crate) struct Echo;
+/// A fake service that echoes the operation, input and caller.
+pub(crate) struct Echo(pub(crate) Schema);
 
 #[async_trait]
 impl Service for Echo {
-    fn signing_name(&self) -> &'static str {
-        "ecs"
+    fn schema(&self) -> &Schema {
+        &self.0
     }
 
-    fn target_prefix(&self) -> Option<&str> {
-        Some(ECS_TARGET)
-    }
-
-    fn supports(&self, protocol: Protocol) -> bool {
-        protocol != Protocol::Query
-    }
-
-    async fn call(&self, call: Call, signer: Signer) -> Result<Value, ApiError> {
-        if call.operation == "Hang" {
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
+        if operation == "Hang" {
             std::future::pending::<()>().await;
         }
-        Ok(json!({"operation": call.operation, "input": call.input, "caller": signer.caller.arn}))
+        Ok(json!({"operation": operation, "input": input, "caller": signer.caller.arn}))
     }
 }
 
-/// Creates a gateway with [`Echo`] and STS, whose clock is fixed at `now`.
+/// Creates a gateway with [`Echo`] in place of ECS and STS, whose clock is fixed at `now`.
 pub(crate) fn gateway(now: SystemTime, limits: Limits) -> Gateway {
+    let ecs = json!({
+        "signingName": "ecs", "version": "2014-11-13", "targetPrefix": ECS_TARGET, "protocols": ["json"],
+        "operations": {}, "shapes": {},
+    });
+    echo_gateway(&[&ecs.to_string(), include_str!("../model/sts.json")], now, limits)
+}
+
+/// Creates a gateway with an [`Echo`] for each table.
+pub(crate) fn echo_gateway(tables: &[&str], now: SystemTime, limits: Limits) -> Gateway {
     let credentials = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
-    let services: Vec<Box<dyn Service>> = vec![Box::new(Echo), Box::new(Sts)];
+    let services =
+        tables.iter().map(|table| Box::new(Echo(Schema::from_table(table).unwrap())) as _).collect();
     let clock = Arc::new(move || now);
     Gateway::with_services(services, None, Arc::new(credentials), "us-east-1".to_owned(), limits, clock)
 }
@@ -113,6 +114,17 @@ pub(crate) fn signed_with(
 
 /// Builds a signed request with an optional session token.
 pub(crate) fn signed_in_session(
+    key: (&str, &str),
+    token: Option<&str>,
+    headers: (&str, &str),
+    body: Vec<u8>,
+) -> Request<Body> {
+    signed_for("ecs", key, token, headers, body)
+}
+
+/// Builds a request for any signing name. `content_type` and `target` are the values of those headers.
+pub(crate) fn signed_for(
+    service: &str,
     (id, secret): (&str, &str),
     token: Option<&str>,
     (content_type, target): (&str, &str),
@@ -128,7 +140,7 @@ pub(crate) fn signed_in_session(
         "POST\n/\n\ncontent-type:{content_type}\nhost:{host}\nx-amz-date:{date}\n{session}x-amz-target:{target}\n\n{names}\n{}",
         hex::encode(Sha256::digest(&body))
     );
-    let scope = "20261123/us-east-1/ecs/aws4_request";
+    let scope = format!("20261123/us-east-1/{service}/aws4_request");
     let to_sign =
         format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hex::encode(Sha256::digest(canonical.as_bytes())));
     let mut key = format!("AWS4{secret}").into_bytes();

@@ -44,7 +44,7 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 17] = [
     Target {
         name: "query",
         about: "the cluster query language: parsing, evaluation and printing",
@@ -135,6 +135,20 @@ pub const TARGETS: [Target; 15] = [
         form: Form::NamedJson,
         iterations: 300,
         run: target::master::aws,
+    },
+    Target {
+        name: "services",
+        about: "every operation of the other AWS services: SERVICE:OPERATION on the first line, then the body",
+        form: Form::NamedJson,
+        iterations: 300,
+        run: target::master::services,
+    },
+    Target {
+        name: "form",
+        about: "an awsQuery request: decoding, validation and the XML response",
+        form: Form::Text,
+        iterations: 2000,
+        run: target::form::form,
     },
     Target {
         name: "signature",

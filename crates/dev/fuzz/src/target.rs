@@ -4,6 +4,7 @@ pub mod archive;
 pub mod disk;
 pub mod endpoint;
 pub mod engine;
+pub mod form;
 pub mod identity;
 pub mod log;
 pub mod master;

@@ -39,4 +39,4 @@ macro_rules! targets {
     };
 }
 
-targets! { query names policy identity entry state snapshot disk archive image engine endpoint aws signature grpc }
+targets! { query names policy identity entry state snapshot disk archive image engine endpoint aws services form signature grpc }

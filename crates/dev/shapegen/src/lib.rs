@@ -1,25 +1,25 @@
-//! Generates the gateway's request and response types from AWS's published service models.
+//! Generates request and response types from AWS's published service models.
 //!
 //! ```text
-//! service-2.json(.gz) --reduce--> crates/api/gateway/model/<service>.json --render--> .../service/<service>/shapes.rs
-//!  (botocore, not kept)                 (committed)                                    (committed, generated)
+//! service-2.json(.gz) --reduce--> CRATE/model/SERVICE.json --render--> shapes.rs
+//!  (botocore, not kept)                 (committed)                    (committed, generated)
 //! ```
 //!
 //! # Invariants
 //! - The reduced table contains only names, types, members, limits, patterns, enumerations and errors.
 //!   [`reduce`] drops the model's documentation, for which the table has no field.
 //! - [`render`] is deterministic, and a test compares its output with the committed file.
-//! - The table lists every operation of the service with its declared errors, but has shapes only for the
-//!   served operations.
+//! - The table lists every operation of the service, but has shapes only for the served operations.
 //!
 //! # Not here
-//! Request validation (`barque-gateway`, `validate`) and the implementation of operations.
+//! Request validation (`barque-aws-protocol`) and the implementation of operations.
 //!
 //! # Modules
 //! [`services`] lists the served operations, [`table`] defines the reduced table, [`reduce`] builds it from a
-//! model, [`render`] generates Rust from it, and [`name`] converts identifiers.
+//! model, [`render`] generates Rust from it, and [`name`] and [`pattern`] convert identifiers and patterns.
 
 pub mod name;
+pub mod pattern;
 pub mod reduce;
 pub mod render;
 pub mod services;

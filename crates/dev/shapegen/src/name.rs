@@ -25,6 +25,19 @@ pub fn camel(field: &str) -> String {
     camel
 }
 
+/// Returns the type or variant name for a shape name or enum value: `tagListType` becomes `TagListType`, and
+/// `on-demand` and `ON_DEMAND` become `OnDemand`. A leading digit gets the prefix `V`.
+pub fn pascal(wire: &str) -> String {
+    let mut pascal = String::with_capacity(wire.len());
+    for word in wire.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()) {
+        let (first, rest) = word.split_at(1);
+        let is_upper_case = !word.contains(|c: char| c.is_ascii_lowercase());
+        pascal.push_str(&first.to_ascii_uppercase());
+        pascal.push_str(&if is_upper_case { rest.to_ascii_lowercase() } else { rest.to_owned() });
+    }
+    if pascal.starts_with(|c: char| c.is_ascii_alphabetic()) { pascal } else { format!("V{pascal}") }
+}
+
 /// Rust keywords that can occur as wire names.
 const KEYWORDS: &[&str] =
     &["type", "ref", "match", "move", "use", "in", "loop", "enum", "impl", "where", "static"];

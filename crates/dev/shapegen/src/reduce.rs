@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::Error;
-use crate::services::Service;
+use crate::services::{Service, Style};
 use crate::table::{Kind, Operation, Shape, Table};
 
 /// The relevant part of `service-2.json`. Other fields, notably the documentation, are dropped during
@@ -23,6 +23,13 @@ struct Metadata {
     api_version: String,
     #[serde(default)]
     target_prefix: String,
+    #[serde(default)]
+    xml_namespace: String,
+    endpoint_prefix: String,
+    signing_name: Option<String>,
+    /// Older models have only this one.
+    protocol: Option<String>,
+    protocols: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -34,8 +41,19 @@ struct ModelOperation {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Reference {
     shape: String,
+    location_name: Option<String>,
+    #[serde(default)]
+    flattened: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ModelError {
+    code: Option<String>,
+    http_status_code: Option<u16>,
 }
 
 #[derive(Deserialize)]
@@ -64,10 +82,13 @@ struct ModelShape {
     exception: bool,
     #[serde(default)]
     fault: bool,
+    #[serde(default)]
+    flattened: bool,
+    error: Option<ModelError>,
 }
 
-/// Keeps the served operations with all shapes reachable from them, and only the names and errors of the
-/// others.
+/// Keeps the served operations with all shapes reachable from them, and only the names of the others. With
+/// [`Style::Optional`], the errors of the others are kept too.
 ///
 /// # Errors
 ///
@@ -84,9 +105,11 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
         let keep = |reference: &Option<Reference>| {
             reference.as_ref().filter(|_| served).map(|reference| reference.shape.clone())
         };
-        let mut errors: Vec<String> = operation.errors.iter().map(|e| e.shape.clone()).collect();
+        let declared =
+            if served || service.style == Style::Optional { operation.errors.as_slice() } else { &[] };
+        let mut errors: Vec<String> = declared.iter().map(|e| e.shape.clone()).collect();
         errors.sort();
-        pending.extend(operation.errors.iter().map(|e| e.shape.as_str()));
+        pending.extend(declared.iter().map(|e| e.shape.as_str()));
         if served {
             pending.extend(operation.input.iter().chain(&operation.output).map(|r| r.shape.as_str()));
         }
@@ -103,9 +126,13 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
         pending.extend(
             [&shape.member, &shape.key, &shape.value].into_iter().flatten().map(|r| r.shape.as_str()),
         );
-        shapes.insert(name.to_owned(), reduce_shape(shape));
+        shapes.insert(name.to_owned(), reduce_shape(model, shape));
     }
+    let Metadata { signing_name, endpoint_prefix, protocol, protocols, .. } = &model.metadata;
     Ok(Table {
+        signing_name: signing_name.as_ref().unwrap_or(endpoint_prefix).clone(),
+        xml_namespace: model.metadata.xml_namespace.clone(),
+        protocols: protocols.clone().unwrap_or_else(|| Vec::from_iter(protocol.clone())),
         version: model.metadata.api_version.clone(),
         target_prefix: model.metadata.target_prefix.clone(),
         operations,
@@ -113,23 +140,38 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
     })
 }
 
-fn reduce_shape(shape: &ModelShape) -> Shape {
+fn reduce_shape(model: &Model, shape: &ModelShape) -> Shape {
+    let parts = [("member", &shape.member), ("key", &shape.key), ("value", &shape.value)];
+    let parts = parts.into_iter().filter_map(|(part, reference)| Some((part, reference.as_ref()?)));
+    let references = shape.members.iter().map(|(wire, reference)| (wire.as_str(), reference)).chain(parts);
+    let xml_names = references.filter_map(|(wire, r)| Some((wire.to_owned(), r.location_name.clone()?)));
+    let is_flattened =
+        |r: &Reference| r.flattened || model.shapes.get(&r.shape).is_some_and(|to| to.flattened);
     let name = |reference: &Option<Reference>| reference.as_ref().map(|r| r.shape.clone());
     Shape {
         kind: shape.kind,
         members: shape.members.iter().map(|(wire, r)| (wire.clone(), r.shape.clone())).collect(),
         required: shape.required.clone(),
+        xml_names: xml_names.collect(),
+        flattened: shape
+            .members
+            .iter()
+            .filter(|(_, r)| is_flattened(r))
+            .map(|(wire, _)| wire.clone())
+            .collect(),
         member: name(&shape.member),
         key: name(&shape.key),
         value: name(&shape.value),
         min: shape.min.clone(),
         max: shape.max.clone(),
-        pattern: shape.pattern.clone(),
+        pattern: shape.pattern.as_deref().map(crate::pattern::translate),
         values: shape.values.clone(),
         sensitive: shape.sensitive,
         union: shape.union,
         document: shape.document,
         error: shape.exception,
         fault: shape.fault,
+        code: shape.error.as_ref().and_then(|error| error.code.clone()),
+        status: shape.error.as_ref().and_then(|error| error.http_status_code),
     }
 }

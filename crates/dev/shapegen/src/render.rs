@@ -1,21 +1,26 @@
 //! Generates Rust code from the reduced table.
 
+mod typed;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::Error;
-use crate::name::{camel, field};
-use crate::services::Service;
+use crate::name::{camel, field, pascal};
+use crate::services::{Service, Style};
 use crate::table::{Kind, Shape, Table};
 
-/// Returns the source of `shapes.rs`: one struct per structure with all members optional, and the service's
-/// error types.
+/// Returns the source of `shapes.rs`: one struct per structure in the service's [`Style`], and its error
+/// types.
 ///
 /// # Errors
 ///
 /// Returns [`Error::Missing`] if the table refers to a shape that it does not contain.
 pub fn render(service: &'static Service, table: &Table) -> Result<String, Error> {
     let renderer = Renderer { service, table };
+    if service.style == Style::Typed {
+        return renderer.typed();
+    }
     let roots = table.operations.values().flat_map(|operation| [&operation.input, &operation.output]);
     let reached = renderer.reached(roots.filter_map(Option::as_deref))?;
     let mut text = header(service);
@@ -91,6 +96,13 @@ impl<'a> Renderer<'a> {
         Ok(false)
     }
 
+    fn type_name(&self, shape: &str) -> String {
+        match self.service.style {
+            Style::Optional => shape.to_owned(),
+            Style::Typed => pascal(shape),
+        }
+    }
+
     fn rust_type(&self, name: &str) -> Result<String, Error> {
         let shape = self.shape(name)?;
         let inner = |target: &Option<String>| {
@@ -100,14 +112,19 @@ impl<'a> Renderer<'a> {
         };
         Ok(match shape.kind {
             Kind::Structure if shape.document => "serde_json::Value".to_owned(),
-            Kind::Structure => name.to_owned(),
+            Kind::Structure => self.type_name(name),
             Kind::List => format!("Vec<{}>", inner(&shape.member)?),
             Kind::Map => format!("BTreeMap<String, {}>", inner(&shape.value)?),
+            Kind::String if self.service.style == Style::Typed && typed::is_enum(shape) => {
+                self.type_name(name)
+            }
             Kind::String => "String".to_owned(),
+            Kind::Blob => "shape::Blob".to_owned(),
             Kind::Integer => "i32".to_owned(),
             Kind::Long => "i64".to_owned(),
             Kind::Double => "f64".to_owned(),
             Kind::Boolean => "bool".to_owned(),
+            Kind::Timestamp if self.service.style == Style::Typed => "shape::Timestamp".to_owned(),
             Kind::Timestamp => "Timestamp".to_owned(),
         })
     }

@@ -7,12 +7,20 @@ use serde::{Deserialize, Serialize};
 
 /// The reduced model of one service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Table {
+    /// Service name in SigV4 credential scopes: `ecs`.
+    pub signing_name: String,
     /// API version of the model: `2014-11-13`.
     pub version: String,
     /// Prefix of the `X-Amz-Target` header of JSON services: `AmazonEC2ContainerServiceV20141113`.
-    #[serde(rename = "targetPrefix")]
+    #[serde(default)]
     pub target_prefix: String,
+    /// XML namespace of the responses of query services.
+    #[serde(default)]
+    pub xml_namespace: String,
+    /// Protocols that clients use, in botocore's names: `json`, `query`.
+    pub protocols: Vec<String>,
     /// All operations of the service. Only served ones have an input and an output.
     pub operations: BTreeMap<String, Operation>,
     /// All shapes reachable from the served operations and the errors.
@@ -29,6 +37,7 @@ pub struct Operation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
     /// Sorted names of the declared errors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<String>,
 }
 
@@ -44,6 +53,12 @@ pub struct Shape {
     /// Structures: members that must be present.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub required: Vec<String>,
+    /// Names in forms and XML that differ from the default, by member, or by `member`, `key` and `value`.
+    #[serde(default, rename = "xmlNames", skip_serializing_if = "BTreeMap::is_empty")]
+    pub xml_names: BTreeMap<String, String>,
+    /// Structures: list and map members whose entries have no enclosing element in forms and XML.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub flattened: Vec<String>,
     /// Lists: shape of the elements.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
@@ -80,6 +95,12 @@ pub struct Shape {
     /// Errors: a server error (HTTP 500) rather than a client error (HTTP 400).
     #[serde(default, skip_serializing_if = "is_false")]
     pub fault: bool,
+    /// Errors: the code in the query protocol, if it differs from the shape name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    /// Errors: the HTTP status, if the model specifies one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
 }
 
 /// The type of a shape.
@@ -94,11 +115,14 @@ pub enum Kind {
     Map,
     /// Text.
     String,
+    /// Binary data.
+    Blob,
     /// 32 bits, signed.
     Integer,
     /// 64 bits, signed.
     Long,
     /// Floating point.
+    #[serde(alias = "float")]
     Double,
     /// True or false.
     Boolean,
@@ -111,9 +135,16 @@ impl Table {
     /// readable diffs.
     pub fn to_text(&self) -> String {
         let mut text = String::from("{\n");
-        let quoted = |s: &str| serde_json::Value::from(s).to_string();
-        let _ = writeln!(text, "\"version\":{},", quoted(&self.version));
-        let _ = writeln!(text, "\"targetPrefix\":{},", quoted(&self.target_prefix));
+        let metadata = [
+            ("signingName", &self.signing_name),
+            ("version", &self.version),
+            ("targetPrefix", &self.target_prefix),
+            ("xmlNamespace", &self.xml_namespace),
+        ];
+        for (name, value) in metadata.into_iter().filter(|(_, value)| !value.is_empty()) {
+            let _ = writeln!(text, "\"{name}\":{},", serde_json::Value::from(value.as_str()));
+        }
+        let _ = writeln!(text, "\"protocols\":{},", serde_json::Value::from(self.protocols.clone()));
         let _ = writeln!(text, "\"operations\":{{\n{}\n}},", lines(&self.operations));
         let _ = writeln!(text, "\"shapes\":{{\n{}\n}}", lines(&self.shapes));
         text.push_str("}\n");

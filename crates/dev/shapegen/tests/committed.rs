@@ -1,9 +1,12 @@
 //! Checks that the committed files match the generator's output.
 
+#[path = "committed/query.rs"]
+mod query;
+
 use std::path::Path;
 
 use barque_shapegen::reduce::Model;
-use barque_shapegen::services::{SERVICES, Service};
+use barque_shapegen::services::{SERVICES, Service, Style};
 use barque_shapegen::{reduce, render, render_one};
 use expect_test::expect;
 
@@ -28,17 +31,25 @@ fn committed_table_is_canonical_and_complete() {
         assert!(table.to_text() == text, "{} is not in canonical form", service.table_path);
         assert!(!text.contains("documentation"), "documentation leaked into {}", service.table_path);
         for name in service.served {
-            assert!(table.operations[*name].input.is_some(), "{name} has no shapes: reduce the model again");
+            let operation = &table.operations[*name];
+            let is_reduced =
+                operation.input.is_some() || operation.output.is_some() || !operation.errors.is_empty();
+            assert!(is_reduced, "{name} has no shapes: reduce the model again");
         }
     }
 }
 
-static TOY: Service =
-    Service { name: "toy", table_path: "toy.json", rust_path: "toy.rs", served: &["PutNode"] };
+static TOY: Service = Service {
+    name: "toy",
+    table_path: "toy.json",
+    rust_path: "toy.rs",
+    served: &["PutNode"],
+    style: Style::Optional,
+};
 
 fn toy() -> Model {
     let model = serde_json::json!({
-        "metadata": {"apiVersion": "2020-01-01", "targetPrefix": "Toy"},
+        "metadata": {"apiVersion": "2020-01-01", "targetPrefix": "Toy", "endpointPrefix": "toy", "protocols": ["json"]},
         "documentation": "<p>Dropped.</p>",
         "operations": {
             "PutNode": {"input": {"shape": "Node"}, "output": {"shape": "Seen"}, "errors": [{"shape": "ServerException"}],
@@ -67,10 +78,12 @@ fn toy() -> Model {
 fn reduction_keeps_only_served_shapes() {
     expect![[r#"
         {
+        "signingName":"toy",
         "version":"2020-01-01",
         "targetPrefix":"Toy",
+        "protocols":["json"],
         "operations":{
-        "Other":{"errors":[]},
+        "Other":{},
         "PutNode":{"input":"Node","output":"Seen","errors":["ServerException"]}
         },
         "shapes":{
@@ -144,7 +157,8 @@ fn boxes_recursion_and_preserves_wire_names() {
 
 #[test]
 fn rejects_served_operation_missing_from_model() {
-    static WRONG: Service = Service { name: "toy", table_path: "", rust_path: "", served: &["Nope"] };
+    static WRONG: Service =
+        Service { name: "toy", table_path: "", rust_path: "", served: &["Nope"], style: Style::Typed };
     expect!["the model of toy lacks operation Nope"]
         .assert_eq(&reduce::reduce(&WRONG, &toy()).unwrap_err().to_string());
 }

@@ -11,10 +11,11 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 47] = [
+pub const LAYERS: [(&str, u8); 51] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
+    ("barque-store", 1),
     ("barque-state", 1),
     ("barque-placement", 1),
     ("barque-task-engine", 1),
@@ -28,8 +29,9 @@ pub const LAYERS: [(&str, u8); 47] = [
     ("barque-files", 3),
     ("barque-seal", 3),
     ("barque-policy", 3),
+    ("barque-aws-protocol", 3),
     ("base2histogram", 3),
-    (WORKSPACE_HACK, 9),
+    (WORKSPACE_HACK, 10),
     ("barque-storage", 4),
     ("barque-records", 4),
     ("barque-consensus", 4),
@@ -47,23 +49,25 @@ pub const LAYERS: [(&str, u8); 47] = [
     ("barque-dispatcher", 6),
     ("barque-operations", 6),
     ("barque-agent", 6),
-    ("barque-gateway", 7),
-    ("barque-control", 7),
-    ("barque-cli", 7),
-    ("barque", 8),
-    ("barque-bench", 9),
-    ("xtask", 9),
-    ("barque-seed-runner", 9),
-    ("barque-testkit", 9),
-    ("barque-simulation", 9),
-    ("chaos-tests", 9),
-    ("barque-fuzz", 9),
-    ("barque-runtime-conformance", 9),
+    ("barque-service-kit", 7),
+    ("barque-gateway", 8),
+    ("barque-control", 8),
+    ("barque-cli", 8),
+    ("barque-services", 9),
+    ("barque", 9),
+    ("barque-bench", 10),
+    ("xtask", 10),
+    ("barque-seed-runner", 10),
+    ("barque-testkit", 10),
+    ("barque-simulation", 10),
+    ("chaos-tests", 10),
+    ("barque-fuzz", 10),
+    ("barque-runtime-conformance", 10),
 ];
 
 /// The directories of `crates/`, in dependency order. A crate imports only from its own group and from
 /// earlier groups.
-const GROUPS: [&str; 8] = ["core", "base", "raft", "master", "instance", "api", "barque", "dev"];
+const GROUPS: [&str; 9] = ["core", "base", "raft", "master", "instance", "api", "services", "barque", "dev"];
 
 /// Pairs of crates in which the first must not depend on the second, directly or transitively, except in
 /// tests.
@@ -74,10 +78,10 @@ const FORBIDDEN_DEPENDENCIES: [(&str, &str); 2] =
 pub const PURE_LAYER_MAX: u8 = 2;
 
 /// Layers whose crates must not depend on each other.
-const ISOLATED_LAYERS: [u8; 2] = [6, 7];
+const ISOLATED_LAYERS: [u8; 2] = [6, 8];
 
 /// Third-party crates that pure crates may use because they involve no clock, randomness or I/O.
-const PURE_DEPENDENCIES: [&str; 3] = ["thiserror", "regex-lite", "sha2"];
+const PURE_DEPENDENCIES: [&str; 4] = ["thiserror", "regex-lite", "rpds", "sha2"];
 
 /// Restricted third-party crates, each with the crates allowed to use it and the alternative for all others.
 const RESTRICTED_DEPENDENCIES: [(&str, &[&str], &str); 7] = [

@@ -11,11 +11,13 @@
 //! the committed state.
 
 mod access_request;
+mod authorizer;
 mod permissions;
 mod resource;
 pub(crate) mod role;
 mod rule;
 
+pub use authorizer::Authorizer;
 pub use barque_policy::ConditionValue;
 pub use rule::{Conversion, Effect, Field, ResourceType, Rule, Vocabulary};
 
@@ -196,10 +198,7 @@ impl Operations {
             Some((permissions::policies_of(state, &user), requests))
         });
         let Some((policies, requests)) = found else { return Ok(()) };
-        let requests = requests.unwrap_or_else(|| {
-            let message = format!("The credentials of {} have been revoked.", principal.arn(self.scope()));
-            Err(OperationError::new(ErrorKind::AccessDenied, message))
-        });
+        let requests = requests.unwrap_or_else(|| Err(revoked(principal, self.scope())));
         self.decide(principal, policies, &requests?)
     }
 
@@ -252,6 +251,11 @@ impl Operations {
         }
         Ok(())
     }
+}
+
+fn revoked(principal: &Principal, scope: &Scope) -> OperationError {
+    let message = format!("The credentials of {} have been revoked.", principal.arn(scope));
+    OperationError::new(ErrorKind::AccessDenied, message)
 }
 
 fn denied(

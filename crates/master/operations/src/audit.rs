@@ -15,7 +15,7 @@
 
 mod budget;
 
-use crate::access::Attempt;
+use crate::access::Requester;
 use crate::error::OperationError;
 use crate::{Consistency, Operations};
 use barque_model::{AuditHead, AuditRecord, ChainedRecord, Timestamp, limits};
@@ -119,10 +119,8 @@ fn record(principal: String, source: Option<IpAddr>, action: &str, resources: St
 
 impl Operations {
     /// Builds the audit record for a call that has not been executed yet.
-    pub(crate) fn audit_record(&self, attempt: &Attempt<'_>) -> AuditRecord {
-        let arn = attempt.requester.principal.arn(self.scope());
-        let resources = self.resources_of(attempt);
-        let record = record(arn, attempt.requester.source, attempt.rule.action, resources);
+    pub(crate) fn audit_record(&self, requester: &Requester, action: &str, arns: Vec<String>) -> AuditRecord {
+        let record = record(requester.principal.arn(self.scope()), requester.source, action, join_arns(arns));
         AuditRecord { master: self.own_name(), ..record }
     }
 
@@ -210,21 +208,21 @@ impl Operations {
     fn own_name(&self) -> String {
         self.replica().consensus().name().unwrap_or_default()
     }
+}
 
-    /// Returns the ARNs of the call's resources, truncated to `RESOURCES_LENGTH_MAX`.
-    fn resources_of(&self, attempt: &Attempt<'_>) -> String {
-        let mut text = String::new();
-        for arn in self.target_arns(attempt) {
-            if text.len() + arn.len() >= RESOURCES_LENGTH_MAX {
-                return text + " ...";
-            }
-            if !text.is_empty() {
-                text.push(' ');
-            }
-            text += &arn;
+/// Joins the ARNs of a call's resources, truncated to `RESOURCES_LENGTH_MAX`.
+fn join_arns(arns: Vec<String>) -> String {
+    let mut text = String::new();
+    for arn in arns {
+        if text.len() + arn.len() >= RESOURCES_LENGTH_MAX {
+            return text + " ...";
         }
-        text
+        if !text.is_empty() {
+            text.push(' ');
+        }
+        text += &arn;
     }
+    text
 }
 
 async fn sleep_until_opt(at: Option<Instant>) {

@@ -17,7 +17,7 @@
 //! The call is passed to operations through a task-local variable. Work spawned on another task is not
 //! associated with any call.
 
-use crate::access::{Attempt, Effect, Requester};
+use crate::access::{Attempt, Authorizer, Effect, Requester};
 use crate::audit::{ABANDONED, OK};
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
@@ -95,6 +95,28 @@ impl Call {
         Ok(())
     }
 
+    /// Returns the policies of a restricted caller, or `None` for an unrestricted one. This replaces
+    /// [`Call::admit`] for a surface that derives its own access requests.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException` if the credentials have been revoked, or an unavailable error if no
+    /// leader provides a read index.
+    pub async fn authorizer<'a>(
+        &'a self,
+        requester: &'a Requester,
+    ) -> Result<Option<Authorizer<'a>>, OperationError> {
+        let authorizer = Authorizer::load(&self.operations, requester).await?;
+        if let Some(Authorizer { facts, .. }) = &authorizer {
+            // A second admission would store the same value.
+            let _ = self
+                .context
+                .restricted
+                .set(RestrictedCaller { requester: requester.clone(), facts: facts.clone() });
+        }
+        Ok(authorizer)
+    }
+
     /// Runs `work` in the context of this call.
     pub async fn execute<F: Future>(&self, work: F) -> F::Output {
         self.context.is_admitted.store(true, Ordering::Relaxed);
@@ -147,7 +169,19 @@ impl Operations {
     #[must_use]
     pub fn begin(&self, attempts: &[Attempt<'_>]) -> Call {
         let changes = attempts.iter().filter(|attempt| attempt.rule.effect == Effect::Changes);
-        let records = changes.map(|attempt| self.audit_record(attempt)).collect();
+        let record = |attempt: &Attempt<'_>| {
+            self.audit_record(attempt.requester, attempt.rule.action, self.target_arns(attempt))
+        };
+        self.begin_with(changes.map(record).collect())
+    }
+
+    /// Begins a call that performs one mutating action on the resources `arns`.
+    #[must_use]
+    pub fn begin_action(&self, requester: &Requester, action: &str, arns: Vec<String>) -> Call {
+        self.begin_with(vec![self.audit_record(requester, action, arns)])
+    }
+
+    fn begin_with(&self, records: Vec<AuditRecord>) -> Call {
         let context = CallContext {
             records,
             recorded: Mutex::new(Recorded::No),

@@ -57,6 +57,7 @@ pub mod watch;
 mod failure;
 mod launch_type;
 mod resolve;
+mod store;
 mod token;
 
 pub use error::{ErrorKind, OperationError};
@@ -169,7 +170,12 @@ impl Operations {
         &self.streams
     }
 
-    fn sealer(&self) -> Result<&Sealer, OperationError> {
+    /// Returns the sealer that encrypts secrets.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this master has none.
+    pub fn sealer(&self) -> Result<&Sealer, OperationError> {
         self.access.sealer.as_ref().ok_or_else(|| {
             OperationError::new(
                 ErrorKind::UnsupportedFeature,

@@ -101,8 +101,8 @@ const fn bucket(burst: u32, per_second: u32, actions: &'static [&'static str]) -
     Bucket { burst, per_second, actions }
 }
 
-/// The principal, whether this is the additional administrator bucket, and the index in `BUCKETS`.
-type Key = (Principal, bool, usize);
+/// The principal, whether this is the additional administrator bucket, the service, and the index in `BUCKETS`.
+type Key = (Principal, bool, String, usize);
 
 /// The fill state of all buckets.
 #[derive(Debug, Default)]
@@ -123,12 +123,16 @@ impl RateLimiter {
         if multiple == 0 {
             return true;
         }
+        // Other AWS services have buckets of their own. The native API shares those of ECS.
+        let service = action.split_once(':').map(|(service, _)| service);
+        let service = service.filter(|service| !matches!(*service, "ecs" | "barque")).unwrap_or_default();
         let action = action.strip_prefix("ecs:").unwrap_or(action);
         let index = BUCKETS.iter().position(|params| params.actions.contains(&action));
         let params = index.map_or(DEFAULT_BUCKET, |index| BUCKETS[index]);
         let refill = Duration::from_secs(1) / params.per_second.saturating_mul(multiple);
         let burst_window = refill.saturating_mul(params.burst.saturating_mul(multiple));
-        let key = (bucket_owner(principal), is_administrator, index.unwrap_or(BUCKETS.len()));
+        let key =
+            (bucket_owner(principal), is_administrator, service.to_owned(), index.unwrap_or(BUCKETS.len()));
         let mut full_at = self.full_at.lock();
         if full_at.len() >= TRACKED_BUCKETS_MAX {
             full_at.retain(|_, at| *at > now);

@@ -147,7 +147,7 @@ async fn run_authorized<S: AsyncRead + AsyncWrite + Unpin>(
     let attempts: Vec<_> = ecs::attempt("ExecuteCommand", requester, &input).into_iter().collect();
     let operations = &sessions.operations;
     if let Err(denial) = admit(operations, &attempts).await {
-        return Ok(End::with_message(denial.message));
+        return Ok(End::with_message(denial.0.message));
     }
     let caller = Caller { principal: requester.principal.arn(operations.scope()) };
     tokio::select! {

@@ -1,5 +1,7 @@
 //! Tests of the endpoint with requests signed by botocore, and with malformed requests.
 
+mod routing;
+
 use std::time::Duration;
 
 use axum::body::Body;
@@ -8,7 +10,6 @@ use http::Request;
 use proptest::prelude::*;
 
 use crate::limits::Limits;
-use crate::protocol::Protocol;
 use crate::testing::{Recorded, gateway, recorded, recorded_at, send, send_formatted, signed, signed_as};
 
 async fn respond_to(recorded: &Recorded) -> String {
@@ -30,9 +31,6 @@ async fn accepts_requests_signed_by_botocore() {
     check("run-task-with-token", expect![[r#"200 {"caller":"arn:aws:iam::123456789012:root","input":{"clientToken":"00000000-0000-4000-8000-000000000001","count":2,"taskDefinition":"web:1"},"operation":"RunTask"}"#]]).await;
     check("describe-services", expect![[r#"200 {"caller":"arn:aws:iam::123456789012:root","input":{"services":["a","b"]},"operation":"DescribeServices"}"#]]).await;
     check("register-task-definition", expect![[r#"200 {"caller":"arn:aws:iam::123456789012:root","input":{"containerDefinitions":[{"command":["sh","-c","echo 'a  b' && sleep 1"],"cpu":128,"environment":[{"name":"A","value":"x=y&z"}],"image":"busybox:1","memory":64,"name":"app","portMappings":[{"containerPort":80}]}],"family":"web"},"operation":"RegisterTaskDefinition"}"#]]).await;
-    check("get-caller-identity", expect![[r#"
-        200 <GetCallerIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><GetCallerIdentityResult><Account>123456789012</Account><Arn>arn:aws:iam::123456789012:root</Arn><UserId>123456789012</UserId></GetCallerIdentityResult><ResponseMetadata><RequestId>[request id]</RequestId></ResponseMetadata></GetCallerIdentityResponse>
-    "#]]).await;
 }
 
 #[tokio::test]
@@ -44,7 +42,7 @@ async fn rejects_invalid_credentials_like_aws() {
     check("unknown-key", expect![[r#"400 {"__type":"UnrecognizedClientException","message":"The security token included in the request is invalid."}"#]]).await;
     check("wrong-secret", expect![[r#"400 {"__type":"InvalidSignatureException","message":"The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details."}"#]]).await;
     check("session-token", expect![[r#"400 {"__type":"UnrecognizedClientException","message":"The security token included in the request is invalid."}"#]]).await;
-    check("unserved-service", expect![[r#"400 {"__type":"UnknownOperationException","message":"This endpoint serves ecs, sts. The request is signed for 'logs'."}"#]]).await;
+    check("unserved-service", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation DescribeLogGroups of the service 'logs' is not supported by this server, which serves ecs, sts."}"#]]).await;
 }
 
 #[tokio::test]
@@ -143,14 +141,14 @@ async fn rejects_invalid_target_or_content_type() {
         expect![[r#"200 {"caller":"arn:aws:iam::123456789012:root","input":{},"operation":"A.B"}"#]],
     )
     .await;
-    check("application/x-amz-json-1.1", "Logs_20140328.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The target does not belong to the service 'ecs'."}"#]]).await;
+    check("application/x-amz-json-1.1", "Logs_20140328.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation ListClusters of the service 'ecs' is not supported in the API version 'Logs_20140328'."}"#]]).await;
     check("application/x-amz-json-1.1", "ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The X-Amz-Target header names no operation."}"#]]).await;
-    check("application/json", "AmazonEC2ContainerServiceV20141113.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The service 'ecs' is not served in this protocol."}"#]]).await;
+    check("application/json", "AmazonEC2ContainerServiceV20141113.ListClusters", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation POST / of the service 'ecs' is not supported in this protocol."}"#]]).await;
     check(
         "application/x-www-form-urlencoded",
         "AmazonEC2ContainerServiceV20141113.ListClusters",
         expect![[r#"
-            400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The service 'ecs' is not served in this protocol.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
+            400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The operation POST / of the service 'ecs' is not supported in this protocol.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
         "#]],
     )
     .await;
@@ -162,7 +160,7 @@ async fn rejects_invalid_target_or_content_type() {
 }
 
 #[tokio::test]
-async fn rejects_malformed_form_with_query_error() {
+async fn rejects_tampered_form_with_query_error() {
     let check = async |body: &str, expected: expect_test::Expect| {
         let mut recorded = recorded("get-caller-identity");
         recorded.body = body.to_owned();
@@ -171,19 +169,6 @@ async fn rejects_malformed_form_with_query_error() {
     check("Action=GetCallerIdentity&Version=2011-06-16", expect![[r#"
         403 <ErrorResponse><Error><Type>Sender</Type><Code>SignatureDoesNotMatch</Code><Message>The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
     "#]]).await;
-    let decode = |body: &[u8]| {
-        Protocol::Query
-            .decode(&http::HeaderMap::new(), body)
-            .map_err(|error| (error.code.query_name(), error.message))
-    };
-    assert_eq!(
-        decode(b"Action=A%42&x=%C3%A4+b&y").map(|call| (call.operation, call.input)).unwrap(),
-        ("AB".to_owned(), serde_json::json!({"x": "\u{e4} b", "y": ""}),)
-    );
-    assert_eq!(decode(b"").unwrap_err().0, "InvalidAction");
-    for malformed in [b"Action=%4".as_slice(), b"Action=%zz", b"Action=%ff", b"Action=\xff"] {
-        assert_eq!(decode(malformed).unwrap_err().0, "MalformedInput");
-    }
 }
 
 #[tokio::test]

@@ -58,4 +58,4 @@ pub(crate) fn attempt<'a>(
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

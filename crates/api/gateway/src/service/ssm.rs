@@ -3,59 +3,51 @@
 //! AWS's plugin calls `ResumeSession` when its connection drops. The command has lost its terminal by then,
 //! so the response describes an ended session, which makes the plugin exit instead of retrying forever.
 
-use async_trait::async_trait;
-use serde_json::{Value, json};
+#[rustfmt::skip]
+mod shapes;
 
-use super::Service;
-use crate::credentials::Signer;
-use crate::data_channel::Sessions;
-use crate::error::{ApiError, Code};
-use crate::protocol::{Call, Protocol};
+use barque_service_kit::{Action, Caller, Error, Service};
 
-/// The `ssm` service, API version 2014-11-06.
-pub(crate) struct Ssm {
-    sessions: Sessions,
+use shapes::{
+    ResumeSessionRequest, ResumeSessionResponse, TerminateSessionRequest, TerminateSessionResponse, code, op,
+};
+
+pub(super) fn service(end_session: impl Fn(&str, &Caller) -> bool + Send + Sync + 'static) -> Service {
+    Service::new(include_str!("../../model/ssm.json")).action(Resume).action(Terminate(end_session))
 }
 
-impl Ssm {
-    pub(crate) fn new(sessions: Sessions) -> Self {
-        Self { sessions }
+struct Resume;
+
+impl Action<op::ResumeSession> for Resume {
+    const FIELDS: &'static [&'static str] = &["SessionId"];
+    const IS_AUDITED: bool = false;
+    const REQUIRES_PERMISSION: bool = false;
+
+    async fn run(&self, _: &Caller, input: &ResumeSessionRequest) -> Result<ResumeSessionResponse, Error> {
+        // A response without a token indicates that there is nothing to resume.
+        Ok(ResumeSessionResponse { session_id: Some(input.session_id.clone()), ..Default::default() })
     }
 }
 
-#[async_trait]
-impl Service for Ssm {
-    fn signing_name(&self) -> &'static str {
-        "ssm"
-    }
+struct Terminate<F>(F);
 
-    fn target_prefix(&self) -> Option<&str> {
-        Some("AmazonSSM")
-    }
+impl<F: Fn(&str, &Caller) -> bool + Send + Sync + 'static> Action<op::TerminateSession> for Terminate<F> {
+    const FIELDS: &'static [&'static str] = &["SessionId"];
+    // A restricted caller can end only its own sessions.
+    const REQUIRES_PERMISSION: bool = false;
 
-    fn supports(&self, protocol: Protocol) -> bool {
-        matches!(protocol, Protocol::Json10 | Protocol::Json11)
-    }
-
-    async fn call(&self, call: Call, signer: Signer) -> Result<Value, ApiError> {
-        let session = call.input["SessionId"].as_str().unwrap_or_default();
-        match call.operation.as_str() {
-            // A response without a token indicates that there is nothing to resume.
-            "ResumeSession" => Ok(json!({"SessionId": session})),
-            "TerminateSession" if self.sessions.end(session, &signer.caller) => {
-                Ok(json!({"SessionId": session}))
-            }
-            "TerminateSession" => Err(ApiError::new(
-                Code::Declared { name: "DoesNotExistException", fault: false },
+    async fn run(
+        &self,
+        caller: &Caller,
+        input: &TerminateSessionRequest,
+    ) -> Result<TerminateSessionResponse, Error> {
+        let session = &input.session_id;
+        if !(self.0)(session, caller) {
+            return Err(Error::new(
+                code::DOES_NOT_EXIST,
                 format!("Session '{session}' does not exist on this master."),
-            )),
-            other => Err(ApiError::new(
-                Code::UnknownOperation,
-                format!(
-                    "{other} is not supported. This endpoint implements only the Systems Manager \
-                     operations that ExecuteCommand sessions need."
-                ),
-            )),
+            ));
         }
+        Ok(TerminateSessionResponse { session_id: Some(session.clone()) })
     }
 }

@@ -1,43 +1,30 @@
 //! The STS operation `GetCallerIdentity`, which many clients call first.
 
-use async_trait::async_trait;
-use serde_json::{Value, json};
+#[rustfmt::skip]
+mod shapes;
 
-use super::Service;
-use crate::credentials::Signer;
-use crate::error::{ApiError, Code};
-use crate::protocol::{Call, Protocol, XmlNamespace};
+use barque_service_kit::{Action, Caller, Error, Service};
 
-/// The `sts` service, API version 2011-06-15.
-pub(crate) struct Sts;
+use shapes::{GetCallerIdentityRequest, GetCallerIdentityResponse, op};
 
-#[async_trait]
-impl Service for Sts {
-    fn signing_name(&self) -> &'static str {
-        "sts"
-    }
+pub(super) fn service() -> Service {
+    Service::new(include_str!("../../model/sts.json")).action(GetCallerIdentity)
+}
 
-    fn target_prefix(&self) -> Option<&str> {
-        None
-    }
+struct GetCallerIdentity;
 
-    fn supports(&self, protocol: Protocol) -> bool {
-        protocol == Protocol::Query
-    }
+impl Action<op::GetCallerIdentity> for GetCallerIdentity {
+    const FIELDS: &'static [&'static str] = &[];
+    const IS_AUDITED: bool = false;
+    // As on AWS, not even an explicit deny applies.
+    const REQUIRES_PERMISSION: bool = false;
 
-    fn namespace(&self) -> XmlNamespace {
-        XmlNamespace("https://sts.amazonaws.com/doc/2011-06-15/")
-    }
-
-    async fn call(&self, call: Call, Signer { caller, .. }: Signer) -> Result<Value, ApiError> {
-        match call.operation.as_str() {
-            "GetCallerIdentity" => {
-                Ok(json!({"Arn": caller.arn, "UserId": caller.user_id, "Account": caller.account}))
-            }
-            other => Err(ApiError::new(
-                Code::UnknownOperation,
-                format!("Could not find operation {other} for version 2011-06-15"),
-            )),
-        }
+    async fn run(
+        &self,
+        caller: &Caller,
+        _: &GetCallerIdentityRequest,
+    ) -> Result<GetCallerIdentityResponse, Error> {
+        let Caller { account, arn, user_id, .. } = caller.clone();
+        Ok(GetCallerIdentityResponse { account: Some(account), arn: Some(arn), user_id: Some(user_id) })
     }
 }

@@ -16,6 +16,8 @@ use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
+use barque_service_kit::{STORE_LEVEL, Service};
+use barque_state::Command;
 use barque_streams::{AgentStream, NotConnected, Streams};
 use chaos_tests::wire::Wire;
 use http::{Request, Response};
@@ -49,6 +51,7 @@ const SETUP_CALLS: [(&str, &str); 4] = [
 ];
 
 static MASTER: LazyLock<Master> = LazyLock::new(Master::start);
+static SERVICES: LazyLock<Vec<Service>> = LazyLock::new(barque_services::all);
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the built-in descriptors should decode"));
 
@@ -82,7 +85,8 @@ impl Master {
             .expect("a temporary directory should be created");
         let (operations, aws) = runtime.block_on(Self::bootstrap(&data));
         let node = NodeIdentity { cluster_id: "fuzz".into(), version: "0".into() };
-        let grpc = barque_control::routes(operations.clone(), node).into_axum_router();
+        let grpc =
+            barque_control::routes(operations.clone(), node, barque_services::catalog()).into_axum_router();
         let wire = Wire::from_parts(HOST, KEY, SECRET, "us-east-1");
         let master = Self { runtime, operations, aws: aws.router(), grpc, wire, _data: data };
         for (operation, input) in SETUP_CALLS {
@@ -106,13 +110,16 @@ impl Master {
             .expect("the replica should start in an empty directory");
         replica.consensus().initialize([(1, node)].into()).await.expect("the cluster should initialize");
         replica.ready(Consistency::Linearizable).await.expect("the only master should become leader");
+        let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(STORE_LEVEL)).await;
+        raised.expect("the proposal should be applied").outcome.expect("the level should be supported");
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
         let operations = Operations::new(replica, scope, Arc::new(NoAgents))
             .with_sealer(sealer)
             .with_rate_limits(RateLimits { users: 0, administrators: 0 });
         let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret should have a valid length");
-        let gateway = Gateway::new(operations.clone(), Arc::new(key), Limits::default());
+        let gateway =
+            Gateway::new(operations.clone(), barque_services::all(), Arc::new(key), Limits::default());
         (operations, gateway)
     }
 
@@ -151,7 +158,29 @@ pub fn aws(data: &[u8]) {
     }
     let (status, response_body) = MASTER.call_aws(operation, body);
     assert!([200, 400, 413].contains(&status), "{status} {response_body}");
-    let document: serde_json::Value = serde_json::from_str(&response_body).expect("responses should be JSON");
+    assert_has_message(status, &response_body);
+}
+
+/// Checks that every operation of the other JSON services succeeds or returns a client error with a message.
+pub fn services(data: &[u8]) {
+    let (action, body) = split_name(data);
+    let Some((name, operation)) = std::str::from_utf8(action).ok().and_then(|text| text.split_once(':'))
+    else {
+        return;
+    };
+    let serves =
+        |service: &&Service| service.schema().signing_name() == name && service.support(operation).is_some();
+    let Some(service) = SERVICES.iter().find(serves) else { return };
+    let head =
+        MASTER.wire.clone().with_service(name, service.schema().target_prefix()).head(operation, body, "");
+    let (status, response_body) =
+        send(&MASTER.runtime, &MASTER.aws, &head, body).expect("the request should be well-formed");
+    assert!(status < 500 && !response_body.contains("InvalidSignature"), "{status} {response_body}");
+    assert_has_message(status, &response_body);
+}
+
+fn assert_has_message(status: u16, response_body: &str) {
+    let document: serde_json::Value = serde_json::from_str(response_body).expect("responses should be JSON");
     assert!(
         status == 200 || document["message"].as_str().is_some_and(|message| !message.is_empty()),
         "{response_body}"

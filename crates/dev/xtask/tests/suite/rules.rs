@@ -381,7 +381,7 @@ fn enforces_dependency_layers() {
         barque-state: layer 1 depends on barque-codec in higher layer 3: move the type to a lower layer, or invert the dependency with a trait
         barque-state: is pure but depends on tokio: pass the result in as an argument, or move the code to a crate in layer 3 or above
         barque-controller: depends on barque-agent, which is also in layer 6: move shared code to a lower layer and wiring code to barque
-        barque-gateway: depends on barque-control, which is also in layer 7: move shared code to a lower layer and wiring code to barque
+        barque-gateway: depends on barque-control, which is also in layer 8: move shared code to a lower layer and wiring code to barque
         barque-gateway: depends on openraft, which only barque-storage and barque-consensus may use: propose and read through barque-consensus
         barque-gateway: depends on sled, which only barque-records may use: store records in barque-records, and state in memory or in the log through barque-replica
         barque-agent: depends on bollard, which only barque-runtime-docker may use: use the trait of barque-runtime

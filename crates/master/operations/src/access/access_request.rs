@@ -1,9 +1,9 @@
 //! Derives access requests (action, resource and condition keys) from a call.
 
-use super::Attempt;
 use super::resource::{NameResolver, Resource};
 use super::role;
 use super::rule::{Conversion, Effect, Field, ResourceType};
+use super::{Attempt, Requester};
 use crate::error::OperationError;
 use crate::{Operations, resolve};
 use barque_model::id::ServiceKey;
@@ -172,24 +172,30 @@ fn find(
     Ok(texts.iter().flat_map(|text| names.find(noun, Some(text))).collect())
 }
 
+/// Returns the condition keys that every call has.
+pub(super) fn global_facts(scope: &Scope, requester: &Requester, now: Timestamp) -> RequestContext {
+    let mut facts = RequestContext::new();
+    let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
+    insert("aws:RequestedRegion", scope.region.clone());
+    insert("aws:ResourceAccount", scope.account.clone());
+    insert("aws:SecureTransport", requester.is_tls.to_string());
+    insert("aws:EpochTime", (now.0 / 1000).to_string());
+    if let Ok(now) = jiff::Timestamp::from_second(i64::try_from(now.0 / 1000).unwrap_or(i64::MAX)) {
+        insert("aws:CurrentTime", now.to_string());
+    }
+    if let Some(source) = requester.source {
+        insert("aws:SourceIp", source.to_canonical().to_string());
+    }
+    facts
+}
+
 /// Returns the condition keys that do not depend on the resource.
 fn facts(
     names: &NameResolver<'_>,
     attempt: &Attempt<'_>,
     now: Timestamp,
 ) -> Result<RequestContext, OperationError> {
-    let mut facts = RequestContext::new();
-    let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
-    insert("aws:RequestedRegion", names.scope.region.clone());
-    insert("aws:ResourceAccount", names.scope.account.clone());
-    insert("aws:SecureTransport", attempt.requester.is_tls.to_string());
-    insert("aws:EpochTime", (now.0 / 1000).to_string());
-    if let Ok(now) = jiff::Timestamp::from_second(i64::try_from(now.0 / 1000).unwrap_or(i64::MAX)) {
-        insert("aws:CurrentTime", now.to_string());
-    }
-    if let Some(source) = attempt.requester.source {
-        insert("aws:SourceIp", source.to_canonical().to_string());
-    }
+    let mut facts = global_facts(names.scope, attempt.requester, now);
     let mut tag_keys = Vec::new();
     for path in attempt.vocabulary.tags {
         for tag in items(attempt.input, path) {

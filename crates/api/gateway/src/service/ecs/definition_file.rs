@@ -8,7 +8,7 @@ use super::decode::task_definition::spec;
 use super::dispatch::validate_input;
 use super::operation::table;
 use crate::schema::{Kind, Schema, ShapeId};
-use crate::validate::path::Path;
+use crate::validate::supported::unknown_members;
 
 const OPERATION: &str = "RegisterTaskDefinition";
 
@@ -40,10 +40,8 @@ pub fn decode_definition_file(text: &str) -> Result<(TaskDefinitionSpec, Vec<Str
         schema.operation(OPERATION).zip(table::find(OPERATION)).expect("the operation is implemented");
     validate_input(&schema, operation, handler.supported, &document)
         .map_err(|error| rejected(&error.message))?;
-    let mut unknown = Vec::new();
-    if let Some(input) = operation.input {
-        collect_unknown(&schema, input, &document, &Path::ROOT, &mut unknown);
-    }
+    let mut unknown =
+        operation.input.map(|input| unknown_members(&schema, input, &document)).unwrap_or_default();
     let described = operation.output.and_then(|output| member(&schema, output, "taskDefinition"));
     unknown.retain(|path| described.is_none_or(|described| member(&schema, described, path).is_none()));
     let spec = spec(serde_json::from_value(document)?).map_err(|invalid| rejected(invalid.message()))?;
@@ -68,25 +66,6 @@ fn unwrap_description(mut document: Value) -> Value {
 fn member(schema: &Schema, shape: ShapeId, name: &str) -> Option<ShapeId> {
     let Kind::Structure { members } = &schema.shape(shape).kind else { return None };
     members.get(name).map(|member| member.shape)
-}
-
-fn collect_unknown(schema: &Schema, shape: ShapeId, value: &Value, path: &Path<'_>, found: &mut Vec<String>) {
-    match (&schema.shape(shape).kind, value) {
-        (Kind::Structure { members }, Value::Object(object)) => {
-            for (name, value) in object.iter().filter(|(_, value)| !value.is_null()) {
-                match members.get(name) {
-                    Some(member) => collect_unknown(schema, member.shape, value, &path.name(name), found),
-                    None => found.push(path.name(name).to_string()),
-                }
-            }
-        }
-        (Kind::List { member, .. }, Value::Array(elements)) => {
-            for (index, element) in elements.iter().enumerate() {
-                collect_unknown(schema, *member, element, &path.element(index), found);
-            }
-        }
-        _ => {}
-    }
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use super::shapes::ErrorKind;
 use super::{Ecs, access, always_sent, attempt, error};
 use crate::credentials::Signer;
 use crate::error::{ApiError, Code};
-use crate::protocol::{Call, Protocol};
+use crate::protocol::shorten;
 use crate::schema::{OperationSchema, Schema};
 use crate::service::Service;
-use crate::validate::{constraints, response, supported, types};
+use crate::validate;
 use async_trait::async_trait;
 use barque_operations::Consistency;
 use barque_operations::access::{Attempt, Effect, Requester};
@@ -27,7 +27,7 @@ impl Ecs {
         validate_input(&self.schema, schema, operation.supported, &input)?;
         let result = (operation.run)(self, input, signer).await;
         let output = result.map_err(|error| declared(schema, error))?;
-        check_output(&self.schema, schema, &output)?;
+        validate::output(&self.schema, schema, always_sent::is_always_sent, &output)?;
         Ok(output)
     }
 
@@ -51,30 +51,24 @@ impl Ecs {
 
 #[async_trait]
 impl Service for Ecs {
-    fn signing_name(&self) -> &'static str {
-        "ecs"
+    fn schema(&self) -> &Schema {
+        &self.schema
     }
 
-    fn target_prefix(&self) -> Option<&str> {
-        Some(self.schema.target_prefix())
-    }
-
-    fn supports(&self, protocol: Protocol) -> bool {
-        matches!(protocol, Protocol::Json10 | Protocol::Json11)
-    }
-
-    async fn call(&self, call: Call, signer: Signer) -> Result<Value, ApiError> {
-        let name = call.operation.as_str();
+    async fn call(&self, name: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
         let Some(schema) = self.schema.operation(name) else {
-            return Err(ApiError::new(Code::UnknownOperation, format!("ECS has no operation '{name}'.")));
+            return Err(ApiError::new(
+                Code::UnknownOperation,
+                format!("ECS has no operation '{}'.", shorten(name)),
+            ));
         };
         match table::find(name) {
             Some(operation) => {
                 let requester = signer.requester();
-                let attempt = attempt(name, &requester, &call.input);
+                let attempt = attempt(name, &requester, &input);
                 let audited = self.operations.begin(attempt.as_slice());
                 let result = match self.admit(&audited, name, &requester, attempt).await {
-                    Ok(()) => audited.execute(self.serve(schema, operation, call.input, signer)).await,
+                    Ok(()) => audited.execute(self.serve(schema, operation, input, signer)).await,
                     Err(rejection) => Err(rejection),
                 };
                 audited.end(result.as_ref().err().map(|error| error.code.json_name()));
@@ -90,10 +84,8 @@ impl Service for Ecs {
         }
     }
 
-    fn on_rejected(&self, target: &str, source: Option<IpAddr>, error: &ApiError) {
-        let operation =
-            target.strip_prefix(self.schema.target_prefix()).and_then(|rest| rest.strip_prefix('.'));
-        let rule = operation.and_then(access::rule).filter(|rule| rule.effect == Effect::Changes);
+    fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &ApiError) {
+        let rule = access::rule(operation).filter(|rule| rule.effect == Effect::Changes);
         if let Some(rule) = rule {
             self.operations.audit_non_principal_call("", source, rule.action, error.code.json_name());
         }
@@ -107,31 +99,16 @@ pub(super) fn validate_input(
     supported: &[&str],
     input: &Value,
 ) -> Result<(), ApiError> {
-    let Some(shape) = operation.input else { return Ok(()) };
-    types::check(schema, shape, input)
-        .map_err(|mismatch| ApiError::new(Code::Serialization, mismatch.to_string()))?;
-    if let Some(violations) = constraints::check(schema, shape, input) {
-        return Err(error::declared_error(ErrorKind::InvalidParameter, violations));
-    }
-    supported::check(schema, shape, input, supported)
-        .map_err(|field| error::declared_error(ErrorKind::InvalidParameter, field.to_string()))
-}
-
-/// Checks that typed clients can parse a response. Debug builds, and therefore all tests, turn a mismatch
-/// into an error. Release builds skip the check, because most clients accept such a response.
-fn check_output(schema: &Schema, operation: &OperationSchema, output: &Value) -> Result<(), ApiError> {
-    let Some(shape) = operation.output.filter(|_| cfg!(debug_assertions)) else { return Ok(()) };
-    response::check(schema, always_sent::is_always_sent, shape, output)
-        .map_err(|mismatch| ApiError::new(Code::Internal, mismatch.to_string()))
+    Ok(validate::input(schema, operation, supported, input, error::code(ErrorKind::InvalidParameter))?)
 }
 
 /// Replaces an error that the operation does not declare with `ClientException` or `ServerException`, which
 /// every operation declares. Clients have types only for declared errors.
 pub(super) fn declared(operation: &OperationSchema, error: ApiError) -> ApiError {
-    let Code::Declared { name, fault } = error.code else { return error };
+    let Code::Declared { name, .. } = error.code else { return error };
     if operation.errors.iter().any(|declared| declared == name) {
         return error;
     }
-    let kind = if fault { ErrorKind::Server } else { ErrorKind::Client };
-    error::declared_error(kind, error.message)
+    let kind = if error.code.is_fault() { ErrorKind::Server } else { ErrorKind::Client };
+    error::declared_error(kind, error.0.message)
 }

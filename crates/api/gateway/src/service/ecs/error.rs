@@ -8,7 +8,11 @@ use crate::error::{ApiError, Code};
 
 /// Creates an error of a type that the service model declares.
 pub(super) fn declared_error(kind: ErrorKind, message: impl Into<String>) -> ApiError {
-    ApiError::new(Code::Declared { name: kind.name(), fault: kind.is_fault() }, message)
+    ApiError::new(code(kind), message)
+}
+
+pub(super) fn code(kind: ErrorKind) -> Code {
+    Code::Declared { name: kind.name(), status: if kind.is_fault() { 500 } else { 400 } }
 }
 
 impl From<OperationError> for ApiError {
@@ -45,7 +49,7 @@ impl From<OperationError> for ApiError {
         if error.resource_ids.is_empty() {
             api_error
         } else {
-            api_error.with("resourceIds", json!(error.resource_ids))
+            Self(api_error.0.with("resourceIds", json!(error.resource_ids)))
         }
     }
 }

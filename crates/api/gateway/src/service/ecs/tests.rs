@@ -6,7 +6,7 @@ mod capacity;
 mod coverage;
 mod exec;
 mod flow;
-mod master;
+pub(crate) mod master;
 mod matrix;
 mod metadata;
 mod network;
@@ -18,6 +18,7 @@ mod scheduling;
 mod table;
 mod task_sets;
 mod update_agent;
+mod validation;
 
 use super::*;
 use crate::service::ecs::dispatch::{declared, validate_input};
@@ -39,6 +40,7 @@ fn implements_exactly_operations_with_shapes() {
     }
     assert_eq!(schema.operation_names().count(), 88);
     assert_eq!(OPERATIONS.len(), 61);
+    assert_eq!(schema.invalid_patterns(), [""; 0]);
 }
 
 #[test]
@@ -93,7 +95,7 @@ fn register_and_encode(document: Value) -> Result<Value, String> {
     let schema = schema();
     let operation = find("RegisterTaskDefinition").unwrap();
     let input = schema.operation(operation.name).unwrap();
-    validate_input(&schema, input, operation.supported, &document).map_err(|error| error.message)?;
+    validate_input(&schema, input, operation.supported, &document).map_err(|error| error.0.message)?;
     let request = serde_json::from_value(document).unwrap();
     let spec = decode::task_definition::spec(request).map_err(|invalid| invalid.to_string())?;
     let definition = TaskDefinition {

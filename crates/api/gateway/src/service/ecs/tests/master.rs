@@ -22,8 +22,8 @@ use crate::limits::Limits;
 use crate::testing::{ACCOUNT, KEY, SECRET, send, signed};
 
 /// An initialized master with a gateway.
-pub(super) struct Master {
-    pub(super) gateway: Gateway,
+pub(crate) struct Master {
+    pub(crate) gateway: Gateway,
     pub(super) replica: Replica,
     pub(super) operations: Operations,
     _data: tempfile::TempDir,
@@ -47,7 +47,7 @@ impl Streams for NoAgents {
 impl Master {
     /// Starts a master with the cluster `default` and one instance with two cores and 1 GiB. `clock` is the
     /// gateway's clock.
-    pub(super) async fn start(clock: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
+    pub(crate) async fn start(clock: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
         Self::with_agents(clock, Arc::new(NoAgents)).await
     }
 
@@ -72,7 +72,8 @@ impl Master {
         let operations = Operations::new(replica.clone(), scope, agents).with_sealer(sealer);
         let key = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
         let keys = Arc::new(UserKeys::new(operations.clone(), Some(key)));
-        let gateway = Gateway::with_clock(operations.clone(), keys, Limits::default(), Arc::new(clock));
+        let gateway =
+            Gateway::with_clock(operations.clone(), Vec::new(), keys, Limits::default(), Arc::new(clock));
         let master = Self { gateway, replica, operations, _data: data };
         master
             .propose(Command::CreateCluster(barque_state::command::CreateCluster {

@@ -138,6 +138,7 @@ fn boundary_values(schema: &Schema, shape: ShapeId) -> Vec<Value> {
                 .collect()
         }
         Kind::Double { .. } | Kind::Timestamp => vec![json!(0.0), json!(33.3), json!(33.33333)],
+        Kind::Blob { .. } => vec![json!("")],
         Kind::Boolean => vec![json!(false), json!(true)],
     }
 }
@@ -156,6 +157,7 @@ fn sample(schema: &Schema, shape: ShapeId) -> Value {
         Kind::String { values, .. } => json!(values.first().map_or("sample", String::as_str)),
         Kind::Integer { range } | Kind::Long { range } => json!(range.max.unwrap_or(10)),
         Kind::Double { .. } | Kind::Timestamp => json!(12.5),
+        Kind::Blob { .. } => json!("AAAA"),
         Kind::Boolean => json!(true),
     }
 }

@@ -15,7 +15,7 @@ use crate::schema::{Kind, Schema, ShapeId};
 
 /// A field that is set but not supported by the operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum UnsupportedField {
+pub enum UnsupportedField {
     /// No value of the field at this path is supported.
     #[error("The field '{0}' is not supported by this server yet. Omit it.")]
     Field(String),
@@ -25,7 +25,11 @@ pub(crate) enum UnsupportedField {
 }
 
 /// Checks the input `document` against the paths in `supported`.
-pub(crate) fn check(
+///
+/// # Errors
+///
+/// Returns the first field that is set but not supported.
+pub fn check(
     schema: &Schema,
     shape: ShapeId,
     document: &Value,
@@ -102,9 +106,39 @@ fn is_set(value: &Value) -> bool {
     }
 }
 
+/// Returns the paths of the members of `document` that are not in the schema, such as those of a newer model.
+pub fn unknown_members(schema: &Schema, shape: ShapeId, document: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    collect_unknown(schema, shape, document, &Path::ROOT, &mut found);
+    found
+}
+
+fn collect_unknown(schema: &Schema, shape: ShapeId, value: &Value, path: &Path<'_>, found: &mut Vec<String>) {
+    match (&schema.shape(shape).kind, value) {
+        (Kind::Structure { members }, Value::Object(object)) => {
+            for (name, value) in object.iter().filter(|(_, value)| !value.is_null()) {
+                match members.get(name) {
+                    Some(member) => collect_unknown(schema, member.shape, value, &path.name(name), found),
+                    None => found.push(path.name(name).to_string()),
+                }
+            }
+        }
+        (Kind::List { member, .. }, Value::Array(elements)) => {
+            for (index, element) in elements.iter().enumerate() {
+                collect_unknown(schema, *member, element, &path.element(index), found);
+            }
+        }
+        (Kind::Map { value: inner, .. }, Value::Object(object)) => {
+            object
+                .iter()
+                .for_each(|(key, value)| collect_unknown(schema, *inner, value, &path.name(key), found));
+        }
+        _ => {}
+    }
+}
+
 /// Returns the paths in `supported` that do not exist in the schema, which tests treat as mistakes.
-#[cfg(test)]
-pub(crate) fn unknown_paths(schema: &Schema, shape: ShapeId, supported: &[&str]) -> Vec<String> {
+pub fn unknown_paths(schema: &Schema, shape: ShapeId, supported: &[&str]) -> Vec<String> {
     let known = |path: &str| {
         let names = path.split_once('=').map_or(path, |(names, _)| names);
         names.split('.').try_fold(shape, |mut current, name| {
@@ -115,6 +149,7 @@ pub(crate) fn unknown_paths(schema: &Schema, shape: ShapeId, supported: &[&str])
                     Kind::Structure { members } => return members.get(name).map(|member| member.shape),
                     Kind::Document
                     | Kind::String { .. }
+                    | Kind::Blob { .. }
                     | Kind::Integer { .. }
                     | Kind::Long { .. }
                     | Kind::Double { .. }
@@ -129,8 +164,7 @@ pub(crate) fn unknown_paths(schema: &Schema, shape: ShapeId, supported: &[&str])
 
 /// Returns the outermost fields below `shape` that `supported` does not cover, for the table of operations.
 /// Fields restricted to certain values are shown as `NAME=VALUE` or `NAME=VALUE/OTHER`.
-#[cfg(test)]
-pub(crate) fn missing_paths(schema: &Schema, shape: ShapeId, supported: &[&str]) -> Vec<String> {
+pub fn missing_paths(schema: &Schema, shape: ShapeId, supported: &[&str]) -> Vec<String> {
     match &schema.shape(shape).kind {
         Kind::List { member, .. } => missing_paths(schema, *member, supported),
         Kind::Map { value, .. } => missing_paths(schema, *value, supported),
@@ -153,6 +187,7 @@ pub(crate) fn missing_paths(schema: &Schema, shape: ShapeId, supported: &[&str])
             .collect(),
         Kind::Document
         | Kind::String { .. }
+        | Kind::Blob { .. }
         | Kind::Integer { .. }
         | Kind::Long { .. }
         | Kind::Double { .. }

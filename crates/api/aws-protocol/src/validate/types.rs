@@ -4,11 +4,12 @@ use serde_json::Value;
 
 use super::path::Path;
 use crate::schema::{Kind, Schema, ShapeId};
+use crate::shape::Blob;
 
 /// The first value with a wrong type. The message is ECS's, plus the path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{found} cannot be converted to {expected} (at '{path}')")]
-pub(crate) struct TypeMismatch {
+pub struct TypeMismatch {
     /// The JSON token in AWS's notation, such as `STRING_VALUE`.
     found: &'static str,
     /// The expected type in AWS's notation, such as `Integer`.
@@ -17,7 +18,11 @@ pub(crate) struct TypeMismatch {
 }
 
 /// Recursively checks `document` against `shape`.
-pub(crate) fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Result<(), TypeMismatch> {
+///
+/// # Errors
+///
+/// Returns the first value that has a wrong type.
+pub fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Result<(), TypeMismatch> {
     walk(schema, shape, document, &Path::ROOT)
 }
 
@@ -48,6 +53,7 @@ fn walk(schema: &Schema, shape: ShapeId, value: &Value, path: &Path<'_>) -> Resu
             object.iter().try_for_each(|(key, value)| walk(schema, *inner, value, &path.name(key)))
         }
         Kind::String { .. } => fits(value.is_string(), "String"),
+        Kind::Blob { .. } => fits(value.as_str().and_then(Blob::from_base64).is_some(), "Blob"),
         Kind::Integer { .. } => fits(value.as_i64().is_some_and(|n| i32::try_from(n).is_ok()), "Integer"),
         Kind::Long { .. } => fits(value.as_i64().is_some(), "Long"),
         Kind::Double { .. } => fits(value.is_number(), "Double"),

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// A path from the document's root, stored as a linked list on the call stack.
 #[derive(Clone, Copy)]
-pub(crate) struct Path<'a> {
+pub struct Path<'a> {
     parent: Option<&'a Path<'a>>,
     step: Step<'a>,
 }
@@ -22,15 +22,15 @@ const NAME_BYTES_MAX: usize = 128;
 
 impl<'a> Path<'a> {
     /// The document itself.
-    pub(crate) const ROOT: Path<'static> = Path { parent: None, step: Step::Root };
+    pub const ROOT: Path<'static> = Path { parent: None, step: Step::Root };
 
     /// Returns the path of a structure member or map entry.
-    pub(crate) fn name(&'a self, name: &'a str) -> Path<'a> {
+    pub fn name(&'a self, name: &'a str) -> Path<'a> {
         Path { parent: Some(self), step: Step::Name(name) }
     }
 
     /// Returns the path of the list element at the zero-based `index`.
-    pub(crate) fn element(&'a self, index: usize) -> Path<'a> {
+    pub fn element(&'a self, index: usize) -> Path<'a> {
         Path { parent: Some(self), step: Step::Element(index + 1) }
     }
 }
@@ -50,7 +50,7 @@ impl fmt::Display for Path<'_> {
 }
 
 /// Truncates `text` to at most `bytes_max` bytes, at a character boundary.
-pub(crate) fn truncate(text: &str, bytes_max: usize) -> &str {
+pub fn truncate(text: &str, bytes_max: usize) -> &str {
     if text.len() <= bytes_max {
         return text;
     }

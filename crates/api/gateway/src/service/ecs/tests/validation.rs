@@ -6,12 +6,10 @@ use expect_test::{Expect, expect};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{constraints, supported, types};
 use crate::schema::Schema;
+use crate::validate::{constraints, supported, types};
 
-static ECS: LazyLock<Schema> = LazyLock::new(|| {
-    Schema::from_table(include_str!("../../model/ecs.json")).expect("the committed table loads")
-});
+static ECS: LazyLock<Schema> = LazyLock::new(|| super::schema());
 
 fn check(operation: &str, document: Value, expected: Expect) {
     let input = ECS.operation(operation).unwrap().input.unwrap();
@@ -142,14 +140,17 @@ fn messages_are_bounded_and_hide_sensitive_values() {
     assert!(message.starts_with("80 validation errors detected: "));
     assert!(message.len() < 10_000, "{} bytes", message.len());
 
-    let table = r#"{"targetPrefix": "T", "operations": {"Op": {"input": "In", "errors": []}}, "shapes": {
-        "In": {"type": "structure", "members": {"open": "Open", "secret": "Secret"}},
+    let table = r#"{"signingName": "toy", "version": "1", "protocols": ["json"], "targetPrefix": "T", "operations": {"Op": {"input": "In", "errors": []}}, "shapes": {
+        "In": {"type": "structure", "members": {"open": "Open", "secret": "Secret", "secrets": "Secrets"}},
+        "Secrets": {"type": "map", "key": "Open", "value": "Open", "sensitive": true},
         "Open": {"type": "string", "max": 3}, "Secret": {"type": "string", "max": 3, "sensitive": true}}}"#;
     let schema = Schema::from_table(table).unwrap();
     let input = schema.operation("Op").unwrap().input.unwrap();
     expect!["2 validation errors detected: Value 'hunter1' at 'open' failed to satisfy constraint: Member must have length less than or equal to 3; Value at 'secret' failed to satisfy constraint: Member must have length less than or equal to 3"].assert_eq(
         &constraints::check(&schema, input, &json!({"open": "hunter1", "secret": "hunter2"})).unwrap(),
     );
+    let message = constraints::check(&schema, input, &json!({"secrets": {"hunter3": "hunter4"}})).unwrap();
+    assert!(message.starts_with("2 validation errors") && !message.contains("hunter"), "{message}");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::schema::{Kind, Schema, ShapeId};
 
 /// The first mismatch between a response and its shape.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ResponseMismatch {
+pub struct ResponseMismatch {
     path: String,
     problem: String,
 }
@@ -22,11 +22,15 @@ impl fmt::Display for ResponseMismatch {
 }
 
 /// Returns whether the service always sends a given member of a given structure.
-pub(crate) type AlwaysSent = fn(shape: &str, member: &str) -> bool;
+pub type AlwaysSent = fn(shape: &str, member: &str) -> bool;
 
 /// Recursively checks that `document` has no unknown keys, wrong types or invalid enum values, and has every
 /// member that the service always sends.
-pub(crate) fn check(
+///
+/// # Errors
+///
+/// Returns the first mismatch.
+pub fn check(
     schema: &Schema,
     is_always_sent: AlwaysSent,
     shape: ShapeId,
@@ -45,7 +49,7 @@ impl Walk<'_> {
         let shape = self.schema.shape(shape);
         let mismatch = |problem: String| Err(ResponseMismatch { path: path.to_string(), problem });
         let fits = |fits: bool| {
-            if fits { Ok(()) } else { mismatch(format!("is not a valid {}: {value}", shape.name)) }
+            if fits { Ok(()) } else { mismatch(format!("is not a valid {}", shape.name)) }
         };
         match (&shape.kind, value) {
             (Kind::Document, _) => Ok(()),
@@ -77,6 +81,7 @@ impl Walk<'_> {
             (Kind::Integer { .. }, value) => fits(value.as_i64().is_some_and(|n| i32::try_from(n).is_ok())),
             (Kind::Long { .. }, value) => fits(value.as_i64().is_some()),
             (Kind::Double { .. } | Kind::Timestamp, value) => fits(value.is_number()),
+            (Kind::Blob { .. }, value) => fits(value.is_string()),
             (Kind::Boolean, value) => fits(value.is_boolean()),
             (
                 Kind::Structure { .. } | Kind::List { .. } | Kind::Map { .. } | Kind::String { .. },

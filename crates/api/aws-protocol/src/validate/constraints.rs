@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::path::{Path, truncate};
 use crate::schema::{Bounds, Kind, Schema, ShapeId};
+use crate::shape::Blob;
 
 /// Maximum violations listed in a message. The request controls how many there are.
 const VIOLATIONS_SHOWN_MAX: usize = 10;
@@ -15,9 +16,9 @@ const VALUE_BYTES_MAX: usize = 256;
 const OPEN_ENUMS: [&str; 1] = ["TransportProtocol"];
 
 /// Recursively checks `document` against `shape`. Returns AWS's validation message if there are violations.
-pub(crate) fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Option<String> {
+pub fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Option<String> {
     let mut walk = Walk { schema, messages: Vec::new(), count: 0 };
-    walk.value(shape, document, &Path::ROOT);
+    walk.value(shape, document, &Path::ROOT, false);
     let (count, plural) = (walk.count, if walk.count == 1 { "" } else { "s" });
     (count > 0).then(|| format!("{count} validation error{plural} detected: {}", walk.messages.join("; ")))
 }
@@ -29,40 +30,42 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn value(&mut self, shape: ShapeId, value: &Value, path: &Path<'_>) {
+    /// Checks a value. Everything inside a sensitive value is `sensitive` too, including the keys of a map.
+    fn value(&mut self, shape: ShapeId, value: &Value, path: &Path<'_>, sensitive: bool) {
         let schema = self.schema;
-        let sensitive = schema.shape(shape).sensitive;
+        let sensitive = sensitive || schema.shape(shape).sensitive;
         match (&schema.shape(shape).kind, value) {
             (Kind::Structure { members }, Value::Object(object)) => {
                 for (name, member) in members {
                     let path = path.name(name);
                     match object.get(name).filter(|value| !value.is_null()) {
-                        Some(value) => self.value(member.shape, value, &path),
+                        Some(value) => self.value(member.shape, value, &path, sensitive),
                         None if member.required => self.null(&path),
                         None => {}
                     }
                 }
             }
-            (Kind::List { member, length }, Value::Array(elements)) => {
+            (Kind::List { member, length, .. }, Value::Array(elements)) => {
                 self.length(elements.len(), *length, value, path, sensitive);
                 for (index, element) in elements.iter().enumerate() {
                     let path = path.element(index);
                     if element.is_null() {
                         self.null(&path);
                     } else {
-                        self.value(*member, element, &path);
+                        self.value(*member, element, &path, sensitive);
                     }
                 }
             }
-            (Kind::Map { value: inner, length }, Value::Object(object)) => {
+            (Kind::Map { key: key_shape, value: inner, length, .. }, Value::Object(object)) => {
                 self.length(object.len(), *length, value, path, sensitive);
                 for (key, value) in object.iter().filter(|(_, value)| !value.is_null()) {
-                    self.value(*inner, value, &path.name(key));
+                    self.value(*key_shape, &key.as_str().into(), path, sensitive);
+                    self.value(*inner, value, &path.name(if sensitive { "value" } else { key }), sensitive);
                 }
             }
             (Kind::String { length, pattern, values }, Value::String(text)) => {
                 self.length(text.chars().count(), *length, value, path, sensitive);
-                if let Some(pattern) = pattern.as_ref().filter(|pattern| !pattern.anchored.is_match(text)) {
+                if let Some(pattern) = pattern.as_ref().filter(|pattern| !pattern.is_match(text)) {
                     let constraint = format!("satisfy regular expression pattern: {}", pattern.text);
                     self.violation(value, path, sensitive, &constraint);
                 }
@@ -71,6 +74,10 @@ impl Walk<'_> {
                     let constraint = format!("satisfy enum value set: [{}]", values.join(", "));
                     self.violation(value, path, sensitive, &constraint);
                 }
+            }
+            (Kind::Blob { length }, Value::String(text)) => {
+                let size = Blob::from_base64(text).map_or(0, |blob| blob.0.len());
+                self.length(size, *length, value, path, true);
             }
             (Kind::Integer { range } | Kind::Long { range }, Value::Number(number)) => {
                 if let Some(number) = number.as_i64() {

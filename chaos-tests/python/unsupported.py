@@ -1,0 +1,34 @@
+"""Checks that botocore can parse the error for an unsupported operation in every protocol."""
+
+import boto3
+from botocore import parsers, serialize
+from botocore.exceptions import ClientError
+
+
+def check(client, method, operation, code):
+    try:
+        getattr(client, method)()
+        raise AssertionError(f"{operation} succeeded")
+    except ClientError as error:
+        details, metadata = error.response["Error"], error.response["ResponseMetadata"]
+        assert (metadata["HTTPStatusCode"], details["Code"]) == (400, code), error.response
+        assert operation in details["Message"] and metadata["RetryAttempts"] == 0, error.response
+
+
+for service, *case in [
+    ("ssm", "list_documents", "ListDocuments", "UnknownOperationException"),
+    ("sqs", "list_queues", "ListQueues", "UnknownOperationException"),
+    ("sts", "get_session_token", "GetSessionToken", "InvalidAction"),
+    ("sns", "list_topics", "ListTopics", "InvalidAction"),
+    ("ec2", "describe_hosts", "DescribeHosts", "InvalidAction"),
+    ("efs", "describe_file_systems", "GET /2015-02-01/file-systems", "UnknownOperationException"),
+    ("route53", "list_hosted_zones", "GET /2013-04-01/hostedzone", "InvalidAction"),
+    ("s3", "list_buckets", "GET /", "InvalidAction"),
+]:
+    check(boto3.client(service), *case)
+
+# botocore prefers JSON where a service also supports rpcv2Cbor, which Terraform uses for CloudWatch.
+client = boto3.client("cloudwatch")
+client._serializer = serialize.create_serializer("smithy-rpc-v2-cbor")
+client._endpoint._response_parser_factory.create_parser = lambda _: parsers.RpcV2CBORParser()
+check(client, "list_dashboards", "ListDashboards", "UnknownOperationException")

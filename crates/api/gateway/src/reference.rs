@@ -1,0 +1,28 @@
+//! Generates the documentation's tables of operations for the services other than ECS.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use barque_aws_protocol::reference::{HEADER, row};
+use barque_service_kit::Service;
+
+use crate::service::built_in;
+
+/// Returns one Markdown section for each API that a gateway with `services` serves, other than ECS.
+#[must_use]
+pub fn services_reference(services: Vec<Service>) -> String {
+    let services: Vec<Service> = services.into_iter().chain(built_in(|_, _| false)).collect();
+    let mut apis: BTreeMap<(&str, &str), Vec<&Service>> = BTreeMap::new();
+    for service in &services {
+        apis.entry((service.schema().signing_name(), service.schema().version())).or_default().push(service);
+    }
+    let mut text = String::new();
+    for ((name, version), parts) in apis {
+        let _ = write!(text, "\n## {name} ({version})\n\n{HEADER}");
+        for operation in parts[0].schema().operation_names() {
+            let part = parts.iter().find(|part| part.support(operation).is_some()).unwrap_or(&parts[0]);
+            text.push_str(&row(part.schema(), operation, part.support(operation)));
+        }
+    }
+    text
+}

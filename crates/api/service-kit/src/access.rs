@@ -1,0 +1,89 @@
+//! The permissions that a call requires.
+
+use barque_aws_protocol::Error;
+use barque_model::Tag;
+use barque_operations::access::{Authorizer, ConditionValue};
+use std::collections::BTreeMap;
+
+use crate::code::from_operation;
+
+/// One permission: an action on a resource, with the condition keys that policies may test.
+///
+/// The action is that of the operation, such as `ssm:PutParameter`, unless [`Access::action`] replaces it.
+/// Global keys such as `aws:SourceIp` are added by the pipeline. A policy may name a service's own keys only if
+/// `barque-policy` lists them.
+#[derive(Debug, Clone, Default)]
+pub struct Access {
+    action: Option<&'static str>,
+    pub(crate) resource: Option<String>,
+    keys: BTreeMap<String, ConditionValue>,
+    resource_tags: Vec<Tag>,
+}
+
+impl Access {
+    /// Requires the permission on the resource with this ARN, which need not exist.
+    #[must_use]
+    pub fn on(arn: String) -> Self {
+        Self { resource: Some(arn), ..Self::default() }
+    }
+
+    /// Requires another action than the operation's, such as `iam:PassRole`.
+    #[must_use]
+    pub fn action(self, action: &'static str) -> Self {
+        Self { action: Some(action), ..self }
+    }
+
+    /// Adds a single-valued condition key.
+    #[must_use]
+    pub fn key(mut self, key: &str, value: impl ToString) -> Self {
+        self.keys.insert(key.to_owned(), ConditionValue::One(value.to_string()));
+        self
+    }
+
+    /// Adds the current tags of the resource, as `aws:ResourceTag/KEY` and `SERVICE:ResourceTag/KEY`.
+    #[must_use]
+    pub fn resource_tags(self, resource_tags: Vec<Tag>) -> Self {
+        Self { resource_tags, ..self }
+    }
+
+    /// Adds the tags that the call sets, as `aws:RequestTag/KEY` and `aws:TagKeys`.
+    #[must_use]
+    pub fn request_tags(self, tags: &[Tag]) -> Self {
+        let access = tags
+            .iter()
+            .fold(self, |access, tag| access.key(&format!("aws:RequestTag/{}", tag.key), &tag.value));
+        access.tag_keys(tags.iter().map(|tag| tag.key.clone()).collect())
+    }
+
+    /// Adds the keys of the tags that the call removes, as `aws:TagKeys`.
+    #[must_use]
+    pub fn tag_keys(mut self, keys: Vec<String>) -> Self {
+        if !keys.is_empty() {
+            self.keys.insert("aws:TagKeys".to_owned(), ConditionValue::Many(keys));
+        }
+        self
+    }
+}
+
+/// Checks every permission. A call that names none requires `action` on `*`, so nothing is allowed by
+/// omission.
+pub(crate) fn authorize(
+    authorizer: &Authorizer<'_>,
+    action: &str,
+    mut required: Vec<Access>,
+) -> Result<(), Error> {
+    if required.is_empty() {
+        required.push(Access::default());
+    }
+    for Access { action: other, resource, mut keys, resource_tags } in required {
+        let action = other.unwrap_or(action);
+        for prefix in ["aws", action.split(':').next().unwrap_or_default()] {
+            let key = |tag: &Tag| {
+                (format!("{prefix}:ResourceTag/{}", tag.key), ConditionValue::One(tag.value.clone()))
+            };
+            keys.extend(resource_tags.iter().map(key));
+        }
+        authorizer.check(action, resource, keys).map_err(from_operation)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! Erases the types of operations, so that the pipeline is compiled once instead of once per operation.
+
+use crate::access::Access;
+use crate::operation::{Action, Caller, Mutation, Query};
+use crate::transaction::Transaction;
+use crate::view::View;
+use barque_aws_protocol::reference::Support;
+use barque_aws_protocol::shape::Operation;
+use barque_aws_protocol::{Code, Error};
+use serde_json::Value;
+use std::pin::Pin;
+use std::sync::Arc;
+
+type Outcome = Result<Value, Error>;
+type AccessFn = Box<dyn Fn(&View<'_>) -> Result<Vec<Access>, Error> + Send + Sync>;
+type QueryFn = Box<dyn Fn(&View<'_>) -> Outcome + Send + Sync>;
+type MutationFn = Box<dyn Fn(&mut Transaction<'_>, &Caller) -> Outcome + Send + Sync>;
+type ActionFn = Box<dyn Fn(Caller) -> Pin<Box<dyn Future<Output = Outcome> + Send>> + Send + Sync>;
+
+/// An implemented operation.
+pub(crate) struct Handler {
+    pub(crate) support: Support,
+    pub(crate) is_audited: bool,
+    pub(crate) requires_permission: bool,
+    /// Deserializes a validated document.
+    pub(crate) bind: Box<dyn Fn(Value) -> Result<Bound, Error> + Send + Sync>,
+}
+
+/// An operation together with its input.
+pub(crate) struct Bound {
+    pub(crate) access: AccessFn,
+    pub(crate) run: Run,
+}
+
+pub(crate) enum Run {
+    Query(QueryFn),
+    Mutation(MutationFn),
+    Action(ActionFn),
+}
+
+impl Handler {
+    pub(crate) fn query<O: Query>() -> Self {
+        let support = Support { fields: O::FIELDS, is_recorded_only: false };
+        let run = |input: Arc<O::Input>| Run::Query(Box::new(move |view| encode::<O>(O::run(view, &input))));
+        Self { is_audited: false, ..Self::new::<O>(support, O::access, run) }
+    }
+
+    pub(crate) fn mutation<O: Mutation>() -> Self {
+        let support = Support { fields: O::FIELDS, is_recorded_only: O::IS_RECORDED_ONLY };
+        Self::new::<O>(support, O::access, |input| {
+            Run::Mutation(Box::new(move |tx, caller| encode::<O>(O::run(tx, caller, &input))))
+        })
+    }
+
+    pub(crate) fn action<O: Operation, A: Action<O>>(action: A) -> Self {
+        let (support, action) = (Support { fields: A::FIELDS, is_recorded_only: false }, Arc::new(action));
+        let handler = Self::new::<O>(support, A::access, move |input| {
+            let action = Arc::clone(&action);
+            Run::Action(Box::new(move |caller| {
+                let (action, input) = (Arc::clone(&action), Arc::clone(&input));
+                Box::pin(async move { encode::<O>(action.run(&caller, &input).await) })
+            }))
+        });
+        Self { is_audited: A::IS_AUDITED, requires_permission: A::REQUIRES_PERMISSION, ..handler }
+    }
+
+    fn new<O: Operation>(
+        support: Support,
+        access: impl Fn(&View<'_>, &O::Input) -> Result<Vec<Access>, Error> + Copy + Send + Sync + 'static,
+        run: impl Fn(Arc<O::Input>) -> Run + Send + Sync + 'static,
+    ) -> Self {
+        let bind = move |document| {
+            // serde's message could quote a sensitive value, and validation has reported every expected defect.
+            let mismatch = |_| Error::new(Code::Serialization, "The input does not match the service model.");
+            let input: Arc<O::Input> = Arc::new(serde_json::from_value(document).map_err(mismatch)?);
+            let run = run(Arc::clone(&input));
+            Ok(Bound { access: Box::new(move |view| access(view, &input)), run })
+        };
+        Self { support, is_audited: true, requires_permission: true, bind: Box::new(bind) }
+    }
+}
+
+fn encode<O: Operation>(output: Result<O::Output, Error>) -> Outcome {
+    serde_json::to_value(output?).map_err(|error| Error::new(Code::Internal, error.to_string()))
+}

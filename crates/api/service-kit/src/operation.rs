@@ -1,0 +1,95 @@
+//! The three kinds of operations. A service implements one of these traits for each type in its generated
+//! `shapes::op`.
+//!
+//! The pipeline has validated the input against the model before it calls any of these functions. `access`
+//! runs before authorization, so its errors must depend only on the input, never on what exists.
+
+use crate::access::Access;
+use crate::transaction::Transaction;
+use crate::view::View;
+use barque_aws_protocol::Error;
+use barque_aws_protocol::shape::Operation;
+use barque_operations::access::Principal;
+
+/// The authenticated sender of a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Caller {
+    /// The 12-digit account ID.
+    pub account: String,
+    /// `arn:aws:iam::ACCOUNT:user/NAME`.
+    pub arn: String,
+    /// The unique ID of the user or role session.
+    pub user_id: String,
+    /// The principal whose permissions apply.
+    pub principal: Principal,
+}
+
+/// An operation that reads a linearizable snapshot.
+pub trait Query: Operation {
+    /// The supported input fields, in the notation of [`barque_aws_protocol::validate::supported`]. A request
+    /// that sets any other field is rejected.
+    const FIELDS: &'static [&'static str];
+
+    /// Returns the permissions that the call requires.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the input does not name a resource.
+    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error>;
+
+    /// Runs the operation on the snapshot that it was authorized against.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error for the caller.
+    fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error>;
+}
+
+/// An operation that changes resources in one audited transaction.
+pub trait Mutation: Operation {
+    /// See [`Query::FIELDS`].
+    const FIELDS: &'static [&'static str];
+
+    /// Whether the input is only stored and returned, which the table of operations reports. This is not
+    /// acceptable for anything that affects security or traffic.
+    const IS_RECORDED_ONLY: bool = false;
+
+    /// Returns the permissions that the call requires. Their ARNs are the resources of the audit record.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the input does not name a resource.
+    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error>;
+
+    /// Runs the operation, possibly several times.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error for the caller. The transaction then changes nothing.
+    fn run(tx: &mut Transaction<'_>, caller: &Caller, input: &Self::Input) -> Result<Self::Output, Error>;
+}
+
+/// An operation that performs I/O or needs state outside the store, which `self` holds.
+pub trait Action<O: Operation>: Send + Sync + 'static {
+    /// See [`Query::FIELDS`].
+    const FIELDS: &'static [&'static str];
+
+    /// Whether calls are recorded in the audit trail.
+    const IS_AUDITED: bool = true;
+
+    /// Whether policies apply. If not, every authenticated caller may call the operation.
+    const REQUIRES_PERMISSION: bool = true;
+
+    /// Returns the permissions that the call requires. The default is the operation's action on `*`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the input does not name a resource.
+    fn access(_view: &View<'_>, _input: &O::Input) -> Result<Vec<Access>, Error> {
+        Ok(Vec::new())
+    }
+
+    /// Runs the operation.
+    fn run(&self, caller: &Caller, input: &O::Input)
+    -> impl Future<Output = Result<O::Output, Error>> + Send;
+}

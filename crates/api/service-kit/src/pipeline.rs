@@ -1,0 +1,153 @@
+//! The request pipeline that every operation of every service passes through.
+//!
+//! ```text
+//! throttling > validation > audit record > authorization > query, transaction or action > response check
+//! ```
+//!
+//! Validation precedes authorization, as on AWS, because resources are derived from the typed input. It
+//! depends only on the model, so it reveals nothing to an unauthorized caller.
+
+use crate::access::authorize;
+use crate::code::from_operation;
+use crate::handler::{Bound, Handler, Run};
+use crate::operation::Caller;
+use crate::runner::{read, transact};
+use crate::service::Service;
+use crate::view::View;
+use barque_aws_protocol::protocol::shorten;
+use barque_aws_protocol::schema::OperationSchema;
+use barque_aws_protocol::validate::{self, supported};
+use barque_aws_protocol::{Code, Error};
+use barque_operations::access::Requester;
+use barque_operations::call::Call;
+use barque_operations::{Consistency, Operations};
+use serde_json::Value;
+
+/// An authenticated request.
+#[derive(Debug, Clone, Copy)]
+pub struct Request<'a> {
+    /// The operation name, such as `PutParameter`.
+    pub operation: &'a str,
+    /// The sender.
+    pub caller: &'a Caller,
+    /// The sender's credentials and connection, for authorization.
+    pub requester: &'a Requester,
+}
+
+impl Service {
+    /// Runs an operation on an input document and returns the output document.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error for the caller, under the service's name for it.
+    pub async fn call(
+        &self,
+        operations: &Operations,
+        request: Request<'_>,
+        input: Value,
+    ) -> Result<Value, Error> {
+        let (service, name) = (self.schema.signing_name(), request.operation);
+        let Some((handler, schema)) = self.handlers.get(name).zip(self.schema.operation(name)) else {
+            return Err(self.not_implemented(name));
+        };
+        let action = format!("{service}:{name}");
+        let throttled =
+            operations.check_rate_limit(&request.requester.principal, &action).map_err(from_operation);
+        let bound = throttled
+            .and_then(|()| self.validate(schema, handler, &input))
+            .and_then(|()| (handler.bind)(input));
+        let call = if handler.is_audited {
+            operations.begin_action(
+                request.requester,
+                &action,
+                resources(operations, bound.as_ref().ok()).await,
+            )
+        } else {
+            operations.begin(&[])
+        };
+        let result = match bound {
+            Ok(bound) => execute(operations, &call, request, (&action, handler), &bound).await,
+            Err(error) => Err(error),
+        };
+        let result = result.map_err(|error| {
+            let own = self.codes.iter().find(|(generic, _)| *generic == error.code);
+            Error { code: own.map_or(error.code, |(_, own)| *own), ..error }
+        });
+        call.end(result.as_ref().err().map(|error| error.code.json_name()));
+        let output = result?;
+        validate::output(&self.schema, schema, |_, _| false, &output)?;
+        Ok(output)
+    }
+
+    fn not_implemented(&self, operation: &str) -> Error {
+        let (service, version) = (self.schema.signing_name(), self.schema.version());
+        let message = match self.schema.operation(operation) {
+            Some(_) => format!(
+                "The operation {operation} of the service '{service}' is not supported by this server."
+            ),
+            None => format!("Could not find operation {} for version {version}", shorten(operation)),
+        };
+        Error::new(Code::UnknownOperation, message)
+    }
+
+    fn validate(&self, schema: &OperationSchema, handler: &Handler, input: &Value) -> Result<(), Error> {
+        validate::input(&self.schema, schema, handler.support.fields, input, Code::Validation)?;
+        // A member from a newer model may restrict what the call does, so it is not ignored either.
+        let unknown = match schema.input {
+            Some(shape) => supported::unknown_members(&self.schema, shape, input).into_iter().next(),
+            None => input
+                .as_object()
+                .and_then(|members| members.keys().next())
+                .map(|name| shorten(name).to_owned()),
+        };
+        unknown
+            .map_or(Ok(()), |path| Err(Error::invalid(supported::UnsupportedField::Field(path).to_string())))
+    }
+}
+
+/// Returns the ARNs for the audit record. No other part of the input reaches the audit trail.
+async fn resources(operations: &Operations, bound: Option<&Bound>) -> Vec<String> {
+    let Some(bound) = bound else { return Vec::new() };
+    let required =
+        read(operations, Consistency::Stale, |view| (bound.access)(view)).await.unwrap_or_default();
+    let mut arns: Vec<String> = required.into_iter().filter_map(|access| access.resource).collect();
+    arns.dedup();
+    arns
+}
+
+async fn execute(
+    operations: &Operations,
+    call: &Call,
+    request: Request<'_>,
+    (action, handler): (&str, &Handler),
+    bound: &Bound,
+) -> Result<Value, Error> {
+    let authorizer = if handler.requires_permission {
+        call.authorizer(request.requester).await.map_err(from_operation)?
+    } else {
+        None
+    };
+    let check = |view: &View<'_>| match &authorizer {
+        Some(authorizer) => authorize(authorizer, action, (bound.access)(view)?),
+        None => Ok(()),
+    };
+    // A call is denied before it is admitted, so that denials count against the caller's audit budget. Loading
+    // the authorizer included a read barrier.
+    if authorizer.is_some() && !matches!(bound.run, Run::Query(_)) {
+        read(operations, Consistency::Stale, check).await?;
+    }
+    let caller = barque_operations::Caller { principal: request.caller.arn.clone() };
+    call.execute(async {
+        match &bound.run {
+            Run::Query(run) => {
+                read(operations, Consistency::Linearizable, |view| check(view).and_then(|()| run(view))).await
+            }
+            // The check is repeated in the transaction, so that the tags it read cannot change before the commit.
+            Run::Mutation(run) => {
+                transact(operations, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
+            }
+            Run::Action(run) => run(request.caller.clone()).await,
+        }
+    })
+    .await
+}

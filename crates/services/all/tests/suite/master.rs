@@ -1,0 +1,123 @@
+//! A real single master, with its log on disk, whose services are called through the request pipeline.
+
+use std::sync::Arc;
+
+use barque_consensus::{ConsensusConfig, Node};
+use barque_identity::Sealer;
+use barque_model::{AuditRecord, InstanceId, Scope, UserName};
+use barque_operations::Operations;
+use barque_operations::access::{Principal, Requester};
+use barque_operations::rate::RateLimits;
+use barque_proto::agent::v1::stream_open::StreamRequest;
+use barque_replica::{Consistency, Replica, ReplicaConfig};
+use barque_service_kit::{Caller, Error, Request, STORE_LEVEL, Service};
+use barque_state::Command;
+use barque_streams::{AgentStream, NotConnected, Streams};
+use serde_json::{Value, json};
+
+pub(crate) struct Master {
+    pub(crate) operations: Operations,
+    pub(crate) services: Vec<Service>,
+    pub(crate) data: tempfile::TempDir,
+}
+
+struct NoAgents;
+
+#[async_trait::async_trait]
+impl Streams for NoAgents {
+    async fn open(&self, instance: InstanceId, _: StreamRequest) -> Result<AgentStream, NotConnected> {
+        Err(NotConnected(instance))
+    }
+}
+
+impl Master {
+    /// Starts a master without rate limits, at the feature level of the resource store.
+    pub(crate) async fn start() -> Self {
+        let master = Self::start_before_store().await;
+        let raised =
+            master.operations.replica().propose("test", Command::RaiseFeatureLevel(STORE_LEVEL)).await;
+        raised.expect("the proposal is applied").outcome.expect("the level is supported");
+        master
+    }
+
+    /// Starts a master whose upgrade has not been finalized.
+    pub(crate) async fn start_before_store() -> Self {
+        let data = tempfile::tempdir().expect("the temporary directory is created");
+        let node = Node { name: "master-1".to_owned(), ..Node::default() };
+        let config = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "test".to_owned());
+        let replica = Replica::start(ReplicaConfig::new(config)).await.expect("the replica starts");
+        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is initialized");
+        replica.ready(Consistency::Linearizable).await.expect("the only node becomes leader");
+        let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
+        let operations = Operations::new(replica, scope, Arc::new(NoAgents))
+            .with_sealer(Sealer::from_secret(b"test").expect("any secret is accepted"))
+            .with_rate_limits(RateLimits { users: 0, administrators: 0 });
+        Self { operations, services: barque_services::all(), data }
+    }
+
+    /// Creates a user whose policy has these statements. Without statements, the user has no policy.
+    pub(crate) async fn user(&self, name: &str, statements: &[Value]) -> Principal {
+        let (operations, root) =
+            (&self.operations, barque_operations::Caller { principal: "root".to_owned() });
+        operations.create_user(&root, name, Vec::new()).await.expect("the user is new");
+        if !statements.is_empty() {
+            let policy = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
+            operations.put_policy(&root, name, &policy).await.expect("the policy is valid");
+            operations.change_user_policies(&root, name, &[name.to_owned()], &[]).await.expect("both exist");
+        }
+        Principal::User(UserName::new(name).expect("the name is valid"))
+    }
+
+    /// Returns the service and the operation of an action such as `ssm:GetParameter`.
+    pub(crate) fn find<'a>(&self, action: &'a str) -> (&Service, &'a str) {
+        let (name, operation) = action.split_once(':').expect("the action names its service");
+        let serves = |service: &&Service| {
+            service.schema().signing_name() == name && service.support(operation).is_some()
+        };
+        (self.services.iter().find(serves).expect("the action is implemented"), operation)
+    }
+
+    pub(crate) async fn call_as(
+        &self,
+        principal: &Principal,
+        action: &str,
+        input: Value,
+    ) -> Result<Value, Error> {
+        let ((service, operation), scope) = (self.find(action), self.operations.scope());
+        let (account, arn, principal) = (scope.account.clone(), principal.arn(scope), principal.clone());
+        let requester =
+            Requester { principal: principal.clone(), access_key_id: None, source: None, is_tls: false };
+        let caller = Caller { account, arn, user_id: String::new(), principal };
+        service
+            .call(&self.operations, Request { operation, caller: &caller, requester: &requester }, input)
+            .await
+    }
+
+    /// Makes a call as the root user that must succeed.
+    pub(crate) async fn ok(&self, action: &str, input: Value) -> Value {
+        self.call_as(&Principal::Root, action, input)
+            .await
+            .unwrap_or_else(|error| panic!("{action}: {error}"))
+    }
+
+    /// Makes a call as the root user that must fail and change nothing.
+    pub(crate) async fn rejected(&self, action: &str, input: Value) -> Error {
+        let before = self.rows();
+        let result = self.call_as(&Principal::Root, action, input.clone()).await;
+        assert!(self.rows() == before, "{action} {input:.300} changed the store");
+        result.err().unwrap_or_else(|| panic!("{action} {input:.300} succeeded"))
+    }
+
+    /// Returns every stored row, for comparisons.
+    pub(crate) fn rows(&self) -> Vec<String> {
+        self.operations
+            .replica()
+            .with_state(|state| state.store().rows().map(|row| format!("{row:?}")).collect())
+    }
+
+    pub(crate) async fn audit_trail(&self) -> Vec<AuditRecord> {
+        self.operations.flush_audit_trail().await;
+        let trail = self.operations.audit_trail(0, 100_000, Consistency::Linearizable).await;
+        trail.expect("the archive is readable").0.into_iter().map(|chained| chained.record).collect()
+    }
+}
