@@ -38,6 +38,21 @@ async fn boto3_parses_errors_of_unsupported_operations() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn boto3_and_aws_cli_use_parameter_store() {
+    if !need::python() {
+        return;
+    }
+    let installation = Installation::start(Options::without_agents()).await;
+    let file = installation.file();
+    script(&file, "parameters.py", &[]);
+    // Another master decrypts the value that the script stored.
+    let other = file.masters.iter().find(|master| master.aws != file.aws).unwrap();
+    let output =
+        aws_raw(&file, &other.aws, &["ssm", "get-parameter", "--name", "/shop/db/key", "--with-decryption"]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains("BEGIN KEY"), "{output:?}");
+}
+
 /// Returns the value at a JSON pointer in a response.
 fn at(response: &Value, pointer: &str) -> Value {
     response.pointer(pointer).unwrap_or_else(|| panic!("no {pointer} in {response}")).clone()

@@ -35,6 +35,8 @@ async fn plan_is_empty_after_apply_and_restart() {
     let Some(prefix) = need::terraform() else { return };
     let mut installation = Installation::start(Options::without_agents()).await;
     fs::write(installation.scratch_dir().join("main.tf"), include_str!("../../terraform/main.tf")).unwrap();
+    let parameters = include_str!("../../terraform/parameters.tf");
+    fs::write(installation.scratch_dir().join("parameters.tf"), parameters).unwrap();
     let plugins = format!("-plugin-dir={}", prefix.join("plugins").display());
     terraform(&prefix, &installation, &["init", &plugins]);
 

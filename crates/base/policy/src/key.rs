@@ -47,7 +47,7 @@ pub(crate) struct Key {
 }
 
 /// Supported keys, in lower case. A name that ends in a slash is followed by a tag key.
-const KEYS: [(&str, Kind, bool); 39] = [
+const KEYS: [(&str, Kind, bool); 42] = [
     ("aws:currenttime", Kind::Time, false),
     ("aws:epochtime", Kind::Time, false),
     // Access keys never carry MFA context, like long-term AWS credentials.
@@ -88,6 +88,9 @@ const KEYS: [(&str, Kind, bool); 39] = [
     ("iam:passedtoservice", Kind::Text, false),
     ("iam:policyarn", Kind::Arn, false),
     ("iam:resourcetag/", Kind::Text, false),
+    ("ssm:overwrite", Kind::Flag, false),
+    ("ssm:recursive", Kind::Flag, false),
+    ("ssm:resourcetag/", Kind::Text, false),
 ];
 
 /// Looks up a key by name, ignoring case as AWS does.

@@ -11,7 +11,7 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 51] = [
+pub const LAYERS: [(&str, u8); 52] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -53,6 +53,7 @@ pub const LAYERS: [(&str, u8); 51] = [
     ("barque-gateway", 8),
     ("barque-control", 8),
     ("barque-cli", 8),
+    ("barque-ssm", 8),
     ("barque-services", 9),
     ("barque", 9),
     ("barque-bench", 10),

@@ -12,7 +12,7 @@ use barque_service_kit::{Catalog, Service};
 /// Returns all services.
 #[must_use]
 pub fn all() -> Vec<Service> {
-    Vec::new()
+    vec![barque_ssm::service()]
 }
 
 /// Returns the resource kinds of all services.

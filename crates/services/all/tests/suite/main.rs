@@ -4,3 +4,4 @@
 mod every_operation;
 mod generated;
 mod master;
+mod ssm;

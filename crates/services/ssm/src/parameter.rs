@@ -1,0 +1,187 @@
+//! Parameters and their versions: the resource kinds, their names and their conversion to shapes.
+
+mod list;
+mod metadata;
+mod read;
+mod write;
+
+use barque_aws_protocol::shape::{Blob, Timestamp};
+use barque_service_kit::{Access, Code, Error, Reference, Resource, Stored, View, tags};
+
+use crate::shapes::{self, ParameterTier, ParameterType, code};
+use crate::stored::{Parameter, ParameterVersion};
+
+/// The key that `SecureString` parameters report. It stands for the installation's own key.
+const KEY_ID: &str = "alias/aws/ssm";
+/// The only supported data type.
+const DATA_TYPE: &str = "text";
+/// The number of versions that a parameter keeps.
+const VERSIONS_MAX: i64 = 100;
+
+impl Resource for Parameter {
+    const KIND: &'static str = "ssm:parameter";
+    const QUOTA: u32 = 10_000;
+
+    fn id(&self) -> String {
+        without_root(&self.name).to_owned()
+    }
+}
+
+impl Resource for ParameterVersion {
+    const KIND: &'static str = "ssm:parameter-version";
+    const QUOTA: u32 = Parameter::QUOTA * VERSIONS_MAX as u32;
+
+    fn id(&self) -> String {
+        version_id(&self.parameter, self.number)
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        vec![Reference::cascade(Parameter::key(&self.parameter))]
+    }
+}
+
+fn version_id(parameter: &str, number: i64) -> String {
+    format!("{parameter}:{number:019}")
+}
+
+fn without_root(name: &str) -> &str {
+    name.strip_prefix('/').unwrap_or(name)
+}
+
+/// Returns whether `text` is a valid label or level of a name.
+fn is_word(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
+}
+
+fn is_reserved(text: &str) -> bool {
+    text.get(..3)
+        .is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws") || prefix.eq_ignore_ascii_case("ssm"))
+}
+
+/// Returns the ID for a name. As on AWS, surrounding spaces are removed.
+fn parse_name(name: &str) -> Result<&str, Error> {
+    let name = name.trim_matches(' ');
+    let id = without_root(name);
+    if !id.split('/').all(is_word) {
+        return Err(Error::invalid(
+            "Parameter name: if formed as a path, it can consist of sub-paths divided by slash symbol; each \
+             sub-path can be formed as a mix of letters, numbers and the following 3 symbols .-_",
+        ));
+    }
+    if id.contains('/') && !name.starts_with('/') {
+        return Err(Error::invalid("Parameter name must be a fully qualified name."));
+    }
+    Ok(id)
+}
+
+/// Parses a name or an ARN of this account and region, with an optional `:VERSION` or `:LABEL`. Returns the ID
+/// and that selector.
+fn parse_reference<'t>(view: &View<'_>, text: &'t str) -> Result<(&'t str, Option<&'t str>), Error> {
+    let text = text.trim_matches(' ');
+    let prefix = arn(view, "");
+    // The slash before the ID is kept, so that the rest is a fully qualified name.
+    let text = if text.starts_with(&prefix) { &text[prefix.len() - 1..] } else { text };
+    let (name, selector) =
+        text.split_once(':').map_or((text, None), |(name, selector)| (name, Some(selector)));
+    if selector.is_some_and(|selector| !is_word(selector)) {
+        return Err(Error::invalid(format!(
+            "Specify a parameter as NAME, NAME:VERSION or NAME:LABEL, or by an ARN that begins with {prefix}."
+        )));
+    }
+    Ok((parse_name(name)?, selector))
+}
+
+/// Returns the ID for a name or an ARN.
+fn parse_name_or_arn<'t>(view: &View<'_>, text: &'t str) -> Result<&'t str, Error> {
+    match parse_reference(view, text)? {
+        (id, None) => Ok(id),
+        (_, Some(_)) => Err(Error::invalid("This operation does not accept a version or label in the name.")),
+    }
+}
+
+fn arn(view: &View<'_>, id: &str) -> String {
+    format!("arn:aws:ssm:{}:{}:parameter/{id}", view.scope().region, view.scope().account)
+}
+
+/// Returns the permission on a parameter, with its tags as condition keys.
+fn access(view: &View<'_>, id: &str) -> Result<Access, Error> {
+    Ok(Access::on(arn(view, id)).resource_tags(tags::of::<Parameter>(view, id)?))
+}
+
+fn find(view: &View<'_>, id: &str) -> Result<Stored<Parameter>, Error> {
+    let name = if id.contains('/') { format!("/{id}") } else { id.to_owned() };
+    view.get(id)?.ok_or_else(|| Error::new(code::PARAMETER_NOT_FOUND, format!("Parameter {name} not found.")))
+}
+
+fn find_version(
+    view: &View<'_>,
+    parameter: &Parameter,
+    number: i64,
+) -> Result<Stored<ParameterVersion>, Error> {
+    view.get(&version_id(&parameter.id(), number))?
+        .ok_or_else(|| version_not_found(parameter, &number.to_string()))
+}
+
+fn version_not_found(parameter: &Parameter, selector: &str) -> Error {
+    let name = &parameter.name;
+    let message = format!(
+        "Systems Manager could not find version {selector} of {name}. Verify the version and try again."
+    );
+    Error::new(code::PARAMETER_VERSION_NOT_FOUND, message)
+}
+
+/// Returns the value of a version. Without `decrypt`, that of a `SecureString` is its ciphertext in base64.
+fn value(
+    view: &View<'_>,
+    version: &Stored<ParameterVersion>,
+    decrypt: Option<bool>,
+) -> Result<String, Error> {
+    match &version.secret {
+        None => Ok(version.value.value.clone()),
+        Some(secret) if decrypt == Some(true) => String::from_utf8(view.open(secret)?)
+            .map_err(|_| Error::new(Code::Internal, "The decrypted value is not valid UTF-8.")),
+        Some(secret) => Ok(Blob(secret.ciphertext().to_vec()).to_base64()),
+    }
+}
+
+fn to_shape(
+    view: &View<'_>,
+    parameter: &Parameter,
+    version: &Stored<ParameterVersion>,
+    decrypt: Option<bool>,
+) -> Result<shapes::Parameter, Error> {
+    Ok(shapes::Parameter {
+        arn: Some(arn(view, &version.parameter)),
+        name: Some(parameter.name.clone()),
+        r#type: ParameterType::parse(&version.r#type),
+        value: Some(value(view, version, decrypt)?),
+        version: Some(version.number),
+        last_modified_date: Some(Timestamp::from_ms(version.created_at_ms)),
+        data_type: Some(DATA_TYPE.to_owned()),
+        ..Default::default()
+    })
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+impl Parameter {
+    fn labels_of(&self, number: i64) -> Vec<String> {
+        self.labels
+            .iter()
+            .filter(|(_, labeled)| **labeled == number)
+            .map(|(label, _)| label.clone())
+            .collect()
+    }
+}
+
+impl ParameterVersion {
+    fn tier(&self) -> ParameterTier {
+        if self.is_advanced { ParameterTier::Advanced } else { ParameterTier::Standard }
+    }
+
+    fn key_id(&self) -> Option<String> {
+        (self.r#type == ParameterType::SecureString.as_str()).then(|| KEY_ID.to_owned())
+    }
+}
