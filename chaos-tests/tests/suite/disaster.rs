@@ -147,6 +147,13 @@ async fn restores_old_backup_under_running_agents() {
     let mut operator = Operator::new(inst);
     operator.follow("Create the backup key");
     let (kept, ended) = (run(inst), run(inst));
+    let ssm = need::python().then_some(|arguments: &[&str]| {
+        let file = inst.file();
+        output_text(&aws_raw(&file, &file.aws, &[&["ssm"], arguments, &["--name", "password"]].concat()))
+    });
+    if let Some(ssm) = ssm {
+        ssm(&["put-parameter", "--type", "SecureString", "--value", "from-backup"]);
+    }
     let dry_run = operator.follow("Create and verify a backup");
     let listed = json(inst, &["backup", "ls"]);
     let backup_name = listed["backups"][0]["name"].as_str().unwrap();
@@ -191,6 +198,10 @@ async fn restores_old_backup_under_running_agents() {
         failure(inst, &["task", "show", &later]).contains("barque task ls"),
         "the restored state does not know the task"
     );
+    if let Some(ssm) = ssm {
+        let parameter = ssm(&["get-parameter", "--with-decryption"]);
+        assert!(parameter.contains("from-backup"), "the restored CA should decrypt secrets: {parameter}");
+    }
     assert_cursor_expired(&Api::first(inst), before.applied_index).await;
 }
 

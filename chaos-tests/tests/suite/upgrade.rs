@@ -5,10 +5,12 @@ use barque_codec::FEATURE_LEVEL;
 use barque_codec::feature_level::NON_VOTERS;
 use barque_model_codec::Release;
 use barque_proto::control::v1::{CreateClusterRequest, GetClusterRequest};
+use barque_state::store::STORE_LEVEL;
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{failure, json, run, text};
 use chaos_tests::master::Master;
 use chaos_tests::runbook::Operator;
+use chaos_tests::wire::Wire;
 use chaos_tests::{Installation, Options, Runtime, binary, need, report, workload};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -179,8 +181,17 @@ async fn finalize(installation: &Installation, old: &str, old_level: u32) {
         let add_error = failure(installation, &add);
         assert!(add_error.contains("require feature level 2, but the active level is 1"), "{add_error}");
     }
+    let file = installation.file();
+    let ssm = Wire::new(&file, &file.aws).with_service("ssm", "AmazonSSM");
+    let parameter = br#"{"Name": "release", "Type": "SecureString", "Value": "new"}"#;
+    if old_level < STORE_LEVEL {
+        let rejected = ssm.call("PutParameter", parameter).await;
+        assert!(rejected.status == 400 && rejected.body.to_string().contains("--finalize"), "{rejected:?}");
+    }
     let output = Operator::new(installation).follow("Finalize the upgrade");
     assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end())), "{output}");
+    assert_eq!(ssm.call("PutParameter", parameter).await.status, 200);
+    assert!(text(installation, &["get", "ssm:parameter"]).contains("release"));
     text(installation, &add);
     let promote_error = failure(installation, &["master", "promote", "master-4"]);
     assert!(promote_error.contains("is a permanent non-voter"), "{promote_error}");

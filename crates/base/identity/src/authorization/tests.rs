@@ -123,6 +123,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.control.v1.AccountSettings: operator
         barque.control.v1.Watches: operator
         barque.control.v1.Machines: operator
+        barque.control.v1.Resources: operator
         barque.raft.v1.RaftService: master
         barque.peer.v1.PeerService: master
     "#]]
