@@ -18,7 +18,7 @@ use barque_operations::Operations;
 use barque_telemetry::{ApiRequest, Outcome, UNKNOWN_OPERATION};
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderValue, Method};
+use http::HeaderValue;
 use tokio::sync::Semaphore;
 
 use crate::body;
@@ -29,9 +29,7 @@ use crate::error::{ApiError, Code};
 use crate::limits::Limits;
 use crate::protocol::Protocol;
 use crate::service::ecs::Ecs;
-use crate::service::ssm::Ssm;
-use crate::service::sts::Sts;
-use crate::service::{Service, Services};
+use crate::service::{KitService, Service, Services, built_in};
 use crate::sigv4;
 
 /// The AWS endpoint, which serves all services on one port.
@@ -59,13 +57,19 @@ impl fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// Creates an endpoint for the region and account of `operations`.
-    pub fn new(operations: Operations, credentials: Arc<dyn Credentials>, limits: Limits) -> Self {
-        Self::with_clock(operations, credentials, limits, Arc::new(SystemTime::now))
+    /// Creates an endpoint for the region and account of `operations`, which serves ECS and `services`.
+    pub fn new(
+        operations: Operations,
+        services: Vec<barque_service_kit::Service>,
+        credentials: Arc<dyn Credentials>,
+        limits: Limits,
+    ) -> Self {
+        Self::with_clock(operations, services, credentials, limits, Arc::new(SystemTime::now))
     }
 
     pub(crate) fn with_clock(
         operations: Operations,
+        services: Vec<barque_service_kit::Service>,
         credentials: Arc<dyn Credentials>,
         limits: Limits,
         clock: Clock,
@@ -73,9 +77,12 @@ impl Gateway {
         let region = operations.scope().region.clone();
         let tickets = Tickets::new(Arc::clone(&credentials), Arc::clone(&clock));
         let sessions = Sessions::new(operations.clone(), tickets.clone(), limits);
-        let ecs = Ecs::new(operations, tickets);
-        let services: Vec<Box<dyn Service>> =
-            vec![Box::new(ecs), Box::new(Sts), Box::new(Ssm::new(sessions.clone()))];
+        let terminals = sessions.clone();
+        let others = services.into_iter().chain(built_in(move |id, caller| terminals.end(id, caller)));
+        let mut services: Vec<Box<dyn Service>> = vec![Box::new(Ecs::new(operations.clone(), tickets))];
+        for service in others {
+            services.push(Box::new(KitService { service, operations: operations.clone() }));
+        }
         Self::with_services(services, Some(sessions), credentials, region, limits, clock)
     }
 
@@ -129,34 +136,24 @@ impl Gateway {
         request: &mut ApiRequest,
     ) -> Result<http::Response<Bytes>, ApiError> {
         let Inner { services, credentials, region, clock, slots, .. } = self.0.as_ref();
-        let unknown = |message: String| ApiError::new(Code::UnknownOperation, message);
-        let scope = sigv4::scope(&parts.headers)?;
-        let service = services.find(scope.service).ok_or_else(|| {
-            let (served, requested) = (services.names(), scope.service);
-            unknown(format!("This endpoint serves {served}. The request is signed for '{requested}'."))
-        })?;
+        let name = sigv4::scope(&parts.headers)?.service;
         let body = self.receive(parts, body).await?;
         let _slot = slots.try_acquire().map_err(|_| overloaded())?;
-        let name = service.signing_name();
+        services.check_served(name, parts, &body)?;
         let signer = sigv4::verify(parts, &body, region, name, credentials, clock()).await?;
         if let Some(slot) = parts.extensions.get::<ConnectionSlot>() {
             slot.mark_authenticated();
         }
-        let protocol = protocol
-            .filter(|protocol| parts.method == Method::POST && service.supports(*protocol))
-            .ok_or_else(|| unknown(format!("The service '{name}' is not served in this protocol.")))?;
-        let call = protocol.decode(&parts.headers, &body)?;
-        if call.target_prefix.as_deref() != service.target_prefix() {
-            return Err(unknown(format!("The target does not belong to the service '{name}'.")));
-        }
-        let operation = call.operation.clone();
+        let (service, protocol, call) = services.route(name, protocol, parts, &body)?;
+        let operation = call.operation;
+        let input = call.input.into_document(service.schema(), &operation)?;
         request.set_operation(format!("{name}:{operation}"));
-        let output = request.scope(service.call(call, signer)).await;
+        let output = request.scope(service.call(&operation, input, signer)).await;
         // The client chose the name, so it must not remain as a label value.
         if output.as_ref().is_err_and(|error| error.code == Code::UnknownOperation) {
             request.set_operation(UNKNOWN_OPERATION);
         }
-        Ok(protocol.success(&operation, &output?, service.namespace(), &request.id().to_string()))
+        Ok(protocol.success(service.schema(), &operation, &output?, &request.id().to_string()))
     }
 
     /// Reads the whole body. While it is incomplete, the request counts against its source address's limit of

@@ -9,7 +9,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
     ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "alarm"]),
     (
         "Inspect and debug",
-        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain", "support-bundle"],
+        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain", "get", "support-bundle"],
     ),
     ("Manage clusters", &["cluster", "instance", "capacity", "network", "security-group", "tag", "setting"]),
     ("Control access", &["context", "env", "user", "key", "policy", "authority", "audit"]),
