@@ -10,6 +10,9 @@ use tonic::transport::{Channel, Endpoint};
 
 /// Readiness timeout. A first start takes about a second, but much longer on a host that is busy compiling.
 const TIMEOUT: Duration = Duration::from_secs(90);
+/// How long to wait for the masters to see each other, so that a first `barque status` is not degraded. On an
+/// overloaded host they may never all do so at once.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of one RPC.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between readiness checks.
@@ -27,6 +30,8 @@ pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
             status(first.clone()).await.is_some_and(|status| status.connected_instance_count >= agents)
         })
         .await;
+        let settled = poll_until(async || all_report_healthy_masters(&channels).await);
+        let _ = tokio::time::timeout(SETTLE_TIMEOUT, settled).await;
         Ok::<(), Error>(())
     };
     match tokio::time::timeout(TIMEOUT, ready).await {
@@ -63,17 +68,22 @@ async fn status(channel: Channel) -> Option<GetStatusResponse> {
 }
 
 async fn all_follow_one_leader(channels: &[Channel]) -> bool {
-    let is_complete = |status: &GetStatusResponse| {
-        status.has_quorum && status.masters.iter().filter(|master| master.reachable).count() >= channels.len()
-    };
     let mut leaders = Vec::new();
     for channel in channels {
         match status(channel.clone()).await {
-            Some(status) if is_complete(&status) => leaders.push(status.leader),
+            Some(status) if !status.leader.is_empty() => leaders.push(status.leader),
             _ => return false,
         }
     }
     leaders.windows(2).all(|pair| pair[0] == pair[1])
+}
+
+async fn all_report_healthy_masters(channels: &[Channel]) -> bool {
+    let is_healthy = |status: GetStatusResponse| {
+        status.has_quorum && status.masters.iter().filter(|master| master.reachable).count() >= channels.len()
+    };
+    let statuses = futures::future::join_all(channels.iter().cloned().map(status)).await;
+    statuses.into_iter().all(|status| status.is_some_and(is_healthy))
 }
 
 async fn create_cluster(channel: Channel) -> bool {

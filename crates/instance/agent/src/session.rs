@@ -32,7 +32,7 @@ use barque_model::{InstanceId, TaskId};
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Hello;
 pub(crate) use copy::report_copy;
-use failure_log::FailureLog;
+pub use failure_log::FailureLog;
 pub(crate) use masters::MasterList;
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -24,9 +24,9 @@ pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The lanes that must work for a member to lead or to serve. Snapshots connect on demand.
 const LANES: [Lane; 4] = [Lane::Heartbeat, Lane::Log, Lane::Forward, Lane::Message];
-/// A link's state change is logged after this many consecutive probes, so that a flapping link does not flood
-/// the log.
-const LOG_AFTER_PROBES: u32 = 4;
+/// A link's state change is logged once several probes have shown it for this long, so that a flapping link does
+/// not flood the log.
+const LOG_AFTER: Duration = Duration::from_millis(1400);
 /// Time between reminders about a link that stays degraded.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
@@ -254,18 +254,31 @@ struct LinkLog {
     /// When the current outage was logged.
     degraded_since: Option<Instant>,
     reminders: u32,
-    /// Consecutive probes that contradict the logged state.
-    contradictions: u32,
+    /// When the first of the consecutive probes that contradict the logged state was sent.
+    differs_since: Option<Instant>,
+    /// The result of such a probe that waited for a long time. The next probe after a timeout often fails with
+    /// a less useful error, because the connection was closed.
+    timeout_cause: Option<LinkProblem>,
 }
 
 impl LinkLog {
     fn record(&mut self, node: &Node, problem: Option<LinkProblem>, elapsed: Duration) {
         let is_as_logged = problem.is_some() == self.degraded_since.is_some();
-        self.contradictions = if is_as_logged { 0 } else { self.contradictions + 1 };
+        let is_lasting =
+            !is_as_logged && self.differs_since.is_some_and(|since| since.elapsed() >= LOG_AFTER);
+        if is_as_logged {
+            (self.differs_since, self.timeout_cause) = (None, None);
+        } else {
+            self.differs_since = self.differs_since.or_else(|| Instant::now().checked_sub(elapsed));
+            if elapsed >= 2 * PROBE_INTERVAL {
+                self.timeout_cause.clone_from(&problem);
+            }
+        }
         let (master, address, probe_ms) = (&node.name, &node.raft_addr, elapsed.as_millis());
         let duration = self.degraded_since.map(|since| since.elapsed()).unwrap_or_default();
         let duration_s = duration.as_secs();
-        if self.contradictions >= LOG_AFTER_PROBES {
+        if is_lasting {
+            let problem = self.timeout_cause.take().or(problem);
             *self = Self { degraded_since: problem.is_some().then(Instant::now), ..Self::default() };
             match problem {
                 Some(cause) => {

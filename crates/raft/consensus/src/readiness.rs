@@ -12,10 +12,6 @@ use tokio::time::Instant;
 /// A change of readiness is logged once it has lasted this long, so that an ordinary election logs nothing.
 const LOG_AFTER: Duration = Duration::from_secs(1);
 
-/// How long a follower stays ready after the last time at which it knows that the leader had a quorum. Heartbeats
-/// do not prove this: a leader in a minority still sends them to the followers on its side.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(1700);
-
 /// The reason a node cannot serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unready {
@@ -77,7 +73,7 @@ fn check(core: &Core) -> Result<(), Unready> {
     let links = core.links.lock();
     let link = links.by_member.get(&leader).filter(|link| link.outage().is_none());
     let confirmed_at = link.ok_or(Unready::LeaderUnreachable)?.confirmed_at;
-    let is_confirmed = confirmed_at.is_some_and(|at| at.elapsed() <= CONFIRMATION_TIMEOUT);
+    let is_confirmed = confirmed_at.is_some_and(|at| at.elapsed() <= core.timing.confirmation_timeout());
     if is_confirmed { Ok(()) } else { Err(Unready::LeaderUnconfirmed) }
 }
 
@@ -142,11 +138,11 @@ mod tests {
     #[test]
     fn timeouts_detect_quorum_loss_in_two_seconds_and_tolerate_slow_links() {
         for timing in [Timing::Lan, Timing::Regional, Timing::Wan] {
-            let longest = timing.readiness_timeout().max(CONFIRMATION_TIMEOUT);
+            let longest = timing.readiness_timeout().max(timing.confirmation_timeout());
             assert!(longest + FOLLOWER_INTERVAL < Duration::from_secs(2), "{timing:?}");
             let oldest_ack = timing.heartbeat() + 2 * timing.round_trip_max();
             assert!(oldest_ack * 3 / 2 < timing.readiness_timeout(), "{timing:?}");
-            assert!((oldest_ack + PROBE_INTERVAL) * 6 / 5 < CONFIRMATION_TIMEOUT, "{timing:?}");
+            assert!((oldest_ack + PROBE_INTERVAL) * 6 / 5 < timing.confirmation_timeout(), "{timing:?}");
         }
     }
 }

@@ -82,6 +82,13 @@ impl Timing {
         self.pick(1000, 1000, 1500)
     }
 
+    /// Returns how long a follower stays ready after the last time at which it knows that the leader had a
+    /// quorum. Heartbeats do not prove this: a leader in a minority still sends them to the followers on its
+    /// side.
+    pub(crate) fn confirmation_timeout(self) -> Duration {
+        self.pick(1500, 1500, 1700)
+    }
+
     /// Returns the timeout of a request to another member that may itself need a round of heartbeats or an
     /// election.
     pub(crate) fn call_timeout(self) -> Duration {

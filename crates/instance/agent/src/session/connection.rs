@@ -295,7 +295,7 @@ impl ActiveSession<'_> {
                     // An unknown message from a newer release, which older agents may ignore.
                     Ok(Some(MasterMessage { message: None })) => Ok(()),
                     Ok(None) => Err(lost("the master closed the session")),
-                    Err(status) => Err(lost(rpc_cause(&status))),
+                    Err(status) => Err(lost(self.describe_loss(&status))),
                 },
                 _ = heartbeats.tick() => self.send_heartbeat().and_then(|()| self.flush()),
                 Ok(()) = usage.changed() => {
@@ -323,6 +323,18 @@ impl ActiveSession<'_> {
             if let Err(exit) = result {
                 return exit;
             }
+        }
+    }
+
+    /// Describes why the stream failed. A keepalive timeout surfaces as a closed stream, so only the heartbeats
+    /// distinguish a silent master from one that has exited.
+    fn describe_loss(&self, status: &tonic::Status) -> String {
+        let silence = self.unacked.front().map(|(_, sent)| since_boot().saturating_sub(*sent));
+        match silence.filter(|silence| *silence >= self.session.timing.keepalive_timeout / 2) {
+            Some(silence) if std::error::Error::source(status).is_some() => {
+                format!("timed out: no heartbeat was acknowledged for {} ms", silence.as_millis())
+            }
+            Some(_) | None => rpc_cause(status),
         }
     }
 

@@ -9,13 +9,14 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// Maximum number of remembered failures. A reason comes from the master and may differ each time.
 const FAILURES_MAX: usize = 64;
 
-/// The failures that have been logged since the last session, by master and reason.
+/// The failures that have been logged, by master and reason.
 #[derive(Debug, Default)]
-pub(super) struct FailureLog(BTreeMap<(String, String), Instant>);
+pub struct FailureLog(BTreeMap<(String, String), Instant>);
 
 impl FailureLog {
-    /// Returns whether a failure should be logged: it is new, or a reminder is due.
-    pub(super) fn is_due(&mut self, master: &str, reason: &str, now: Instant) -> bool {
+    /// Returns whether a failure should be logged: it is new, or a reminder is due. `master` is empty for a request that
+    /// was sent to all masters.
+    pub fn is_due(&mut self, master: &str, reason: &str, now: Instant) -> bool {
         self.0.retain(|_, logged_at| now.duration_since(*logged_at) < REMINDER_INTERVAL);
         let key = (master.to_owned(), reason.to_owned());
         let is_due = self.0.len() < FAILURES_MAX && !self.0.contains_key(&key);
