@@ -94,12 +94,16 @@ async fn partition_is_real_exclusive_and_interruptible() {
     let leader = api::leader(installation).await;
     let drill = RunningDrill::start(installation, &format!("partition {leader} --duration 100")).await;
     until_replaced(installation, &leader).await;
-    let others: Vec<_> = installation.file().masters.into_iter().filter(|master| master.name != leader).collect();
+    let others: Vec<_> =
+        installation.file().masters.into_iter().filter(|master| master.name != leader).collect();
     let second = start_directly(&Api::new(&others[0].grpc), Kind::Partition, &others[1].name).await;
     assert!(second.is_err(), "a second drill started");
     drill.signal(Signal::SIGINT);
     let report = drill.report(installation);
-    assert!(report["aborted"].is_string() && report["verified_on"].as_array().unwrap().contains(&json!(leader)), "{report}");
+    assert!(
+        report["aborted"].is_string() && report["verified_on"].as_array().unwrap().contains(&json!(leader)),
+        "{report}"
+    );
     wait::until("the drill is audited", TIMEOUT, async || {
         let calls = command_line::text(installation, &["audit", "export"]);
         let is_audited = calls.lines().any(|call| call.contains("barque:RunDrill") && call.contains(&leader));
@@ -136,7 +140,10 @@ async fn agent_and_zone_loss_report_restarted_tasks() {
     let container = json!({"name": "web", "image": "web", "memory": 16});
     fs::write(&file, json!({"family": "web", "containerDefinitions": [container]}).to_string()).unwrap();
     command_line::text(installation, &["taskdef", "register", file.to_str().unwrap()]);
-    command_line::text(installation, &["service", "create", "web", "--taskdef", "web", "--count", "3", "--wait"]);
+    command_line::text(
+        installation,
+        &["service", "create", "web", "--taskdef", "web", "--count", "3", "--wait"],
+    );
     let report = RunningDrill::start(installation, "agent-loss agent-1").await.report(installation);
     assert!(report["passed"] == true && report["restarted_tasks"].as_u64() > Some(0), "{report}");
 
@@ -145,7 +152,8 @@ async fn agent_and_zone_loss_report_restarted_tasks() {
     wait::until("the agent of the zone is lost", TIMEOUT, async || {
         let listed = command_line::json(installation, &["instance", "ls"]);
         let mut instances = listed["instances"].as_array().unwrap().iter().map(|view| &view["instance"]);
-        let is_lost = instances.any(|instance| instance["name"] == "agent-2" && instance["connected"] == false);
+        let is_lost =
+            instances.any(|instance| instance["name"] == "agent-2" && instance["connected"] == false);
         if is_lost { Ok(()) } else { Err(listed) }
     })
     .await;
@@ -164,7 +172,11 @@ async fn autopilot_keeps_the_affected_master() {
         wait::until("the masters have joined", TIMEOUT, async || {
             let status = Api::first(installation).status().await.map_err(|status| status.to_string())?;
             let count = status.masters.iter().filter(|master| master.role != "learner").count();
-            if (count, status.masters.len()) == (voters, members) { Ok(()) } else { Err(format!("{status:?}")) }
+            if (count, status.masters.len()) == (voters, members) {
+                Ok(())
+            } else {
+                Err(format!("{status:?}"))
+            }
         })
         .await;
     };
@@ -188,7 +200,9 @@ async fn support_bundle_describes_the_installation() {
     let archive = installation.scratch_dir().join("bundle.tar.gz");
     let mut command = command_line::command(installation);
     command.env("BARQUE_DEV_DATA_DIR", installation.data_dir());
-    assert!(command.args(["support-bundle", "--all-instances", "-o"]).arg(&archive).status().unwrap().success());
+    assert!(
+        command.args(["support-bundle", "--all-instances", "-o"]).arg(&archive).status().unwrap().success()
+    );
     assert_eq!(archive.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let read = |pattern: &str| {
         let output = Command::new("tar").arg("-xzOf").arg(&archive).args(["--wildcards", pattern]).output();
@@ -200,7 +214,7 @@ async fn support_bundle_describes_the_installation() {
         ("*/config/agent-1.toml", "\"db/password\" = \"REDACTED\""),
         ("*/logs/master-1.log", "master is serving"),
         ("*/metrics/*.metrics.txt", "barque_"),
-        ("*/agents/agent-1*/agent.log", "session established"),
+        ("*/agents/agent-1*/state.json", "\"runtime\""),
     ] {
         assert!(read(pattern).contains(expected), "{pattern}: {}", read(pattern));
     }

@@ -67,7 +67,8 @@ pub(crate) fn run(mut options: SupportBundleOptions) -> Result<(), Error> {
     let version = format!("barque {}\ncollected at {now}\n", env!("CARGO_PKG_VERSION"));
     files.push(("version.txt".to_owned(), version.into_bytes()));
     for log in &options.log {
-        let contents = log_tail(log).unwrap_or_else(|error| format!("{}: {error}\n", log.display()).into_bytes());
+        let contents =
+            log_tail(log).unwrap_or_else(|error| format!("{}: {error}\n", log.display()).into_bytes());
         files.push((format!("logs/{}", file_name(log)), contents));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -75,7 +76,9 @@ pub(crate) fn run(mut options: SupportBundleOptions) -> Result<(), Error> {
     let modified_s = now.as_second().unsigned_abs();
     pack(archive.as_file(), &name, files, &redactor, modified_s).map_err(|error| failed(&error))?;
     archive.persist_noclobber(&path).map_err(|error| failed(&error.error))?;
-    eprintln!("Secrets were redacted. The archive contains host names and addresses; review it before sharing it.");
+    eprintln!(
+        "Secrets were redacted. The archive contains host names and addresses; review it before sharing it."
+    );
     Ok(writeln!(io::stdout(), "{}", path.display())?)
 }
 
@@ -100,8 +103,11 @@ fn configuration(options: &SupportBundleOptions, redactor: &mut Redactor) -> (Ve
     }
     // The CLI's own files are not included, but their keys must not appear in any log.
     let user_file = env::var_os("HOME").map(|home| Path::new(&home).join(".config/barque/config.toml"));
-    let client_files =
-        [env::var_os("BARQUE_CONFIG").map(PathBuf::from), user_file, Some(barque_cli::context::SYSTEM_FILE.into())];
+    let client_files = [
+        env::var_os("BARQUE_CONFIG").map(PathBuf::from),
+        user_file,
+        Some(barque_cli::context::SYSTEM_FILE.into()),
+    ];
     for text in client_files.into_iter().flatten().filter_map(|path| fs::read_to_string(path).ok()) {
         redactor.toml(&text);
     }
@@ -125,19 +131,24 @@ fn configuration(options: &SupportBundleOptions, redactor: &mut Redactor) -> (Ve
         files.push((format!("config/{}", file_name(path)), contents.into_bytes()));
     }
     if let Ok(bytes) = fs::read(env::var_os(ECS_CONFIG_VARIABLE).unwrap_or_else(|| ECS_CONFIG_FILE.into())) {
-        files.push(("config/ecs.config".to_owned(), redactor.lines(&String::from_utf8_lossy(&bytes)).into_bytes()));
+        files.push((
+            "config/ecs.config".to_owned(),
+            redactor.lines(&String::from_utf8_lossy(&bytes)).into_bytes(),
+        ));
     }
     (files, addresses)
 }
 
 /// Queries this host, the masters and the selected agents.
 async fn query(options: &SupportBundleOptions, mut addresses: BTreeSet<String>) -> io::Result<Vec<File>> {
-    let flags = [("endpoint", &options.endpoint), ("identity", &options.identity), ("context", &options.context)];
+    let flags =
+        [("endpoint", &options.endpoint), ("identity", &options.identity), ("context", &options.context)];
     let connection = flags.iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?)));
     let client = Client { connection: connection.collect() };
     let has_agents = options.all_instances || !options.instance.is_empty();
     let agents = async { if has_agents { client.agents(&options.instance).await } else { Ok(Vec::new()) } };
-    let (installation, host, agents) = tokio::join!(client.installation(), collect::host(&options.config), agents);
+    let (installation, host, agents) =
+        tokio::join!(client.installation(), collect::host(&options.config), agents);
     let status = installation.iter().find(|(name, _)| name == "installation/status.json");
     match status.and_then(|(_, json)| serde_json::from_slice::<serde_json::Value>(json).ok()) {
         Some(status) => {
@@ -151,7 +162,13 @@ async fn query(options: &SupportBundleOptions, mut addresses: BTreeSet<String>) 
 }
 
 /// Scrubs the files and writes them as a gzip-compressed tar with the top-level directory `root`.
-fn pack(output: impl Write, root: &str, files: Vec<File>, redactor: &Redactor, modified_s: u64) -> io::Result<()> {
+fn pack(
+    output: impl Write,
+    root: &str,
+    files: Vec<File>,
+    redactor: &Redactor,
+    modified_s: u64,
+) -> io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(output, Compression::default()));
     let mut names = BTreeSet::new();
     for (mut name, contents) in files {

@@ -184,7 +184,13 @@ fn support_bundle_redacts_planted_secrets_while_masters_are_down() {
     std::io::copy(&mut flate2::read::GzDecoder::new(archive), &mut contents).unwrap();
     let text = String::from_utf8_lossy(&contents).replace('\0', "");
     assert!(!text.contains("planted"), "{text}");
-    for kept in ["master-7", "ECS_CLUSTER=prod", "kept: REDACTED", "failed to connect to a master", "TOML parse error"] {
+    for kept in [
+        "master-7",
+        "ECS_CLUSTER=prod",
+        "kept: REDACTED",
+        "failed to connect to a master",
+        "TOML parse error",
+    ] {
         assert!(text.contains(kept), "{kept} is missing from {text}");
     }
 }

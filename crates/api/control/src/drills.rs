@@ -36,12 +36,14 @@ impl Drills for Api {
     ) -> Result<Response<Self::RunDrillStream>, Status> {
         let permit = self.admit_stream()?;
         let drill = request.into_inner().drill.unwrap_or_default();
-        let starting = async { self.operations.run_drill(self.caller(), &parse(&drill)?).await.map_err(status) };
+        let starting =
+            async { self.operations.run_drill(self.caller(), &parse(&drill)?).await.map_err(status) };
         let (plan, running) = with_timeout(starting, "timed out starting the drill").await?;
         let started = RunDrillResponse { plan: Some(view(drill, plan)), aborted: String::new() };
         let ended = async move {
             let _permit = permit;
-            let aborted = running.await.unwrap_or_else(|_| Some("the coordinating master stopped".to_owned()));
+            let aborted =
+                running.await.unwrap_or_else(|_| Some("the coordinating master stopped".to_owned()));
             aborted.map(|aborted| RunDrillResponse { plan: None, aborted })
         };
         let ended = stream::once(ended).filter_map(std::future::ready);

@@ -90,7 +90,10 @@ fn overlay_peers(peers: &BTreeMap<Ipv4Addr, PeerReachability>) -> Finding {
         message += &format!("; {} of {} other hosts replied", peers.len() - closed.len(), peers.len());
     }
     if !closed.is_empty() {
-        message += &format!(", and {} reported the port as closed, as before a first awsvpc task", closed.join(", "));
+        message += &format!(
+            ", and {} reported the port as closed, as before a first awsvpc task",
+            closed.join(", ")
+        );
     }
     Finding::ok("port", message)
 }

@@ -5,11 +5,25 @@ use clap::{Command, CommandFactory};
 
 /// Headings of `barque --help`, each with its commands in display order.
 pub(super) const GROUPS: &[(&str, &[&str])] = &[
-    ("Set up hosts", &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"]),
+    (
+        "Set up hosts",
+        &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"],
+    ),
     ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "alarm"]),
     (
         "Inspect and debug",
-        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain", "support-bundle"],
+        &[
+            "status",
+            "events",
+            "top",
+            "logs",
+            "exec",
+            "cp",
+            "port-forward",
+            "plan",
+            "explain",
+            "support-bundle",
+        ],
     ),
     ("Manage clusters", &["cluster", "instance", "capacity", "network", "security-group", "tag", "setting"]),
     ("Control access", &["context", "env", "user", "key", "policy", "authority", "audit"]),

@@ -59,7 +59,8 @@ impl Client {
 
     /// Returns the state of the installation.
     pub(super) async fn installation(&self) -> Vec<File> {
-        let query = async |(name, arguments)| capture(format!("installation/{name}"), self.command(arguments)).await;
+        let query =
+            async |(name, arguments)| capture(format!("installation/{name}"), self.command(arguments)).await;
         join_all(QUERIES.map(query)).await.concat()
     }
 
@@ -100,10 +101,12 @@ pub(super) async fn host(configs: &[PathBuf]) -> Vec<File> {
     };
     let mut commands = Vec::from(HOST_COMMANDS.map(|(name, line)| (format!("host/{name}"), command(line))));
     for unit in ["barque-server", "barque-agent"] {
-        let line = format!("journalctl --no-pager --output short-iso-precise --lines {JOURNAL_LINES} --unit {unit}");
+        let line =
+            format!("journalctl --no-pager --output short-iso-precise --lines {JOURNAL_LINES} --unit {unit}");
         commands.push((format!("logs/{unit}.journal.txt"), command(&line)));
     }
-    let mut files = join_all(commands.into_iter().map(|(name, command)| capture(name, command))).await.concat();
+    let mut files =
+        join_all(commands.into_iter().map(|(name, command)| capture(name, command))).await.concat();
     // One at a time, because the checks bind ports.
     for config in configs {
         let mut doctor = command("/proc/self/exe doctor --config");
@@ -134,11 +137,13 @@ async fn capture(name: String, mut command: Command) -> Vec<File> {
 /// Returns the readiness and the metrics of the processes at `addresses`.
 pub(super) async fn monitoring(addresses: impl Iterator<Item = String>) -> Vec<File> {
     let fetch = async |(address, path): (String, &str)| {
-        let response = timeout(HTTP_TIMEOUT, get(&address, path)).await.unwrap_or_else(|error| Err(error.into()));
+        let response =
+            timeout(HTTP_TIMEOUT, get(&address, path)).await.unwrap_or_else(|error| Err(error.into()));
         let contents = response.unwrap_or_else(|error| format!("failed to fetch /{path}: {error}\n"));
         (format!("metrics/{}.{path}.txt", address.replace([':', '/'], "_")), contents.into_bytes())
     };
-    join_all(addresses.flat_map(|address| [(address.clone(), "metrics"), (address, "readyz")]).map(fetch)).await
+    join_all(addresses.flat_map(|address| [(address.clone(), "metrics"), (address, "readyz")]).map(fetch))
+        .await
 }
 
 /// Returns the body of a response. HTTP/1.0 ends it by closing the connection.
@@ -152,7 +157,8 @@ async fn get(address: &str, path: &str) -> io::Result<String> {
 /// Returns the files in `dir` that have this extension, sorted.
 pub(super) fn files_in(dir: &Path, extension: &str) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut paths: Vec<PathBuf> = paths.filter(|path| path.extension() == Some(OsStr::new(extension))).collect();
+    let mut paths: Vec<PathBuf> =
+        paths.filter(|path| path.extension() == Some(OsStr::new(extension))).collect();
     paths.sort();
     paths
 }

@@ -36,27 +36,30 @@ const PLAIN_TABLES: &str = "timeouts gpus simulation";
 const SECRET_TABLES: &str = "values headers attributes instance_tags";
 
 /// Matches the names of settings, fields and variables that hold secrets.
-const SECRET_NAME: &str = r"(?i:secret|passw(?:or)?d|passphrase|token|auth_data|signature|credential|access_key)";
+const SECRET_NAME: &str =
+    r"(?i:secret|passw(?:or)?d|passphrase|token|auth_data|signature|credential|access_key)";
 
-/// Shapes of secrets. The group `keep` precedes the secret, and the group `tail` follows it.
+/// Shapes of secrets. The first group of each pattern is the secret.
 static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
+    let name = format!("{SECRET_NAME}[A-Za-z0-9_-]*");
     let patterns = [
-        r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)".to_owned(),
-        r"(?<keep>barque-(?:join|master)-)[A-Za-z0-9_.~=-]{16,}".to_owned(),
-        r"(?:AKIA|ASIA)[A-Z0-9]{16}".to_owned(),
-        r#"(?<keep>://)[^\s"'/]*(?<tail>@)"#.to_owned(),
-        r"(?<keep>(?:Bearer|Basic) )[A-Za-z0-9+/_.=-]{8,}".to_owned(),
-        format!(r#"(?<keep>(?:{SECRET_NAME}[A-Za-z0-9_-]*|"auth)"? *[=:] *(?:Some\()?")(?:[^"\\\n]|\\.)+"#),
-        format!(r#"(?<keep>(?:{SECRET_NAME}[A-Za-z0-9_-]*|"auth)\\" *: *\\")[^"\\\n]+"#),
-        format!(r"(?<keep>{SECRET_NAME}[A-Za-z0-9_-]* *= *')[^'\n]+"),
-        format!(r#"(?<keep>{SECRET_NAME}[A-Za-z0-9_-]* *= *)[^\s"'&\\]+"#),
+        r"(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z))".to_owned(),
+        r"barque-(?:join|master)-([A-Za-z0-9_.~=-]{16,})".to_owned(),
+        r"((?:AKIA|ASIA)[A-Z0-9]{16})".to_owned(),
+        r#"://([^\s"'/]+)@"#.to_owned(),
+        r"(?:Bearer|Basic) ([A-Za-z0-9+/_.=-]{8,})".to_owned(),
+        format!(r#"(?:{name}|"auth)"? *[=:] *(?:Some\()?"((?:[^"\\\n]|\\.)+)"#),
+        format!(r#"(?:{name}|"auth)\\" *: *\\"([^"\\\n]+)"#),
+        format!(r"{name} *= *'([^'\n]+)"),
+        format!(r#"{name} *= *([^\s"'&\\]+)"#),
     ];
     patterns.iter().map(|pattern| Regex::new(pattern).expect("the patterns are verified by a test")).collect()
 });
 
 /// Matches booleans, short numbers and durations.
 static SCALAR: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"^(?:true|false|(?:[0-9]{1,5}(?:ms|s|m|h))+|[0-9]{1,5})?$").expect("the pattern is verified by a test")
+    Regex::new(r"^(?:true|false|(?:[0-9]{1,5}(?:ms|s|m|h))+|[0-9]{1,5})?$")
+        .expect("the pattern is verified by a test")
 });
 static SECRET_NAMES: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(SECRET_NAME).expect("the pattern is verified by a test"));
@@ -76,7 +79,10 @@ impl Redactor {
     pub(super) fn toml(&mut self, text: &str) -> String {
         let Ok(mut table) = text.parse::<toml::Table>() else {
             // The parser's errors quote the file, so its values may appear in logs.
-            return format!("# The file is not valid TOML; it was redacted line by line.\n{}", self.lines(text));
+            return format!(
+                "# The file is not valid TOML; it was redacted line by line.\n{}",
+                self.lines(text)
+            );
         };
         table.iter_mut().for_each(|(key, value)| self.value("", key, value));
         table.to_string()
@@ -86,10 +92,15 @@ impl Redactor {
     pub(super) fn lines(&mut self, text: &str) -> String {
         let mut redacted = String::new();
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            let is_name = |name: &str| name.len() <= 48 && name.chars().all(|c| c.is_ascii_alphanumeric() || " _".contains(c));
-            let assignment = line.split_once('=').filter(|(name, value)| is_name(name) && !value.trim_matches('=').is_empty());
+            let is_name = |name: &str| {
+                name.len() <= 48 && name.chars().all(|c| c.is_ascii_alphanumeric() || " _".contains(c))
+            };
+            let assignment = line
+                .split_once('=')
+                .filter(|(name, value)| is_name(name) && !value.trim_matches('=').is_empty());
             if let Some((name, value)) = assignment {
-                let (name, value) = (name.trim_start_matches("export ").trim(), value.trim().trim_matches(['"', '\'']));
+                let (name, value) =
+                    (name.trim_start_matches("export ").trim(), value.trim().trim_matches(['"', '\'']));
                 let is_scalar = SCALAR.is_match(value) && !SECRET_NAMES.is_match(name);
                 let value = if is_scalar { value.to_owned() } else { self.text(name, value) };
                 redacted += &format!("{name}={value}\n");
@@ -124,11 +135,16 @@ impl Redactor {
                 inner.iter_mut().for_each(|(key, value)| self.value(table, key, value));
             }
             Value::Array(items) => items.iter_mut().for_each(|item| self.value(table, key, item)),
-            // Attributes and tags are rarely secret, and their values are common words.
-            Value::String(text) if table == "attributes" || table == "instance_tags" => REDACTED.clone_into(text),
+            // These values are rarely secret, and are too common to be scrubbed from logs.
+            Value::String(text) if key == "user" && !is_secret => REDACTED.clone_into(text),
+            Value::String(text) if table == "attributes" || table == "instance_tags" => {
+                REDACTED.clone_into(text)
+            }
             Value::String(_) if is_listed(PLAIN_TABLES, table) => {}
             Value::String(text) => *text = self.text(if is_secret { "" } else { key }, text),
-            Value::Integer(_) | Value::Float(_) | Value::Datetime(_) if is_secret || SECRET_NAMES.is_match(key) => {
+            Value::Integer(_) | Value::Float(_) | Value::Datetime(_)
+                if is_secret || SECRET_NAMES.is_match(key) =>
+            {
                 *value = Value::String(self.text("", &value.to_string()));
             }
             Value::Integer(_) | Value::Float(_) | Value::Datetime(_) | Value::Boolean(_) => {}
@@ -157,7 +173,8 @@ impl Redactor {
             self.insert(secret);
         }
         let marker = |part: &str, text: String| if part.is_empty() { String::new() } else { text };
-        let (credentials, query) = (marker(credentials, format!("{REDACTED}@")), marker(query, format!("?{REDACTED}")));
+        let (credentials, query) =
+            (marker(credentials, format!("{REDACTED}@")), marker(query, format!("?{REDACTED}")));
         format!("{scheme}{credentials}{location}{query}")
     }
 
@@ -187,12 +204,23 @@ impl Redactor {
 
     /// Removes the remembered values from `text`, and everything that has the shape of a secret.
     pub(super) fn scrub(&self, text: &str) -> String {
-        let mut secrets: Vec<&String> = self.secrets.iter().collect();
-        // Longest first, so that replacing one secret does not leave the rest of another.
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-        let text = secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret.as_str(), REDACTED));
-        let replacement = format!("${{keep}}{REDACTED}${{tail}}");
-        PATTERNS.iter().fold(text, |text, pattern| pattern.replace_all(&text, replacement.as_str()).into_owned())
+        let known = self.secrets.iter().flat_map(|secret| text.match_indices(secret.as_str()));
+        let mut spans: Vec<(usize, usize)> =
+            known.map(|(start, found)| (start, start + found.len())).collect();
+        let shaped =
+            PATTERNS.iter().flat_map(|pattern| pattern.captures_iter(text)).filter_map(|found| found.get(1));
+        let shaped = shaped.filter(|found| !matches!(found.as_str(), "true" | "false"));
+        spans.extend(shaped.map(|found| (found.start(), found.end())));
+        // All spans refer to the original text, so that removing one secret cannot disguise another.
+        spans.sort_unstable();
+        let (mut scrubbed, mut position) = (String::new(), 0);
+        for (start, end) in spans {
+            if let Some(kept) = text.get(position..start) {
+                scrubbed.extend([kept, REDACTED]);
+            }
+            position = position.max(end);
+        }
+        scrubbed + text.get(position..).unwrap_or_default()
     }
 }
 
@@ -217,12 +245,14 @@ mod tests {
         let variables = "ECS_CLUSTER=prod\nECS_ENGINE_AUTH_DATA={\n\"password\": \"planted12\"\n}\n\
                          ECS_CONTAINER_STOP_TIMEOUT=30s\nNEW=planted13\n";
         let mut redactor = Redactor::default();
-        let files = [redactor.toml(config), redactor.lines(variables), redactor.toml("secret = \"planted14\n")];
+        let files =
+            [redactor.toml(config), redactor.lines(variables), redactor.toml("secret = \"planted14\n")];
         let log = "planted02 planted03 planted04 planted05 planted06 k=planted07 https://hooks.example/planted08 \
                    --key=planted09 planted10 planted11 planted12 planted13 planted14 7654321";
         let all = files.concat() + &redactor.scrub(log);
         assert!(!all.contains("planted") && !all.contains("7654321"), "{all}");
-        for kept in ["master-1", "8000", "REDACTED@proxy:3128", "s3://bucket/prefix", "CLUSTER=prod", "=30s"] {
+        for kept in ["master-1", "8000", "REDACTED@proxy:3128", "s3://bucket/prefix", "CLUSTER=prod", "=30s"]
+        {
             assert!(all.contains(kept), "{kept} is missing from {all}");
         }
     }
@@ -242,7 +272,8 @@ mod tests {
             let scrubbed = Redactor::default().scrub(line);
             assert!(!scrubbed.contains("planted"), "{scrubbed}");
         }
-        let harmless = r#"{"next_page_token": "", "error": "invalid join token: it has expired"}"#;
+        let harmless =
+            r#"{"next_page_token": "", "error": "invalid join token: it has expired"} passphrase = true"#;
         assert_eq!(Redactor::default().scrub(harmless), harmless);
     }
 }

@@ -176,6 +176,7 @@ impl Acceptor {
         let peer = Peer { address: socket.socket.peer_addr().ok(), caller: Caller::Anonymous };
         let (slot, preamble) =
             (Some(socket.slot.clone()), Some(Preamble::with_timeout(self.preamble_timeout)));
+        let socket = self.isolation.gate(socket, Traffic::All, peer.address);
         Ok((Connection { stream: Box::new(socket), peer, admitted: None, preamble, slot }, false))
     }
 

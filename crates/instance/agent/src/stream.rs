@@ -182,7 +182,9 @@ impl Streams {
             Some(StreamRequest::ImagePull(request)) => {
                 pull::serve(&self.shared, request, input, caller).await
             }
-            Some(StreamRequest::Fault(request)) => fault::serve(&self.isolation, request, input, caller).await,
+            Some(StreamRequest::Fault(request)) => {
+                fault::serve(&self.isolation, request, input, caller).await
+            }
             None => Err(StreamError::Unsupported),
         }
     }

@@ -8,8 +8,8 @@ use crate::streams::{self, FrameStream};
 use barque_proto::agent::v1::StreamFrame;
 use barque_proto::peer::v1::peer_service_server::PeerService;
 use barque_proto::peer::v1::{
-    CollectUsageRequest, CollectUsageResponse, GetReleaseRequest, GetReleaseResponse, JoinClusterRequest,
-    JoinClusterResponse, InjectFaultRequest, ReserveDrillRequest, ReserveDrillResponse,
+    CollectUsageRequest, CollectUsageResponse, GetReleaseRequest, GetReleaseResponse, InjectFaultRequest,
+    JoinClusterRequest, JoinClusterResponse, ReserveDrillRequest, ReserveDrillResponse,
 };
 use barque_replica::MembershipError;
 use tonic::{Request, Response, Status, Streaming};
@@ -34,7 +34,10 @@ impl PeerService for Dispatcher {
         Ok(Response::new(drill::report_health(&self.inner, request.into_inner()).await))
     }
 
-    async fn inject_fault(&self, request: Request<InjectFaultRequest>) -> Result<Response<FaultStream>, Status> {
+    async fn inject_fault(
+        &self,
+        request: Request<InjectFaultRequest>,
+    ) -> Result<Response<FaultStream>, Status> {
         let control = streams::remote_address(&request);
         drill::inject(&self.inner, request.into_inner(), control).map(Response::new)
     }

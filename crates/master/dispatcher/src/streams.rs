@@ -22,7 +22,9 @@ use barque_proto::agent::v1::{
 };
 use barque_proto::peer::v1::CollectUsageRequest;
 use barque_proto::peer::v1::peer_service_client::PeerServiceClient;
-use barque_streams::{AgentStream, DrillError, DrillFault, MasterRelease, NotConnected, RunningDrill, Streams};
+use barque_streams::{
+    AgentStream, DrillError, DrillFault, MasterRelease, NotConnected, RunningDrill, Streams,
+};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -134,13 +134,15 @@ impl Operations {
         let cluster = drill.cluster.as_deref();
         if let Some(target) = &drill.target {
             let view = self.get_instance(cluster, target, Consistency::Stale).await?;
-            let error = || OperationError::client(format!("The agent of '{target}' is already disconnected."));
+            let error =
+                || OperationError::client(format!("The agent of '{target}' is already disconnected."));
             return view.instance.connected.then_some(view).ok_or_else(error);
         }
         let cluster = cluster.unwrap_or("default");
         let candidates = self.connected_instances(|instance| instance.cluster.as_str() == cluster);
         let busiest = candidates.into_iter().max_by_key(|view| view.running_task_count);
-        busiest.ok_or_else(|| OperationError::client(format!("Cluster '{cluster}' has no connected instance.")))
+        busiest
+            .ok_or_else(|| OperationError::client(format!("Cluster '{cluster}' has no connected instance.")))
     }
 
     fn connected_instances(&self, matches: impl Fn(&ContainerInstance) -> bool) -> Vec<InstanceView> {

@@ -112,10 +112,14 @@ const fn kind_name(kind: Kind) -> &'static str {
 
 fn describe(plan: &DrillPlan) -> String {
     let drill = plan.drill.clone().unwrap_or_default();
-    let mut lines = vec![format!("The {} drill cuts off for {} s:", kind_name(drill.kind()), drill.duration_s)];
+    let mut lines =
+        vec![format!("The {} drill cuts off for {} s:", kind_name(drill.kind()), drill.duration_s)];
     lines.extend(plan.masters.iter().map(|name| format!("  master {name}")));
     lines.extend(plan.instances.iter().map(|instance| {
-        format!("  agent {} with {} running tasks, which may be restarted", instance.name, instance.running_tasks)
+        format!(
+            "  agent {} with {} running tasks, which services may replace",
+            instance.name, instance.running_tasks
+        )
     }));
     lines.push(format!("{} of {} voters remain.", plan.remaining_voters, plan.voters));
     lines.join("\n")

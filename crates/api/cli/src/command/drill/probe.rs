@@ -6,7 +6,7 @@
 use crate::error::Error;
 use barque_model::limits::ALARMS_MAX;
 use barque_proto::control::v1::alarms_client::AlarmsClient;
-use barque_proto::control::v1::{ListAlarmsRequest, SetAlarmStateRequest};
+use barque_proto::control::v1::{ListAlarmsRequest, SetAlarmStateRequest, SetAlarmStateResponse};
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use std::cell::RefCell;
@@ -58,6 +58,8 @@ pub(super) struct History {
     /// Reads that missed a write acknowledged before they began.
     pub(super) stale_reads: usize,
     issued: usize,
+    /// Time of the first write, on the masters' clock.
+    started_at_ms: Option<u64>,
 }
 
 pub(super) struct Probe {
@@ -117,6 +119,11 @@ impl Probe {
         }
     }
 
+    /// Returns the time of the first write, on the masters' clock.
+    pub(super) fn started_at_ms(&self) -> u64 {
+        self.history.borrow().started_at_ms.unwrap_or_default()
+    }
+
     fn can_write(&self) -> bool {
         self.history.borrow().issued < WRITES_MAX
     }
@@ -132,8 +139,10 @@ impl Probe {
             history.issued += 1;
             format!("{}{:04}", self.prefix, history.issued)
         };
-        set(channel, name.clone(), "OK").await?;
-        self.history.borrow_mut().acknowledged.push(name);
+        let alarm = set(channel, name.clone(), "OK").await?.alarm;
+        let mut history = self.history.borrow_mut();
+        history.started_at_ms = history.started_at_ms.or(alarm.map(|alarm| alarm.changed_at_ms));
+        history.acknowledged.push(name);
         Ok(())
     }
 
@@ -153,7 +162,8 @@ impl Probe {
     /// Returns the number of acknowledged writes that some master lacks, and the masters that were checked.
     pub(super) async fn verify(&self, members: &[Member]) -> (usize, Vec<String>) {
         let lists = join_all(members.iter().map(|member| list(&member.channel, &self.prefix))).await;
-        let checked = members.iter().zip(lists).filter_map(|(member, list)| Some((member.name.clone(), list.ok()?)));
+        let checked =
+            members.iter().zip(lists).filter_map(|(member, list)| Some((member.name.clone(), list.ok()?)));
         let (names, lists): (Vec<String>, Vec<BTreeSet<String>>) = checked.unzip();
         (count_lost(&self.history.borrow().acknowledged, &lists), names)
     }
@@ -179,19 +189,22 @@ fn is_expired(name: &str, now_s: i64) -> bool {
     expires.is_some_and(|(expires_s, _)| expires_s.parse().is_ok_and(|expires_s: i64| expires_s < now_s))
 }
 
-async fn set(channel: &Channel, name: String, state: &str) -> Result<(), Status> {
+async fn set(channel: &Channel, name: String, state: &str) -> Result<SetAlarmStateResponse, Status> {
     let request = SetAlarmStateRequest { name, state: state.to_owned(), reason: String::new() };
-    bounded(AlarmsClient::new(channel.clone()).set_alarm_state(request)).await.map(drop)
+    bounded(AlarmsClient::new(channel.clone()).set_alarm_state(request)).await
 }
 
 async fn delete(channel: &Channel, names: impl IntoIterator<Item = String>) -> Result<(), Status> {
     let delete_one = async |name: String| loop {
         match set(channel, name.clone(), "").await {
             Err(status) if is_throttled(&status) => tokio::time::sleep(INTERVAL_MIN).await,
-            result => return result,
+            result => return result.map(drop),
         }
     };
-    futures::stream::iter(names).map(Ok).try_for_each_concurrent(DELETE_CONCURRENCY, |name| delete_one(name)).await
+    futures::stream::iter(names)
+        .map(Ok)
+        .try_for_each_concurrent(DELETE_CONCURRENCY, |name| delete_one(name))
+        .await
 }
 
 fn is_throttled(status: &Status) -> bool {

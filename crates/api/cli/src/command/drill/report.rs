@@ -30,36 +30,44 @@ pub(super) struct Report {
     pub(super) failed_reads: usize,
     pub(super) stale_reads: usize,
     pub(super) running_tasks_before: usize,
-    /// Number of service tasks that were stopped, and that their services replace.
+    /// Number of tasks that services started during the drill.
     pub(super) restarted_tasks: usize,
-    pub(super) stopped_tasks: Vec<StoppedTask>,
+    pub(super) started_tasks: Vec<TaskSummary>,
+    /// Tasks that ran before the fault and were stopped.
+    pub(super) stopped_tasks: Vec<TaskSummary>,
     /// Time from the end of the fault until all masters, agents and services had recovered.
     pub(super) recovery_ms: Option<u128>,
     /// What did not recover, or could not be checked or cleaned up.
     pub(super) problems: Vec<String>,
 }
 
-/// A task that was running before the fault.
+/// A task that was started or stopped during the drill.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct StoppedTask {
+pub(super) struct TaskSummary {
     pub(super) id: String,
     pub(super) cluster: String,
     pub(super) service: Option<String>,
     pub(super) instance: String,
-    pub(super) reason: String,
+    pub(super) stopped_reason: String,
 }
 
 impl Report {
     /// Sets `passed` from the other fields.
     pub(super) fn evaluate(self) -> Self {
-        let is_consistent = self.lost_writes == 0 && self.stale_reads == 0 && !self.verified_on.is_empty();
-        Self { passed: is_consistent && self.aborted.is_none() && self.problems.is_empty(), ..self }
+        Self { passed: !self.has_failed() && self.aborted.is_none(), ..self }
+    }
+
+    fn has_failed(&self) -> bool {
+        self.lost_writes > 0
+            || self.stale_reads > 0
+            || self.verified_on.is_empty()
+            || !self.problems.is_empty()
     }
 
     pub(super) fn to_text(&self) -> String {
         let affected = [self.masters.as_slice(), self.instances.as_slice()].concat().join(", ");
-        let ending = self.aborted.as_ref().map(|reason| format!(", ended early: {reason}")).unwrap_or_default();
-        let standalone = self.stopped_tasks.len() - self.restarted_tasks;
+        let ending =
+            self.aborted.as_ref().map(|reason| format!(", ended early: {reason}")).unwrap_or_default();
         let mut facts = vec![
             ("drill", self.drill.to_owned()),
             ("fault", format!("{affected} for {}{ending}", seconds(self.fault_ms))),
@@ -70,24 +78,27 @@ impl Report {
             ("lost writes", format!("{} (verified on {} masters)", self.lost_writes, self.verified_on.len())),
             ("reads", format!("{} served, {} failed", self.reads, self.failed_reads)),
             ("stale reads", self.stale_reads.to_string()),
-            (
-                "restarted tasks",
-                format!(
-                    "{} of {}; {standalone} standalone tasks stopped",
-                    self.restarted_tasks, self.running_tasks_before
-                ),
-            ),
+            ("restarted tasks", self.restarted_tasks.to_string()),
+            ("stopped tasks", format!("{} of {}", self.stopped_tasks.len(), self.running_tasks_before)),
             ("recovery", self.recovery_ms.map_or("incomplete".into(), |ms| seconds(ms) + " after the fault")),
         ];
         facts.extend(self.problems.iter().map(|problem| ("problem", problem.clone())));
-        facts.push(("result", if self.passed { "passed" } else { "FAILED" }.to_owned()));
+        let result = match (self.passed, self.has_failed()) {
+            (true, _) => "passed",
+            (false, true) => "FAILED",
+            (false, false) => "incomplete",
+        };
+        facts.push(("result", result.to_owned()));
         let mut text = key_values(&facts);
-        if !self.stopped_tasks.is_empty() {
-            let rows = self.stopped_tasks.iter().map(|task| {
+        for (heading, tasks) in [("started task", &self.started_tasks), ("stopped task", &self.stopped_tasks)]
+        {
+            let rows = tasks.iter().map(|task| {
                 let service = task.service.clone().unwrap_or_else(|| "-".into());
-                vec![short(&task.id), service, task.instance.clone(), task.reason.clone()]
+                vec![short(&task.id), service, task.instance.clone(), task.stopped_reason.clone()]
             });
-            text = format!("{text}\n{}", table(&["stopped task", "service", "instance", "reason"], rows));
+            if !tasks.is_empty() {
+                text = format!("{text}\n{}\n", table(&[heading, "service", "instance", "stop reason"], rows));
+            }
         }
         text
     }
@@ -140,7 +151,9 @@ mod tests {
     fn loss_staleness_or_missing_verification_fails_the_drill() {
         let good = || Report { verified_on: vec!["master-1".into()], ..Report::default() };
         assert!(good().evaluate().passed);
-        for report in [Report { lost_writes: 1, ..good() }, Report { stale_reads: 1, ..good() }, Report::default()] {
+        for report in
+            [Report { lost_writes: 1, ..good() }, Report { stale_reads: 1, ..good() }, Report::default()]
+        {
             assert!(!report.evaluate().passed);
         }
     }

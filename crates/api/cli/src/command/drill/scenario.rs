@@ -47,7 +47,8 @@ pub(super) async fn run(
     read_barrier(&channel).await?;
     let members = connect_all(target, &before, &plan).await?;
     let coordinator = members.iter().find(|member| !member.is_affected).ok_or_else(|| {
-        let message = "only masters that the drill affects are reachable from here; add another to --endpoint";
+        let message =
+            "only masters that the drill affects are reachable from here; add another to --endpoint";
         Error::CheckFailed(message.into())
     })?;
     let coordinator = &coordinator.channel;
@@ -57,7 +58,8 @@ pub(super) async fn run(
     let mut signals = Signals::listen()?;
     probe.prepare(coordinator).await?;
     let mut scenario = Scenario { members: &members, coordinator, probe, workload, plan, recovery_timeout };
-    let result = scenario.run(Report { leader_before: before.leader, ..Report::default() }, &mut signals).await;
+    let result =
+        scenario.run(Report { leader_before: before.leader, ..Report::default() }, &mut signals).await;
     let cleaned = clean_up(probe, &members).await;
     let mut report = result?;
     report.problems.extend(cleaned.err().map(|status| format!("probe alarms remain: {}", status.message())));
@@ -154,11 +156,13 @@ impl Scenario<'_> {
         if verified_on.len() < self.members.len() {
             report.problems.push("some masters did not respond to the verification".to_owned());
         }
-        let stopped_tasks = self.workload.stopped_tasks(self.coordinator).await.unwrap_or_else(|status| {
+        let changes = self.workload.changes(self.coordinator, self.probe.started_at_ms()).await;
+        let (started_tasks, stopped_tasks) = changes.unwrap_or_else(|status| {
             report.problems.push(format!("failed to list the tasks: {}", status.message()));
-            Vec::new()
+            (Vec::new(), Vec::new())
         });
-        let leader_after = status(self.coordinator, true).await.map(|status| status.leader).unwrap_or_default();
+        let leader_after =
+            status(self.coordinator, true).await.map(|status| status.leader).unwrap_or_default();
         let (drill, history) = (self.plan.drill.clone().unwrap_or_default(), self.probe.history.borrow());
         let failed_reads = history.reads.iter().filter(|read| !read.is_ok).count();
         Report {
@@ -178,7 +182,8 @@ impl Scenario<'_> {
             failed_reads,
             stale_reads: history.stale_reads,
             running_tasks_before: self.workload.task_count(),
-            restarted_tasks: stopped_tasks.iter().filter(|task| task.service.is_some()).count(),
+            restarted_tasks: started_tasks.len(),
+            started_tasks,
             stopped_tasks,
             ..report
         }

@@ -1,27 +1,25 @@
 //! Compares the tasks and services before and after a drill.
 
 use super::probe::bounded;
-use super::report::StoppedTask;
+use super::report::TaskSummary;
 use crate::connection::MESSAGE_BYTES_MAX;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{
-    DrillInstance, GetInstanceRequest, GetTaskRequest, ListClustersRequest, ListServicesRequest,
-    ListTasksRequest,
+    DrillInstance, GetInstanceRequest, ListClustersRequest, ListServicesRequest, ListTasksRequest, TaskView,
 };
-use std::collections::BTreeMap;
+use barque_proto::types::v1::Task;
+use std::collections::{BTreeMap, BTreeSet};
 use tonic::Status;
 use tonic::transport::Channel;
-
-/// Number of stopped tasks whose stop reason is fetched.
-const REASONS_MAX: usize = 100;
 
 /// The workloads of all clusters before the fault.
 pub(super) struct Workload {
     clusters: Vec<String>,
-    tasks: BTreeMap<String, StoppedTask>,
+    /// IDs of the running tasks.
+    tasks: BTreeSet<String>,
     /// Running and desired count, by `cluster/service`.
     services: BTreeMap<String, (u32, u32)>,
 }
@@ -35,8 +33,11 @@ impl Workload {
             Ok((page.clusters, page.next_page_token))
         });
         let clusters = clusters.await?.into_iter().filter_map(|view| view.cluster);
-        let clusters: Vec<String> = clusters.filter(|cluster| cluster.active).map(|cluster| cluster.name).collect();
-        let (tasks, services) = (tasks(channel, &clusters).await?, services(channel, &clusters).await?);
+        let clusters: Vec<String> =
+            clusters.filter(|cluster| cluster.active).map(|cluster| cluster.name).collect();
+        let tasks = list_tasks(channel, &clusters, "RUNNING").await?.into_iter().filter_map(|view| view.task);
+        let tasks = tasks.filter(|task| task.last_status == "RUNNING").map(|task| task.id).collect();
+        let services = services(channel, &clusters).await?;
         Ok(Self { clusters, tasks, services })
     }
 
@@ -65,47 +66,60 @@ impl Workload {
         }))
     }
 
-    /// Returns the tasks that ran before the fault and no longer do.
-    pub(super) async fn stopped_tasks(&self, channel: &Channel) -> Result<Vec<StoppedTask>, Status> {
-        let running = tasks(channel, &self.clusters).await?;
-        let stopped = self.tasks.values().filter(|task| !running.contains_key(&task.id));
-        let mut stopped: Vec<StoppedTask> = stopped.cloned().collect();
-        let mut client = TasksClient::new(channel.clone());
-        for task in stopped.iter_mut().take(REASONS_MAX) {
-            let request = GetTaskRequest { cluster: task.cluster.clone(), task: task.id.clone(), stale: false };
-            // The reason is optional: the task may have been garbage collected.
-            let found = bounded(client.get_task(request)).await.ok().and_then(|response| response.task?.task);
-            task.reason = found.map(|found| found.stopped_reason).unwrap_or_default();
+    /// Returns the tasks that services have started since `since_ms` on the masters' clock, and the tasks
+    /// that ran before the fault and were stopped. A replacement counts even if it was stopped again, as
+    /// happens when the original task's agent returns.
+    pub(super) async fn changes(
+        &self,
+        channel: &Channel,
+        since_ms: u64,
+    ) -> Result<(Vec<TaskSummary>, Vec<TaskSummary>), Status> {
+        // A task that is stopped between the two calls appears in both lists.
+        let (mut started, mut stopped) = (BTreeMap::new(), Vec::new());
+        for desired in ["RUNNING", "STOPPED"] {
+            for view in list_tasks(channel, &self.clusters, desired).await? {
+                let Some(task) = &view.task else { continue };
+                if self.tasks.contains(&task.id) {
+                    stopped.extend((desired == "STOPPED").then(|| summary(&view, task)));
+                } else if task.created_at_ms >= since_ms && !task.service.is_empty() {
+                    started.insert(task.id.clone(), summary(&view, task));
+                }
+            }
         }
-        Ok(stopped)
+        Ok((started.into_values().collect(), stopped))
     }
 }
 
-/// Returns the tasks that are running and are meant to, by ID.
-async fn tasks(channel: &Channel, clusters: &[String]) -> Result<BTreeMap<String, StoppedTask>, Status> {
+/// Returns the tasks of all clusters that have this desired status.
+async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Result<Vec<TaskView>, Status> {
     let mut client = TasksClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut running = BTreeMap::new();
+    let mut tasks = Vec::new();
     for cluster in clusters {
         let views = pages(async |page_token| {
-            let (cluster, desired_status) = (cluster.clone(), "RUNNING".to_owned());
-            let request =
-                ListTasksRequest { cluster, desired_status, page_token, page_size: 1000, ..Default::default() };
+            let (cluster, desired_status) = (cluster.clone(), desired.to_owned());
+            let request = ListTasksRequest {
+                cluster,
+                desired_status,
+                page_token,
+                page_size: 1000,
+                ..Default::default()
+            };
             let page = bounded(client.list_tasks(request)).await?;
             Ok((page.tasks, page.next_page_token))
         });
-        for view in views.await? {
-            let Some(task) = view.task.filter(|task| task.last_status == "RUNNING") else { continue };
-            let entry = StoppedTask {
-                id: task.id.clone(),
-                cluster: cluster.clone(),
-                service: Some(task.service).filter(|service| !service.is_empty()),
-                instance: view.instance_name,
-                reason: String::new(),
-            };
-            running.insert(task.id, entry);
-        }
+        tasks.extend(views.await?);
     }
-    Ok(running)
+    Ok(tasks)
+}
+
+fn summary(view: &TaskView, task: &Task) -> TaskSummary {
+    TaskSummary {
+        id: task.id.clone(),
+        cluster: task.cluster.clone(),
+        service: Some(task.service.clone()).filter(|service| !service.is_empty()),
+        instance: view.instance_name.clone(),
+        stopped_reason: task.stopped_reason.clone(),
+    }
 }
 
 async fn services(channel: &Channel, clusters: &[String]) -> Result<BTreeMap<String, (u32, u32)>, Status> {
