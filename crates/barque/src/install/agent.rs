@@ -32,12 +32,11 @@ pub(super) fn settings(mut table: Table) -> Result<AgentFile, Error> {
 }
 
 /// Stores the proxy variables of this process in `table`, because the service does not inherit them. Returns
-/// whether the agent has a proxy.
-fn adopt_proxy(table: &mut Table) -> Result<bool, Error> {
+/// the resulting settings.
+fn adopt_proxy(table: &mut Table) -> Result<AgentFile, Error> {
     let before = settings(table.clone())?;
     let mut after = before.clone();
     after.adopt_host_proxy();
-    let has_proxy = after.http_proxy.is_some() || after.https_proxy.is_some();
     for (key, old, new) in [
         ("http_proxy", before.http_proxy, after.http_proxy),
         ("https_proxy", before.https_proxy, after.https_proxy),
@@ -45,7 +44,7 @@ fn adopt_proxy(table: &mut Table) -> Result<bool, Error> {
     ] {
         table.extend(new.filter(|new| Some(new) != old.as_ref()).map(|new| (key.to_owned(), new.into())));
     }
-    Ok(has_proxy)
+    settings(table.clone())
 }
 
 /// Returns the certificate in the agent's data directory.
@@ -79,10 +78,6 @@ impl AgentPlan {
         // The task network uses only IPv4.
         let address = options.address.filter(IpAddr::is_ipv4);
         table.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));
-        if options.is_master || Service::Master.config_file().exists() {
-            // Masters connect to each other directly, so this host needs no proxy to reach them.
-            table.entry("proxy_masters").or_insert(false.into());
-        }
         let mut config = adopt_proxy(&mut table)?;
         // A master's host reaches the other masters directly.
         if (is_master || Stored::installed(Service::Master)?.is_some())

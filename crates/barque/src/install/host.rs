@@ -26,9 +26,6 @@ pub(crate) struct HostOptions {
     /// default route]
     #[arg(long, value_name = "IP")]
     pub(super) address: Option<IpAddr>,
-    /// Whether the same command installs a master.
-    #[arg(skip)]
-    pub(super) is_master: bool,
 }
 
 impl HostOptions {

@@ -228,7 +228,7 @@ impl MasterPlan {
         // An agent that is already installed keeps its settings.
         let is_installed = Service::Agent.config_file().exists();
         let (name, zone, address) = if is_installed { (None, None, None) } else { (name, zone, address) };
-        HostOptions { name, zone, address, is_master: true }
+        HostOptions { name, zone, address }
     }
 
     /// Returns a token for an agent on the same host.
