@@ -171,7 +171,11 @@ async fn autopilot_keeps_the_affected_master() {
     let until_roles = async |voters: usize, members: usize| {
         wait::until("the masters have joined", TIMEOUT, async || {
             let status = Api::first(installation).status().await.map_err(|status| status.to_string())?;
-            let count = status.masters.iter().filter(|master| master.role != "learner").count();
+            let count = status
+                .masters
+                .iter()
+                .filter(|master| ["LEADER", "FOLLOWER"].contains(&master.role.as_str()))
+                .count();
             if (count, status.masters.len()) == (voters, members) {
                 Ok(())
             } else {
@@ -194,7 +198,7 @@ async fn autopilot_keeps_the_affected_master() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: run by `cargo xtask verify --full`"]
 async fn support_bundle_describes_the_installation() {
-    let secrets = "\"db/password\" = \"planted-secret\"\n";
+    let secrets = "[values]\n\"db/password\" = \"planted-secret\"\n";
     let options = Options { masters: 1, agents: 1, secrets, ..Options::new(Runtime::Sim).with_tls() };
     let installation = &Installation::start(options).await;
     let archive = installation.scratch_dir().join("bundle.tar.gz");

@@ -80,7 +80,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque policy attach ann deploy",
     "barque authority create authority.pem",
     "barque authority token --authority authority.pem --hours 24",
-    "barque drill leader-loss",
+    "barque drill leader-loss --dry-run",
     "barque drill zone-loss us-east-1a --duration 30 --yes -o json",
     "barque upgrade --dry-run",
     "barque upgrade --wave 3",
