@@ -20,7 +20,7 @@ pub mod guide;
 mod machine;
 mod package;
 
-pub use machine::Machine;
+pub use machine::{Failure, Machine};
 pub use package::package;
 
 use crate::command_timeout::CommandTimeout;

@@ -138,7 +138,17 @@ impl Step<'_> {
         self.finish(machine, machine.run(&self.commands))
     }
 
-    /// Repeats the block until it succeeds. Use this only where the page tells the reader to do so.
+    /// Runs a block that the page expects to exit with an error, and returns its output.
+    ///
+    /// # Panics
+    ///
+    /// Panics if all commands succeed.
+    #[track_caller]
+    pub fn run_failing(&self, machine: &Machine) -> String {
+        self.finish(machine, machine.try_run(&self.commands).expect_err("the block should fail").to_string())
+    }
+
+    /// Repeats the block until it succeeds. Use this only where the page instructs the reader to do so.
     ///
     /// # Panics
     ///

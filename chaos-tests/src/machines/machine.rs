@@ -20,6 +20,19 @@ pub struct Machine {
     network: Network,
 }
 
+/// The output and the exit status of a script that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Failure(String);
+
+impl std::ops::Deref for Failure {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
 #[derive(Debug)]
 struct Power {
     /// The host's PID of the machine's systemd.
@@ -103,10 +116,10 @@ impl Machine {
     /// # Panics
     ///
     /// Panics if the machine is off.
-    pub fn try_run(&self, script: &str) -> Result<String, String> {
+    pub fn try_run(&self, script: &str) -> Result<String, Failure> {
         let output = self.command(script).output_with_timeout().expect("bash should start");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if output.status.success() { Ok(text) } else { Err(format!("{text}({})", output.status)) }
+        if output.status.success() { Ok(text) } else { Err(Failure(format!("{text}({})", output.status))) }
     }
 
     /// Like [`Self::try_run`].
@@ -172,7 +185,11 @@ impl Drop for Machine {
     fn drop(&mut self) {
         if std::thread::panicking() && self.is_on() {
             let journal = self.try_run("journalctl --unit 'barque*' --lines 40 --output cat | cut -c -400");
-            report::print(&format!("--- journal of {}\n{}", self.name, journal.unwrap_or_else(|text| text)));
+            report::print(&format!(
+                "--- journal of {}\n{}",
+                self.name,
+                journal.unwrap_or_else(|failure| failure.0)
+            ));
         }
         self.power_off();
         if std::env::var_os("BARQUE_TEST_KEEP").is_none() {

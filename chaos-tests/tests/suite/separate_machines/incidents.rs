@@ -81,8 +81,8 @@ fn lose_disks(guide: &Guide, site: &mut Site) {
 
     site.add("master-1", "10.0.1.10");
     let output = guide.step("The disk or the host is new", 1).run(&site["master-2"]);
-    let join = guide.step("The disk or the host is new", 2).with("MASTER_TOKEN", master_token(&output));
-    join.with("NAME", "master-1").run(&site["master-1"]);
+    let join = guide.step("The disk or the host is new", 2).with("NAME", "master-1");
+    join.with("MASTER_TOKEN", master_token(&output)).run(&site["master-1"]);
     enable_backups(guide, &site["master-1"]);
     site.check("the loss of the first master's host", &masters);
 }
@@ -106,8 +106,8 @@ fn replace_masters(guide: &Guide, site: &mut Site) {
 
     damage_log(&site["master-3"]);
     guide.step("Replace a master on the same host", 1).with("OLD_NAME", "master-3").run(&site["master-2"]);
-    let join = guide.step("Replace a master on the same host", 2).with("MASTER_TOKEN", token);
-    join.with("NEW_NAME", "master-3b").run(&site["master-3"]);
+    let join = guide.step("Replace a master on the same host", 2).with("NEW_NAME", "master-3b");
+    join.with("MASTER_TOKEN", token).run(&site["master-3"]);
     site.check("a replacement on the same host", &masters);
 
     // The same, with the command that the master's error recommends.

@@ -97,8 +97,8 @@ fn diagnose_stuck_service(guide: &Guide, site: &Site) {
     // The host port is in use on every instance.
     master.run("barque service create stuck --taskdef web");
     master.wait_until("barque service show stuck | grep 'unable to place'");
-    let output = guide.step("A service is stuck", 1).with("NAME", "stuck").run(master);
-    assert!(output.contains("was unable to place a task") && output.contains("8080"), "{output}");
+    let output = guide.step("A service is stuck", 1).with("NAME", "stuck").run_failing(master);
+    assert!(output.contains("was unable to place a task") && output.contains("WHY NOT"), "{output}");
     master.run("barque service update stuck --count 0");
 }
 

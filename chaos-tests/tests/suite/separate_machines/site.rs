@@ -75,7 +75,7 @@ impl Site {
         let container = json!({ "name": "main", "image": image::name(&dir), "memory": 32,
             "command": ["serve", "80", "1"], "portMappings": [{ "containerPort": 80, "hostPort": 8080 }] });
         let definition = json!({ "family": "web", "containerDefinitions": [container] });
-        std::fs::write(self["master-1"].path("/root/web.json"), definition.to_string()).unwrap();
+        self["master-1"].run(&format!("echo '{definition}' > web.json"));
 
         let started = Instant::now();
         let output = guide.step("Create the installation", 1).run(&self["master-1"]);
@@ -133,6 +133,10 @@ impl Site {
             self.records.insert(record);
         }
         self.checks += 1;
+        // systemd restarts a process that hangs or crashes, which would otherwise go unnoticed.
+        for machine in self.machines.values().filter(|machine| machine.is_on()) {
+            machine.run("! journalctl --unit 'barque*' | grep -B 20 -E 'Watchdog timeout|panicked at'");
+        }
         // Only a connected agent can return a container's log.
         let tasks = self.json(hosts[0], "task ls --service web");
         let tasks = tasks["tasks"].as_array().unwrap();

@@ -75,7 +75,11 @@ async fn survivor_forms_new_cluster_that_excludes_old_members() {
     joined.shutdown().await;
     drop(joined);
     let survivor = Survivor::read(dir.path(), Sealer::default()).await.unwrap();
-    assert_eq!(survivor.offline_node().lineage(), [CLUSTER_ID, &cluster_id], "a second recovery keeps both IDs");
+    assert_eq!(
+        survivor.offline_node().lineage(),
+        [CLUSTER_ID, &cluster_id],
+        "a second recovery keeps both IDs"
+    );
 }
 
 #[tokio::test]
