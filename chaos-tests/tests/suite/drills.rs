@@ -104,6 +104,11 @@ async fn partition_is_real_exclusive_and_interruptible() {
         report["aborted"].is_string() && report["verified_on"].as_array().unwrap().contains(&json!(leader)),
         "{report}"
     );
+    wait::until("the reservations are released", TIMEOUT, async || {
+        let output = command_line::run(installation, &["drill", "leader-loss", "--dry-run"]);
+        if output.status.success() { Ok(()) } else { Err(String::from_utf8(output.stderr).unwrap()) }
+    })
+    .await;
     wait::until("the drill is audited", TIMEOUT, async || {
         let calls = command_line::text(installation, &["audit", "export"]);
         let is_audited = calls.lines().any(|call| call.contains("barque:RunDrill") && call.contains(&leader));

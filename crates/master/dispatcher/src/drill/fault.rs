@@ -57,9 +57,11 @@ pub(crate) fn inject(
     let (responses, stream) = mpsc::channel(1);
     // The queue is empty, so the send succeeds.
     let _ = responses.try_send(Ok(InjectFaultResponse {}));
-    let stop = inner.stop.clone();
+    let (stop, replica) = (inner.stop.clone(), inner.replica.clone());
     inner.tasks.spawn(async move {
         let has_expired = stop.run_until_cancelled(fault.hold(responses.closed())).await == Some(true);
+        // The coordinator's release may not arrive, because its connection to this master has timed out.
+        replica.drill().reserve(drill_id, Duration::ZERO, Instant::now());
         tracing::warn!(has_expired, "the drill's fault has ended");
     });
     Ok(ReceiverStream::new(stream))

@@ -116,9 +116,6 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
     shell(1, "ip address add 192.0.2.2/24 dev wire; ip link set wire up").await;
     assert_eq!(check(0).await, expected(1, PeerReachability::PortClosed));
     assert_eq!(check(1).await, expected(0, PeerReachability::Replied), "before the first local task");
-    let other_overlay = socket(hosts[1].pid(), Ipv4Addr::UNSPECIFIED, 4789).await;
-    assert_eq!(check(1).await, OverlayStatus::PortTaken);
-    drop(other_overlay);
 
     shell(1, "ip address flush dev wire").await;
     set_up(hosts[1].pid(), tasks[1].pid(), 1, states[1].path().to_owned()).await;
@@ -127,4 +124,16 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
                  add rule ip t c udp dport 4789 drop'";
     shell(0, block).await;
     assert_eq!(check(0).await, expected(1, PeerReachability::Unreachable), "only the replies are dropped");
+}
+
+#[tokio::test]
+async fn probe_detects_another_overlay() {
+    if !has_root() {
+        return;
+    }
+    let (host, state) = (Netns::new(), StateDir::new());
+    let _other_overlay = socket(host.pid(), Ipv4Addr::UNSPECIFIED, 4789).await;
+    let config = BridgeConfig { state: state.path().to_owned(), ..BridgeConfig::default() };
+    let status = run_in_netns_of(host.pid(), move || async move { check_overlay(&config).await }).await;
+    assert_eq!(status.unwrap(), OverlayStatus::PortTaken);
 }
