@@ -65,7 +65,9 @@ impl Report {
     }
 
     pub(super) fn to_text(&self) -> String {
-        let affected = [self.masters.as_slice(), self.instances.as_slice()].concat().join(", ");
+        let masters = self.masters.iter().map(|name| format!("master {name}"));
+        let agents = self.instances.iter().map(|name| format!("agent {name}"));
+        let affected = masters.chain(agents).collect::<Vec<_>>().join(", ");
         let ending =
             self.aborted.as_ref().map(|reason| format!(", ended early: {reason}")).unwrap_or_default();
         let mut facts = vec![
