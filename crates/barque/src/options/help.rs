@@ -5,11 +5,26 @@ use clap::{Command, CommandFactory};
 
 /// Headings of `barque --help`, each with its commands in display order.
 pub(super) const GROUPS: &[(&str, &[&str])] = &[
-    ("Set up hosts", &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"]),
+    (
+        "Set up hosts",
+        &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"],
+    ),
     ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "alarm"]),
     (
         "Inspect and debug",
-        &["status", "events", "top", "logs", "exec", "cp", "port-forward", "plan", "explain", "get", "support-bundle"],
+        &[
+            "status",
+            "events",
+            "top",
+            "logs",
+            "exec",
+            "cp",
+            "port-forward",
+            "plan",
+            "explain",
+            "get",
+            "support-bundle",
+        ],
     ),
     ("Manage clusters", &["cluster", "instance", "capacity", "network", "security-group", "tag", "setting"]),
     ("Control access", &["context", "env", "user", "key", "policy", "authority", "audit"]),
@@ -66,7 +81,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque policy attach ann deploy",
     "barque authority create authority.pem",
     "barque authority token --authority authority.pem --hours 24",
-    "barque drill leader-loss",
+    "barque drill leader-loss --dry-run",
     "barque drill zone-loss us-east-1a --duration 30 --yes -o json",
     "barque upgrade --dry-run",
     "barque upgrade --wave 3",
