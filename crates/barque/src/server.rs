@@ -42,9 +42,11 @@ use binary::InstalledBinary;
 use clap::Args;
 use leader_tasks::LeaderTasks;
 use ports::Ports;
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
@@ -172,20 +174,15 @@ async fn serve(
     // the other masters, so that two that start together do not wait for each other.
     let ports = Ports::bind(&config).await?;
     let cluster_id = current_cluster_id(&config.data_dir, &configured)?;
-    let scope = Scope { region: config.region.clone(), account: config.account.clone() };
     let replica = start(&config, &cluster_id, &security, key).await?;
     revocations::apply(&replica, &security);
     replica.consensus().serve(ports.raft)?;
     let is_new =
         !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
-    let mut dispatcher_config = DispatcherConfig::new(node_id, cluster_id.clone(), scope.clone())
-        .with_heartbeat_timeout(std::time::Duration::from_millis(config.lost_after_ms));
-    dispatcher_config.security = security.clone();
-    dispatcher_config.last_update = last_update;
-    let dispatcher = Dispatcher::start(dispatcher_config, replica.clone());
+    let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
     let leading = LeaderTasks::start(&config, &replica)?;
     let (backups, backup_scheduler) = backup::prepare(&config, &replica, &cluster_id, authority.as_ref())?;
-    let operations = Operations::new(replica.clone(), scope, Arc::new(dispatcher.clone()))
+    let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()))
         .with_backups(backups)
         .with_binary(Arc::new(binary))
         .with_sealer(sealer)
@@ -216,10 +213,7 @@ async fn serve(
         never = background::run(&operations, &security, has_key) => match never {},
         never = security::reload_files(&config, &security, aws_certificate.as_deref(), replica.alarms()) => match never {},
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
-        never = background::record_masters(&config.data_dir, &replica) => match never {},
-        never = join::request_membership(&config, &security, &replica) => match never {},
-        never = systemd::monitor(async || replica.consensus().ping().await) => match never {},
-        never = health_events::run(&replica, &config.name) => match never {},
+        never = monitor_replica(&config, &security, &replica) => match never {},
         never = backup::run_scheduler(backup_scheduler) => match never {},
     };
     background::flush_audit_trail(&operations).await;
@@ -228,7 +222,26 @@ async fn serve(
     listeners_stop.cancel();
     leading.shutdown().await;
     dispatcher.shutdown().await;
-    // Watch and log streams that are still open after the timeout are disconnected.
+    drain(aws, grpc).await?;
+    exit.map_err(|reason| format!("the master halted: {reason}").into())
+}
+
+/// Runs the loops that follow this master's membership and health.
+async fn monitor_replica(config: &ServerConfig, security: &Security, replica: &Replica) -> Infallible {
+    tokio::select! {
+        never = background::record_masters(&config.data_dir, replica) => never,
+        never = join::request_membership(config, security, replica) => never,
+        never = systemd::monitor(async || replica.consensus().ping().await) => never,
+        never = health_events::run(replica, &config.name) => never,
+    }
+}
+
+/// Waits for the listeners to stop. Watch and log streams that are still open after the timeout are
+/// disconnected.
+async fn drain(
+    aws: JoinHandle<()>,
+    grpc: JoinHandle<Result<(), tonic::transport::Error>>,
+) -> Result<(), Error> {
     match tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(aws, grpc) }).await {
         Ok((aws, grpc)) => {
             aws?;
@@ -236,7 +249,25 @@ async fn serve(
         }
         Err(_) => tracing::info!("disconnecting clients that are still connected"),
     }
-    exit.map_err(|reason| format!("the master halted: {reason}").into())
+    Ok(())
+}
+
+fn scope(config: &ServerConfig) -> Scope {
+    Scope { region: config.region.clone(), account: config.account.clone() }
+}
+
+fn start_dispatcher(
+    config: &ServerConfig,
+    cluster_id: &str,
+    security: &Security,
+    last_update: String,
+    replica: &Replica,
+) -> Dispatcher {
+    let mut dispatcher = DispatcherConfig::new(config.master().id(), cluster_id.to_owned(), scope(config))
+        .with_heartbeat_timeout(std::time::Duration::from_millis(config.lost_after_ms));
+    dispatcher.security = security.clone();
+    dispatcher.last_update = last_update;
+    Dispatcher::start(dispatcher, replica.clone())
 }
 
 /// Opens the data directory and starts the replica.

@@ -17,8 +17,8 @@ use barque_identity::{CallerLimiter, ConnectionSlot, Peer};
 use barque_operations::Operations;
 use barque_telemetry::{ApiRequest, Outcome, UNKNOWN_OPERATION};
 use bytes::Bytes;
-use http::request::Parts;
 use http::HeaderValue;
+use http::request::Parts;
 use tokio::sync::Semaphore;
 
 use crate::body;

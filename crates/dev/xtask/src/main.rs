@@ -101,7 +101,9 @@ fn main() -> ExitCode {
         Task::CgroupV2 => {
             cgroup_v2::run(&xtask::root()).inspect_err(|error| println!("cgroup-v2: {error:#}")).is_ok()
         }
-        Task::Package(options) => package::run(&options).inspect_err(|error| println!("package: {error:#}")).is_ok(),
+        Task::Package(options) => {
+            package::run(&options).inspect_err(|error| println!("package: {error:#}")).is_ok()
+        }
         Task::Machines { prefix } => verify::run_machine_tests(&prefix.unwrap_or_default()),
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),

@@ -24,11 +24,11 @@ const SLOW_SCENARIOS: &str = "cargo test --package chaos-tests --test suite -- -
                               --skip upgrade::from_an_earlier_commit --skip separate_machines:: --skip packaging::";
 
 /// Tests of the packages, which need tools that only the full tier installs.
-const PACKAGING_TESTS: &str = "cargo test --package chaos-tests --test suite -- --ignored --test-threads 1 packaging::";
+const PACKAGING_TESTS: &str =
+    "cargo test --package chaos-tests --test suite -- --ignored --test-threads 1 packaging::";
 
 /// Runs the tests whose names contain the text that is appended to this command.
-const MACHINE_TESTS: &str =
-    "cargo test --package chaos-tests --test suite -- --ignored --nocapture --test-threads 1 separate_machines::";
+const MACHINE_TESTS: &str = "cargo test --package chaos-tests --test suite -- --ignored --nocapture --test-threads 1 separate_machines::";
 
 /// Options of `cargo xtask verify`.
 #[derive(Debug, Args)]

@@ -52,6 +52,9 @@ pub struct DrillPlan {
     pub remaining_voters: usize,
 }
 
+/// The name of a drill's target, the affected masters' names by node ID, and the affected instances.
+type Selection = (String, BTreeMap<u64, String>, Vec<InstanceView>);
+
 impl Operations {
     /// Resolves a drill's target and checks that the masters would keep a quorum.
     ///
@@ -109,11 +112,7 @@ impl Operations {
         Ok((plan, running))
     }
 
-    fn select_zone(
-        &self,
-        status: &Status,
-        zone: Option<&str>,
-    ) -> Result<(String, BTreeMap<u64, String>, Vec<InstanceView>), OperationError> {
+    fn select_zone(&self, status: &Status, zone: Option<&str>) -> Result<Selection, OperationError> {
         let leader = status.leader.and_then(|id| status.members.get(&id));
         let zone = zone.or(leader.map(|node| node.zone.as_str())).ok_or_else(no_leader)?;
         let members = status.members.iter().filter(|(_, node)| node.zone == zone);

@@ -196,6 +196,7 @@ mod tests {
             barque_tasks{ecs_cluster="default",phase="pending"} 1.0
             barque_tasks{ecs_cluster="default",phase="running"} 2.0
             barque_tasks{ecs_cluster="default",phase="stopping"} 1.0
-            barque_waiting_tasks 0.0"#]].assert_eq(&lines.join("\n"));
+            barque_waiting_tasks 0.0"#]]
+        .assert_eq(&lines.join("\n"));
     }
 }

@@ -9,7 +9,9 @@ mod ruleset;
 mod transaction;
 
 pub(crate) use ruleset::TaskEndpoint;
-pub(crate) use transaction::{Position, Transaction, UdpFlow, delete_udp_flows, has_chain, mentions, remove_rules, remove_tables};
+pub(crate) use transaction::{
+    Position, Transaction, UdpFlow, delete_udp_flows, has_chain, mentions, remove_rules, remove_tables,
+};
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -201,10 +201,7 @@ async fn delete(channel: &Channel, names: impl IntoIterator<Item = String>) -> R
             result => return result.map(drop),
         }
     };
-    futures::stream::iter(names)
-        .map(Ok)
-        .try_for_each_concurrent(DELETE_CONCURRENCY, |name| delete_one(name))
-        .await
+    futures::stream::iter(names).map(Ok).try_for_each_concurrent(DELETE_CONCURRENCY, delete_one).await
 }
 
 fn is_throttled(status: &Status) -> bool {
