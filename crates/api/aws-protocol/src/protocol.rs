@@ -183,7 +183,11 @@ pub fn operation_name(parts: &Parts, body: &[u8]) -> String {
         Some(Protocol::Json10 | Protocol::Json11) => {
             json::target(&parts.headers).map(|(_, name)| name.to_owned())
         }
-        Some(Protocol::Query | Protocol::Ec2Query) => query::decode(body).ok().map(|call| call.operation),
+        Some(Protocol::Query | Protocol::Ec2Query) => {
+            // The request may be unauthenticated, so the form is not decoded.
+            let action = body.split(|byte| *byte == b'&').find_map(|pair| pair.strip_prefix(b"Action="));
+            action.map(|name| String::from_utf8_lossy(name).into_owned())
+        }
         Some(Protocol::Cbor) => path.rsplit_once("/operation/").map(|(_, name)| name.to_owned()),
         Some(Protocol::RestXml | Protocol::S3) | None => None,
     };

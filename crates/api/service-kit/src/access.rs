@@ -16,6 +16,7 @@ use crate::code::from_operation;
 pub struct Access {
     action: Option<&'static str>,
     pub(crate) resource: Option<String>,
+    alias: Option<String>,
     keys: BTreeMap<String, ConditionValue>,
     resource_tags: Vec<Tag>,
 }
@@ -25,6 +26,12 @@ impl Access {
     #[must_use]
     pub fn on(arn: String) -> Self {
         Self { resource: Some(arn), ..Self::default() }
+    }
+
+    /// Adds another ARN of the same resource. A policy may allow either ARN, and must deny neither.
+    #[must_use]
+    pub fn alias(self, arn: String) -> Self {
+        Self { alias: Some(arn), ..self }
     }
 
     /// Requires another action than the operation's, such as `iam:PassRole`.
@@ -75,7 +82,7 @@ pub(crate) fn authorize(
     if required.is_empty() {
         required.push(Access::default());
     }
-    for Access { action: other, resource, mut keys, resource_tags } in required {
+    for Access { action: other, resource, alias, mut keys, resource_tags } in required {
         let action = other.unwrap_or(action);
         for prefix in ["aws", action.split(':').next().unwrap_or_default()] {
             let key = |tag: &Tag| {
@@ -83,7 +90,7 @@ pub(crate) fn authorize(
             };
             keys.extend(resource_tags.iter().map(key));
         }
-        authorizer.check(action, resource, keys).map_err(from_operation)?;
+        authorizer.check(action, resource, alias, keys).map_err(from_operation)?;
     }
     Ok(())
 }

@@ -58,6 +58,13 @@ impl Document {
         let document = serde_json::json!({"Version": VERSION, "Statement": statements});
         serde_json::from_value(document).map_err(|error| Malformed(error.to_string()))
     }
+
+    /// Returns the names of the condition keys that the statements test.
+    pub fn condition_keys(&self) -> impl Iterator<Item = &str> {
+        let conditions =
+            self.statements.iter().filter_map(|statement| statement.get("Condition")?.as_object());
+        conditions.flat_map(Map::values).filter_map(Value::as_object).flat_map(Map::keys).map(String::as_str)
+    }
 }
 
 /// Returns the members of a JSON object, rejecting any that are not in `known`.

@@ -100,13 +100,12 @@ impl Agent {
         let mut fence = Fence::new(identity.generation, identity.recovered_at, generations);
         let (evicted, evicted_rx) = mpsc::channel(EVICTED_CHANNEL_CAPACITY);
         let (commands, commands_rx) = mpsc::channel(COMMAND_CHANNEL_CAPACITY);
-        let supervisor =
-            Supervisor::start(Arc::clone(&shared), tasks, config.stopped_tasks_max, evicted).await?;
+        let supervisor = Supervisor::start(shared.clone(), tasks, config.stopped_tasks_max, evicted).await?;
         config.liveness.attach(&commands);
         fence.observe_container_generation(supervisor.newest_generation);
         let (connections, connected) = watch::channel(None);
         let cleaner =
-            Arc::new(GarbageCollector::new(Arc::clone(&shared), config.cleanup.clone(), commands.clone()));
+            Arc::new(GarbageCollector::new(shared.clone(), config.cleanup.clone(), commands.clone()));
         let streams = Streams::new(&shared, &config, &cleaner, &view);
         let session = Session {
             hello,

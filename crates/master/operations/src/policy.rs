@@ -6,7 +6,8 @@ use crate::{Caller, Consistency, Operations};
 use barque_model::{Policy, PolicyName, UserName};
 use barque_policy::Document;
 use barque_state::command::{DeletePolicy, PutPolicy};
-use barque_state::{AccessRejection, Command, Rejection};
+use barque_state::store::STORE_LEVEL;
+use barque_state::{AccessRejection, Command, Rejection, State};
 use std::sync::Arc;
 
 impl Operations {
@@ -24,7 +25,18 @@ impl Operations {
         document: &str,
     ) -> Result<Arc<Policy>, OperationError> {
         let name = PolicyName::new(name)?;
-        Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
+        let parsed =
+            Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
+        // A master of an earlier release cannot parse these keys, and would deny every request of the policy's users.
+        let new_key = parsed.condition_keys().find(|key| key.to_ascii_lowercase().starts_with("ssm:"));
+        if let Some(key) = new_key {
+            self.ready(Consistency::Linearizable).await?;
+            if self.replica().with_state(State::feature_level) < STORE_LEVEL {
+                let message =
+                    format!("The condition key {key} can be used only after `barque upgrade --finalize`.");
+                return Err(OperationError::invalid(message));
+            }
+        }
         let command = PutPolicy { name: name.clone(), document: document.to_owned() };
         self.propose(caller, Command::PutPolicy(command)).await?;
         self.local_policy(&name)

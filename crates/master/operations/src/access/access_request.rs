@@ -237,12 +237,18 @@ fn facts(
         };
         facts.extend(fact.map(|fact| (field.key.to_owned(), fact)));
     }
+    check_facts_size(&facts, 0)?;
+    Ok(facts)
+}
+
+/// Bounds the input of a policy evaluation, which consists of `facts` and `other_bytes`.
+pub(super) fn check_facts_size(facts: &RequestContext, other_bytes: usize) -> Result<(), OperationError> {
     let length = |fact: &ConditionValue| match fact {
         ConditionValue::One(text) => text.len(),
         ConditionValue::Many(texts) => texts.iter().map(String::len).sum(),
     };
-    check_size(facts.iter().map(|(key, fact)| key.len() + length(fact)).sum(), FACTS_BYTES_MAX)?;
-    Ok(facts)
+    let facts_bytes: usize = facts.iter().map(|(key, fact)| key.len() + length(fact)).sum();
+    check_size(facts_bytes + other_bytes, FACTS_BYTES_MAX)
 }
 
 fn check_size(size: usize, size_max: usize) -> Result<(), OperationError> {

@@ -1,6 +1,6 @@
 //! Authorization for services that derive their own actions, resources and condition keys.
 
-use super::access_request::{AccessRequest, global_facts};
+use super::access_request::{AccessRequest, check_facts_size, global_facts};
 use super::permissions::{self, Policies};
 use super::{Requester, revoked};
 use crate::error::OperationError;
@@ -37,19 +37,23 @@ impl<'a> Authorizer<'a> {
         })
     }
 
-    /// Authorizes `action` on the ARN `resource`. `keys` are added to the global condition keys.
+    /// Authorizes `action` on the ARN `resource`, which a policy may also name as `alias`. `keys` are added to
+    /// the global condition keys.
     ///
     /// # Errors
     ///
-    /// Returns `AccessDeniedException` with AWS's message.
+    /// Returns `AccessDeniedException` with AWS's message, or `InvalidParameterException` if the input is
+    /// too large to evaluate.
     pub fn check(
         &self,
         action: &str,
         resource: Option<String>,
+        alias: Option<String>,
         mut keys: RequestContext,
     ) -> Result<(), OperationError> {
+        check_facts_size(&keys, resource.as_ref().map_or(0, String::len))?;
         keys.extend(self.facts.clone());
-        let request = AccessRequest { action: action.to_owned(), resource, alias: None, facts: keys };
+        let request = AccessRequest { action: action.to_owned(), resource, alias, facts: keys };
         self.operations.decide(&self.requester.principal, self.policies.clone(), &[request])
     }
 }

@@ -144,6 +144,7 @@ async fn invalid_calls_get_aws_error_and_change_nothing() {
         (PUT, put("a", json!({"Overwrite": true, "Tier": "Standard"})), INVALID),
         (PUT, put("b", json!({"AllowedPattern": "v)|(x"})), "InvalidAllowedPatternException"),
         (PUT, put("b", json!({"AllowedPattern": "((v{999}){999}){999}"})), "InvalidAllowedPatternException"),
+        (PUT, put("b", json!({"AllowedPattern": "()".repeat(33) + "v"})), "InvalidAllowedPatternException"),
         (GET, json!({"Name": "b"}), "ParameterNotFound"),
         (GET, json!({"Name": "a:2"}), "ParameterVersionNotFound"),
         (GET, json!({"Name": "a:nope"}), "ParameterVersionNotFound"),
@@ -256,4 +257,25 @@ async fn writes_wait_for_finalized_upgrade() {
     let master = Master::start_before_store().await;
     let error = master.call_as(&Principal::Root, PUT, put("a", json!({}))).await.unwrap_err();
     assert!(!error.code.is_fault() && error.message.contains("barque upgrade --finalize"), "{error}");
+
+    let condition = json!({"Bool": {"SSM:Overwrite": "false"}});
+    let statement = json!({"Effect": "Allow", "Action": PUT, "Resource": "*", "Condition": condition});
+    let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
+    let root = barque_operations::Caller { principal: "root".to_owned() };
+    let error = master.operations.put_policy(&root, "new-key", &policy).await.unwrap_err();
+    assert!(error.message.contains("barque upgrade --finalize"), "{error}");
+}
+
+#[tokio::test]
+async fn denied_path_is_denied_in_either_spelling() {
+    let master = Master::start().await;
+    let statement = |effect: &str, path: &str| json!({"Effect": effect, "Action": BY_PATH, "Resource": format!("arn:aws:ssm:*:*:parameter{path}")});
+    let statements =
+        [statement("Allow", "/app/*"), statement("Deny", "/app/admin"), statement("Deny", "/app/keys/*")];
+    let user = master.user("ann", &statements).await;
+    master.call_as(&user, BY_PATH, json!({"Path": "/app/web/"})).await.unwrap();
+    for path in ["/app/admin", "/app/admin/", "/app/keys", "/app/keys/"] {
+        let error = master.call_as(&user, BY_PATH, json!({"Path": path})).await.unwrap_err();
+        assert_eq!(error.code.json_name(), "AccessDeniedException", "{path}");
+    }
 }

@@ -171,9 +171,12 @@ impl Query for op::GetParametersByPath {
 
     /// As on AWS, permission on a path covers everything below it, even a parameter that a policy denies.
     fn access(view: &View<'_>, input: &GetParametersByPathRequest) -> Result<Vec<Access>, Error> {
-        parse_path(&input.path)?;
-        let path = arn(view, without_root(input.path.trim_matches(' ')));
-        Ok(vec![Access::on(path).key("ssm:Recursive", input.recursive == Some(true))])
+        let prefix = parse_path(&input.path)?;
+        let path = without_root(input.path.trim_matches(' '));
+        // A path names the same parameters with and without a trailing slash.
+        let other_spelling = path.strip_suffix('/').unwrap_or(&prefix);
+        let access = Access::on(arn(view, path)).alias(arn(view, other_spelling));
+        Ok(vec![access.key("ssm:Recursive", input.recursive == Some(true))])
     }
 
     fn run(view: &View<'_>, input: &GetParametersByPathRequest) -> Result<GetParametersByPathResult, Error> {

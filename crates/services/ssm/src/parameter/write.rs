@@ -17,7 +17,9 @@ const LEVELS_MAX: usize = 15;
 const STANDARD_BYTES_MAX: usize = 4096;
 const ADVANCED_BYTES_MAX: usize = 8192;
 /// Maximum size of a compiled `AllowedPattern`, which bounds the time that matching takes.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
+const PATTERN_BYTES_MAX: usize = 256 * 1024;
+/// Maximum number of capture groups in an `AllowedPattern`. Matching allocates a slot per group and state.
+const PATTERN_GROUPS_MAX: usize = 32;
 
 impl Mutation for op::PutParameter {
     const FIELDS: &'static [&'static str] = &[
@@ -175,6 +177,10 @@ fn check_value(value: &str, is_advanced: bool, pattern: &str) -> Result<(), Erro
             format!("The allowed pattern is invalid or not supported: {error}."),
         )
     })?;
+    if anchored.captures_len() > PATTERN_GROUPS_MAX + 1 {
+        let message = format!("The allowed pattern has more than {PATTERN_GROUPS_MAX} capture groups.");
+        return Err(Error::new(code::INVALID_ALLOWED_PATTERN, message));
+    }
     if !anchored.is_match(value) {
         let message = format!("Parameter value, cannot be validated against allowedPattern: {pattern}");
         return Err(Error::new(code::PARAMETER_PATTERN_MISMATCH, message));
