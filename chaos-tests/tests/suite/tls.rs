@@ -73,8 +73,8 @@ async fn check_master_join_token(installation: &Installation) {
     // The new master accepts clients like any other.
     let endpoint = format!("https://{}", master.grpc);
     wait::until("the new master serves requests", TIMEOUT, async || {
-        let output =
-            command(installation).args(["status", "--endpoint", &endpoint]).output_with_timeout().unwrap();
+        let arguments = ["cluster", "ls", "--endpoint", &endpoint];
+        let output = command(installation).args(arguments).output_with_timeout().unwrap();
         if output.status.success() {
             Ok(())
         } else {
