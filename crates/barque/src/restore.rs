@@ -101,6 +101,7 @@ async fn restore(
         if header.authority_pem.is_empty() && config.authority.as_ref().is_some_and(|file| !file.exists()) {
             return Err("the backup has no CA: pass --config with a configuration without `authority`".into());
         }
+        service.check_no_quorum(&header.authority_pem).await?;
         service.prepare(empty_check.is_err())?;
     }
     let owner = owner::of_directory(&config.data_dir);

@@ -6,6 +6,7 @@ use barque_identity::{CertificateAuthority, Credentials, Identity, Role, Securit
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse};
 use std::time::Duration;
+use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 /// Lifetime of the certificate. It is stored next to the CA key, so a short one would protect nothing.
@@ -33,6 +34,23 @@ impl Admin {
     pub(super) async fn status(&self, masters: &[String]) -> Result<GetStatusResponse, Error> {
         let call = async |channel| MastersClient::new(channel).get_status(GetStatusRequest::default()).await;
         call_any(masters, &self.security, call).await
+    }
+
+    /// Like [`Self::status`], but prefers the Raft cluster `cluster_id`. A master that was restored from a backup
+    /// has the same CA, and may respond at a known address.
+    pub(super) async fn status_preferring(
+        &self,
+        masters: &[String],
+        cluster_id: Option<&str>,
+    ) -> Result<GetStatusResponse, Error> {
+        let first = self.status(masters).await?;
+        let Some(cluster_id) = cluster_id.filter(|id| *id != first.cluster_id) else { return Ok(first) };
+        let call = async |channel| {
+            let response = MastersClient::new(channel).get_status(GetStatusRequest::default()).await?;
+            let is_own = response.get_ref().cluster_id == cluster_id;
+            is_own.then_some(response).ok_or_else(|| Status::not_found("it belongs to another Raft cluster"))
+        };
+        Ok(call_any(masters, &self.security, call).await.unwrap_or(first))
     }
 
     /// Returns a channel to one master.

@@ -131,7 +131,9 @@ impl AgentPlan {
         let response = registration::get(&self.seeds(), &security, Some(&self.token), &self.config).await;
         let response = response.map_err(|error| {
             let hint = "; if this host's certificate was revoked, run `barque uninstall --purge` first";
-            format!("no master accepted this host: {error}{}", self.credentials.as_ref().map_or("", |_| hint))
+            // On a master, that command would also delete the replicated state.
+            let is_applicable = self.credentials.is_some() && !Service::Master.config_file().exists();
+            format!("no master accepted this host: {error}{}", if is_applicable { hint } else { "" })
         })?;
         if !response.is_cluster_available {
             return Err(format!(

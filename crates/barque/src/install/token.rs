@@ -104,7 +104,9 @@ pub(super) async fn print(options: &JoinTokenOptions) -> Result<(), Error> {
         authority::read(config.authority.as_deref().ok_or("this master has no CA, so it needs no tokens")?)?;
     let known = master::known_masters(&config);
     // Without a quorum, the token still works once the masters are back.
-    let status = Admin::new(&ca, &config.name)?.status(&known).await;
+    let cluster_id =
+        barque_storage::Owner::from_data_dir(&config.data_dir).ok().flatten().map(|owner| owner.cluster_id);
+    let status = Admin::new(&ca, &config.name)?.status_preferring(&known, cluster_id.as_deref()).await;
     let masters =
         status.map_or(known, |status| status.masters.into_iter().map(|master| master.grpc).collect());
     let role = if options.master { Role::Master } else { Role::Agent };

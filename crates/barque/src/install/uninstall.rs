@@ -51,13 +51,14 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
         remove_instance(config).await?;
     }
     Service::Master.remove()?;
+    let has_backups = master.as_ref().is_some_and(|master| master.config.backup.is_some());
     let data_dirs = master
         .map(|master| master.config.data_dir)
         .into_iter()
         .chain(agent.map(|(config, _)| config.data_dir));
     let data_dirs: Vec<PathBuf> = data_dirs.collect();
     if options.purge {
-        purge(data_dirs)?;
+        purge(data_dirs, has_backups)?;
     } else {
         retain(&data_dirs)?;
     }
@@ -92,10 +93,11 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
     let failed = |cause: &str| format!("master {name} failed to leave the Raft membership: {cause}");
     let Some(ca) = existing.ca()? else { return Ok(false) };
     let admin = Admin::new(&ca, name)?;
-    let masters = match admin.status(&known).await {
+    let cluster_id = existing.cluster_id();
+    let masters = match admin.status_preferring(&known, cluster_id.as_deref()).await {
         Ok(status) => status.masters,
         // A master that has no data, or has never had a peer, is not part of any other master's quorum.
-        Err(_) if existing.cluster_id().is_none() || known.len() == 1 => return Ok(false),
+        Err(_) if cluster_id.is_none() || known.len() == 1 => return Ok(false),
         Err(error) => return Err(failed(&format!("no master has a quorum ({error})")).into()),
     };
     let (own, others): (Vec<Master>, Vec<Master>) = masters.into_iter().partition(is_member);
@@ -122,8 +124,9 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
     let removed = client.remove_master(RemoveMasterRequest { name: name.clone() }).await;
     // A leader that removes itself may fail to respond, so the other masters have the last word.
     let addresses: Vec<String> = others.into_iter().map(|master| master.grpc).collect();
-    let remaining =
-        admin.status(&addresses).await.ok().filter(|status| !status.masters.iter().any(is_member));
+    let remaining = admin.status_preferring(&addresses, cluster_id.as_deref()).await.ok().filter(|status| {
+        cluster_id.as_ref().is_none_or(|id| *id == status.cluster_id) && !status.masters.iter().any(is_member)
+    });
     let Some(remaining) = remaining else {
         return removed.map(|_| true).map_err(|status| failed(status.message()).into());
     };
@@ -213,12 +216,27 @@ fn retain(data_dirs: &[PathBuf]) -> Result<(), Error> {
     Ok(())
 }
 
-fn purge(mut dirs: Vec<PathBuf>) -> Result<(), Error> {
+fn purge(dirs: Vec<PathBuf>, has_backups: bool) -> Result<(), Error> {
+    let (mut dirs, shared): (Vec<PathBuf>, Vec<PathBuf>) =
+        dirs.into_iter().partition(|dir| is_dedicated(dir));
+    for dir in shared {
+        warn(&format!("{} stays, because other software may use it too: delete it yourself", dir.display()));
+    }
     dirs.extend([Service::Master, Service::Agent].map(|service| service.default_data_dir().into()));
     dirs.iter().try_for_each(|dir| layout::remove_dir(dir))?;
     installed_files().try_for_each(layout::remove_file)?;
     layout::remove_dir(Path::new(RETAINED_DIR))?;
-    service::remove_user()?;
+    if has_backups {
+        // The next system user would receive the same ID, and with it these files.
+        warn("the user barque stays, because it owns the backups and their key");
+    } else {
+        service::remove_user()?;
+    }
     report("Uninstalled Barque and deleted its data.");
     Ok(())
+}
+
+/// Returns whether a data directory's path shows that only Barque uses it.
+fn is_dedicated(dir: &Path) -> bool {
+    dir.to_string_lossy().contains("barque")
 }

@@ -41,7 +41,11 @@ const HOST_COMMANDS: [(&str, &str); 5] = [
     ("os-release.txt", "cat /etc/os-release"),
     ("memory.txt", "cat /proc/meminfo /proc/loadavg"),
     ("disks.txt", "df -hl"),
-    ("units.txt", "systemctl status --no-pager --lines 0 barque-server barque-agent"),
+    // `systemctl status` would print the containers' command lines, which can contain secrets.
+    (
+        "units.txt",
+        "systemctl show -p Id,ActiveState,SubState,Result,NRestarts,ActiveEnterTimestamp barque-server barque-agent",
+    ),
 ];
 
 /// Runs subcommands of this binary. Separate processes keep a hanging or failing source from affecting others.

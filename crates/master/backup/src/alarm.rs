@@ -17,6 +17,8 @@ pub(crate) struct Attempts {
     failure: Option<Failure>,
     /// Since when this leader has been unable to confirm that the store has a current backup.
     due_since: Option<Instant>,
+    /// When this follower first and last saw that the leader owes a backup.
+    leader_due: Option<(Instant, Instant)>,
 }
 
 #[derive(Debug, Clone)]
@@ -36,6 +38,11 @@ impl Attempts {
     pub(crate) fn clear_scheduled(&mut self) {
         self.due_since = None;
         self.failure.take_if(|failure| failure.is_scheduled);
+    }
+
+    /// Records whether a backup is due while another master leads.
+    pub(crate) fn observe_leader(&mut self, is_due: bool, now: Instant) {
+        self.leader_due = is_due.then(|| (self.leader_due.map_or(now, |(first, _)| first), now));
     }
 
     /// Records a failed attempt. Returns whether its cause is new.
@@ -69,7 +76,16 @@ impl Attempts {
             format!("the scheduled backup on master {master} is overdue by {} min", late.as_secs() / 60)
         };
         let late = interval.and_then(|interval| self.overdue_by(interval, Instant::now()));
-        alarms.set(AlarmKind::BackupOverdue, late.map(overdue));
+        let missing = interval.is_some_and(|interval| self.is_leader_overdue(interval)).then(|| {
+            format!(
+                "master {master} finds no current backup: check that all masters have the same [backup] table"
+            )
+        });
+        alarms.set(AlarmKind::BackupOverdue, late.map(overdue).or(missing));
+    }
+
+    fn is_leader_overdue(&self, interval: Duration) -> bool {
+        self.leader_due.is_some_and(|(first, last)| last - first >= interval.clamp(GRACE_MIN, GRACE_MAX))
     }
 
     fn overdue_by(&self, interval: Duration, now: Instant) -> Option<Duration> {
@@ -91,6 +107,18 @@ mod tests {
         assert_eq!(attempts.overdue_by(day, start + GRACE_MAX), Some(GRACE_MAX));
         attempts.clear_scheduled();
         assert_eq!(attempts.overdue_by(day, start + day), None);
+    }
+
+    #[test]
+    fn follower_notices_a_leader_without_a_schedule() {
+        let (mut attempts, start) = (Attempts::default(), Instant::now());
+        for (is_due, graces, is_overdue) in
+            [(true, 0, false), (true, 1, true), (false, 2, false), (true, 3, false)]
+        {
+            attempts.observe_leader(is_due, start + GRACE_MAX * graces);
+            attempts.clear_scheduled();
+            assert_eq!(attempts.is_leader_overdue(24 * GRACE_MAX), is_overdue, "{graces}");
+        }
     }
 
     #[test]

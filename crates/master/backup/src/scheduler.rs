@@ -142,6 +142,7 @@ impl BackupScheduler {
             never = creator.serve(requests) => never,
             never = creator.publish_alarms() => never,
             never = creator.watch_for_recovery() => never,
+            never = creator.watch_leader_backups() => never,
         }
     }
 }
@@ -206,6 +207,24 @@ impl Creator {
                     timeout(RECOVERY_CHECK_INTERVAL, self.store.list(&self.prefix())).await
             {
                 self.update(|attempts| attempts.observe(&stored, wall_clock()));
+            }
+        }
+    }
+
+    /// Checks on a follower that the leader creates the backups, because the leader may have no schedule.
+    async fn watch_leader_backups(&self) -> Infallible {
+        let Some(interval) = self.policy.interval else { return std::future::pending().await };
+        let consensus = self.replica.consensus();
+        loop {
+            sleep(self.retry_backoff()).await;
+            if consensus.leader() == Some(consensus.node_id()) {
+                self.update(|attempts| attempts.observe_leader(false, Instant::now()));
+            } else if let Ok(Ok(stored)) =
+                timeout(RECOVERY_CHECK_INTERVAL, self.store.list(&self.prefix())).await
+            {
+                // An empty directory may be local to this master, and then shows nothing about the leader.
+                let is_due = !stored.is_empty() && name::due_in(&stored, wall_clock(), interval).is_zero();
+                self.update(|attempts| attempts.observe_leader(is_due, Instant::now()));
             }
         }
     }

@@ -1,14 +1,17 @@
 //! Installs the result of `barque recover` or `barque restore` as this host's master service.
 
-use super::{Existing, MasterPlan, configure, parse};
+use super::{Existing, MasterPlan, configure, known_masters, parse};
 use crate::authority;
 use crate::doctor::Preflight;
 use crate::error::Error;
+use crate::install::admin::Admin;
 use crate::install::host::HostOptions;
 use crate::install::layout::{self, CONFIG_DIR, failed_to};
 use crate::install::service::{self, Service};
 use crate::install::{report, token};
 use crate::server::ServerConfig;
+use barque_cli::context::{Contexts, SYSTEM_FILE};
+use barque_identity::CertificateAuthority;
 use std::fs::File;
 use std::os::unix::fs::chown;
 use std::path::Path;
@@ -39,6 +42,27 @@ impl MasterService {
         Ok(Some(Self { config: parse(&table)?, table, _lock: lock }))
     }
 
+    /// Fails if other masters that this host knows of have a quorum. Agents would leave them for the new cluster.
+    pub(crate) async fn check_no_quorum(&self, backup_ca_pem: &str) -> Result<(), Error> {
+        let ca = match &self.config.authority {
+            Some(file) if file.exists() => authority::read(file)?,
+            Some(_) | None => CertificateAuthority::from_pem(backup_ca_pem)?,
+        };
+        // Root's context also lists the masters, and survives the loss of the data directory.
+        let contexts = Contexts::load(Path::new(SYSTEM_FILE)).unwrap_or_default().contexts.into_values();
+        let urls = contexts.flat_map(|context| context.endpoints);
+        let mut others = known_masters(&self.config);
+        others.extend(urls.map(|url| url.trim_start_matches("https://").to_owned()));
+        others.retain(|address| *address != self.config.control_addr);
+        let Ok(status) = Admin::new(&ca, &self.config.name)?.status(&others).await else { return Ok(()) };
+        Err(format!(
+            "master {} still has a quorum, so a restore would split the installation. To add this host to it, run \
+             `barque join --master`. To return to the backup, first stop all masters",
+            status.answered_by
+        )
+        .into())
+    }
+
     /// Checks the host, stops the service, and creates its user and an empty data directory. Existing data
     /// moves to a subdirectory if `sets_aside`.
     pub(crate) fn prepare(&self, sets_aside: bool) -> Result<(), Error> {
@@ -52,7 +76,9 @@ impl MasterService {
         layout::create_dir(data_dir.parent().unwrap_or(data_dir), 0o755)?;
         layout::create_dir(data_dir, 0o700)?;
         if sets_aside {
-            layout::set_aside(data_dir)?;
+            // The data of an uninstalled master is useless without its CA.
+            let ca = layout::retained(Path::new(layout::CA_FILE));
+            layout::move_file(&ca, &layout::set_aside(data_dir)?.join("authority.pem"))?;
         }
         // Root has probably just copied these keys to the host.
         let keys =

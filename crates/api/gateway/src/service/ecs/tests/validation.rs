@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::schema::Schema;
 use crate::validate::{constraints, supported, types};
 
-static ECS: LazyLock<Schema> = LazyLock::new(|| super::schema());
+static ECS: LazyLock<Schema> = LazyLock::new(super::schema);
 
 fn check(operation: &str, document: Value, expected: Expect) {
     let input = ECS.operation(operation).unwrap().input.unwrap();
