@@ -177,11 +177,20 @@ async fn rejects_invalid_changes_with_reason() {
         requester.replace(8, 9, &node("127.0.0.1:1")).await,
         requester.replace(1, 1, &node("127.0.0.1:1")).await,
     ];
-    for result in results {
+    let causes = [
+        "is not a member",
+        "is not a voter",
+        "has no Raft address",
+        "already has the Raft address",
+        "with different settings",
+        "is not a voter",
+        "cannot replace itself",
+    ];
+    for (result, cause) in results.into_iter().zip(causes) {
         let Err(MembershipError::Rejected(reason)) = result else {
             panic!("expected a rejection: {result:?}")
         };
-        assert!(reason.contains("node"), "{reason}");
+        assert!(reason.contains(cause), "{reason}");
     }
     assert_eq!(requester.status().members.len(), 3, "the membership should be unchanged");
 }
