@@ -93,13 +93,12 @@ impl ContextCommand {
 }
 
 /// Accepts names that are safe as file names.
-fn parse_name(name: &str) -> Result<String, &'static str> {
+fn parse_name(name: &str) -> Result<String, Error> {
     let is_valid = name.len() <= 64
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.chars().all(|character| character.is_ascii_alphanumeric() || "-_.".contains(character));
-    is_valid
-        .then(|| name.to_owned())
-        .ok_or("use up to 64 letters, digits and -_., starting with a letter or digit")
+    let rule = "use up to 64 letters, digits and -_., starting with a letter or digit";
+    is_valid.then(|| name.to_owned()).ok_or_else(|| Error::Input(rule.into()))
 }
 
 /// Changes the user's file, and prints the message that `change` returns.
