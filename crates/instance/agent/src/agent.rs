@@ -109,8 +109,7 @@ impl Agent {
         let streams = Streams::new(&shared, &config, &cleaner, &view);
         let session = Session {
             hello,
-            masters: MasterList::new(config.masters.clone(), identity.masters.clone())
-                .with_observer(config.discovered_masters.clone()),
+            masters: master_list(&config, &identity.masters),
             shared: Arc::clone(&shared),
             checkpoint,
             identity,
@@ -148,6 +147,12 @@ impl Agent {
         shared.checkpoint.sync().await?;
         outcome
     }
+}
+
+/// Returns the configured masters and those that earlier sessions reported.
+fn master_list(config: &AgentConfig, reported: &[String]) -> MasterList {
+    MasterList::new(config.masters.clone(), reported.to_vec())
+        .with_observer(config.discovered_masters.clone())
 }
 
 /// Lets checkpointed tasks resume immediately if a master has already accepted this incarnation. Returns the

@@ -93,6 +93,8 @@ impl Origins {
             && let (Some((_, before)), Some(service)) = (self.services.get(key), state.service(key))
             && newest_event(service) != *before
             && barque_reconcile::is_steady(service)
+            // The scheduler may have planned that event before the request changed the desired count.
+            && state.live_tasks_of_service(key).count() == service.desired_count as usize
         {
             self.services.remove(key);
         }

@@ -100,6 +100,10 @@ fn attributes_service_tasks_to_latest_change_until_steady_state() {
     assert_eq!(fixture.started_by(11), Some(create));
 
     fixture.record_event(&key, "has reached a steady state.");
+    fixture.start(CONTROLLER, 10, Some(&key));
+    assert_eq!(fixture.started_by(10), Some(create), "the event was outdated, because a task was missing");
+
+    fixture.record_event(&key, "has reached a steady state.");
     fixture.scale(&key, 2);
     fixture.start(CONTROLLER, 12, Some(&key));
     assert_eq!(fixture.started_by(12), None, "no request has changed the target since the steady state");
