@@ -24,7 +24,7 @@ async fn boto3_runs_task_and_deploys_service() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
 async fn boto3_runs_docker_task_and_deploys_service() {
     if need::docker() {
         boto3_scenario(Runtime::Docker).await;
@@ -65,7 +65,7 @@ fn string_at(response: &Value, pointer: &str) -> String {
 
 /// Covers common AWS CLI workflows. `operations.py` covers every operation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
 async fn aws_cli_supports_common_workflows() {
     if !need::python() {
         return;

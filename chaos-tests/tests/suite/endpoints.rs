@@ -278,7 +278,7 @@ aws ecs start-task --cluster $cluster --region $region --task-definition web --c
     --started-by $instance";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
 async fn user_data_starts_task_on_new_instance() {
     if !need::python() || !need::programs(&["curl", "jq", "awk"]) {
         return;

@@ -112,7 +112,7 @@ async fn assert_lossless_delivery(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
 async fn awslogs_delivers_every_line_across_agent_kills() {
     if need::oci() && need::cloud_watch() {
         assert_lossless_delivery(Runtime::Oci).await;

@@ -173,7 +173,7 @@ async fn rejects_restart_with_different_options() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
 async fn two_installations_run_concurrently() {
     let first = start_with_service(Options::new(need::best_runtime())).await;
     let second = Installation::start_beside(&first, Options::new(need::best_runtime()).custom_scope()).await;
