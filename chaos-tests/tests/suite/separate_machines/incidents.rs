@@ -119,8 +119,7 @@ fn replace_masters(guide: &Guide, site: &mut Site) {
     site["master-2"].run("barque master replace --old master-3b master-3c");
     site.check("`barque master replace` on the same host", &masters);
 
-    site["master-2"]
-        .run("barque backup create; (barque restore --force 2>&1 || true) | grep 'still has a quorum'");
+    site["master-2"].run("(barque restore --force 2>&1 || true) | grep 'still has a quorum'");
 }
 
 /// Follows "After recovery" with the join command in `output`.
