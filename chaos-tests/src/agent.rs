@@ -13,8 +13,6 @@ pub struct Settings<'a> {
     pub tables: &'a str,
     /// Environment variables, which override the file.
     pub environment: Vec<(&'static str, OsString)>,
-    /// Whether task role credentials come from the masters instead of the configuration file.
-    pub credentials_from_masters: bool,
 }
 
 /// An agent process that is killed on drop.
@@ -56,11 +54,6 @@ impl Agent {
         let lines = template.lines().filter(|line| !line.starts_with("introspection_addr"));
         let lines = lines
             .map(|line| if line.starts_with("monitoring_addr") { "monitoring_addr = \"\"" } else { line });
-        let mut in_roles_table = false;
-        let lines = lines.filter(|line| {
-            in_roles_table = if line.starts_with('[') { line.starts_with("[roles") } else { in_roles_table };
-            !(in_roles_table && settings.credentials_from_masters)
-        });
         let lines = lines.map(|line| line.replace("agent-1", name));
         let config = lines.chain([settings.tables.to_owned()]).collect::<Vec<_>>().join("\n");
         let file = dir.join(format!("{name}.toml"));

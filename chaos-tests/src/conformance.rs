@@ -7,7 +7,8 @@
 mod case;
 mod harness;
 
-use crate::{Installation, Options, Runtime, command_line, image};
+use crate::api::Api;
+use crate::{Installation, Options, Runtime, command_line, image, workload};
 use anyhow::anyhow;
 use case::Case;
 use harness::{Harness, Outcome};
@@ -81,6 +82,12 @@ pub async fn run(runtime: Runtime, parts: &[String]) -> Totals {
     }
     for archive in [image::archive(dir), image::full_archive(dir)] {
         command_line::text(&installation, &["image", "load", &archive.display().to_string()]);
+    }
+    let api = Api::first(&installation);
+    workload::create_role(&api, "any", &["ssm:GetParameters"]).await;
+    for name in ["/case/stored", "/case/password"] {
+        let input = serde_json::json!({"Name": name, "Type": "SecureString", "Value": "st0red"});
+        workload::invoke(&api, "ssm:PutParameter", input).await;
     }
     let harness = Arc::new(Harness::new(&installation));
     let started = Instant::now();

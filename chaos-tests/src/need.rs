@@ -107,11 +107,21 @@ pub fn compose() -> bool {
 /// Checks that the given programs are installed.
 #[must_use]
 pub fn programs(names: &[&str]) -> bool {
+    require_programs("programs", names)
+}
+
+/// Checks for programs that only the full tier installs.
+#[must_use]
+pub fn full_tier_programs(names: &[&str]) -> bool {
+    require_programs("full-tier-programs", names)
+}
+
+fn require_programs(requirement: &str, names: &[&str]) -> bool {
     let is_installed = |name: &&str| {
         let mut command = Command::new(name);
         command.arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
     };
-    require("programs", &format!("at least one of {} is not installed", names.join(", ")), || {
+    require(requirement, &format!("at least one of {} is not installed", names.join(", ")), || {
         names.iter().all(is_installed)
     })
 }

@@ -4,10 +4,13 @@ use crate::api::Api;
 use crate::wait::{self, TIMEOUT};
 use crate::{Installation, Runtime, command_line, image};
 use anyhow::{Context, anyhow};
+use barque_proto::control::v1::resources_client::ResourcesClient;
 use barque_proto::control::v1::{
-    CreateServiceRequest, RegisterTaskDefinitionRequest, StartTaskRequest, TaskView, UpdateServiceRequest,
+    CreateServiceRequest, InvokeRequest, RegisterTaskDefinitionRequest, StartTaskRequest, TaskView,
+    UpdateServiceRequest,
 };
 use barque_proto::types::v1::{ContainerDefinition, PlacementStrategy, PortMapping, TaskDefinitionSpec};
+use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -47,6 +50,31 @@ pub fn definition(image: &str, family: &str, command: &[&str]) -> TaskDefinition
             ..ContainerDefinition::default()
         }],
         ..TaskDefinitionSpec::default()
+    }
+}
+
+/// Runs an AWS operation such as `ssm:PutParameter` and returns its output.
+///
+/// # Panics
+///
+/// Panics if the operation fails.
+pub async fn invoke(api: &Api, action: &str, input: Value) -> Value {
+    let request = InvokeRequest { action: action.into(), input_json: input.to_string() };
+    let response = ResourcesClient::new(api.channel()).invoke(request).await;
+    let response = response.unwrap_or_else(|status| panic!("{action}: {status}"));
+    serde_json::from_str(&response.get_ref().output_json).expect("the output should be JSON")
+}
+
+/// Creates a role that tasks may assume, and that allows `actions` on every resource.
+pub async fn create_role(api: &Api, name: &str, actions: &[&str]) {
+    let policy = |statement: Value| json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
+    let principal = json!({"Service": "ecs-tasks.amazonaws.com"});
+    let trust = policy(json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": principal}));
+    invoke(api, "iam:CreateRole", json!({"RoleName": name, "AssumeRolePolicyDocument": trust})).await;
+    if !actions.is_empty() {
+        let document = policy(json!({"Effect": "Allow", "Action": actions, "Resource": "*"}));
+        let input = json!({"RoleName": name, "PolicyName": name, "PolicyDocument": document});
+        invoke(api, "iam:PutRolePolicy", input).await;
     }
 }
 

@@ -94,6 +94,24 @@ groups:
           summary: "A master's disk is nearly full, so {{ $labels.installation }} rejects new work."
           runbook: deploy/docs/runbooks/alerts.md#barquemasterdiskfull
 
+      - alert: BarqueBlobsDegraded
+        expr: max by (installation) (barque_alarms{kind="blobs_degraded"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A master of {{ $labels.installation }} lacks copies of images."
+          runbook: deploy/docs/runbooks/alerts.md#barqueblobsdegraded
+
+      - alert: BarqueBlobStoreNearlyFull
+        expr: barque_blobs_used_bytes > 9 * barque_blobs_available_bytes
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Master {{ $labels.instance }} has little space left for images."
+          runbook: deploy/docs/runbooks/alerts.md#barqueblobstorenearlyfull
+
       - alert: BarqueBackupFailed
         expr: max by (installation) (barque_alarms{kind="backup_failed"}) > 0
         for: 10m

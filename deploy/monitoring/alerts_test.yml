@@ -177,6 +177,40 @@ tests:
           - labels: ALERTS{alertname="BarqueMasterDiskFull",alertstate="firing",severity="critical",installation="a"}
             value: 1
 
+  - name: BarqueBlobsDegraded
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="blobs_degraded"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueBlobsDegraded",alertstate="firing"}
+        eval_time: 39m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueBlobsDegraded",alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueBlobsDegraded",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueBlobStoreNearlyFull
+    interval: 1m
+    input_series:
+      - series: barque_blobs_used_bytes{job="barque-master",instance="m1",installation="a"}
+        values: 80x29 91x60
+      - series: barque_blobs_available_bytes{job="barque-master",instance="m1",installation="a"}
+        values: 20x29 9x60
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueBlobStoreNearlyFull",alertstate="firing"}
+        eval_time: 39m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueBlobStoreNearlyFull",alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueBlobStoreNearlyFull",alertstate="firing",severity="warning",job="barque-master",instance="m1",installation="a"}
+            value: 1
+
   - name: BarqueBackupFailed
     interval: 1m
     input_series:

@@ -54,6 +54,14 @@ async fn boto3_and_aws_cli_use_parameter_store() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("BEGIN KEY"), "{output:?}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn boto3_and_aws_cli_assume_roles() {
+    if need::python() {
+        let installation = Installation::start(Options::without_agents()).await;
+        script(&installation.file(), "sts.py", &[]);
+    }
+}
+
 /// Returns the value at a JSON pointer in a response.
 fn at(response: &Value, pointer: &str) -> Value {
     response.pointer(pointer).unwrap_or_else(|| panic!("no {pointer} in {response}")).clone()

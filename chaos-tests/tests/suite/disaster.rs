@@ -4,6 +4,7 @@ use barque_proto::control::v1::{RegisterTaskDefinitionRequest, WatchRequest};
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{self, failure, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::runbook::Operator;
@@ -156,6 +157,7 @@ async fn restores_old_backup_under_running_agents() {
     if let Some(ssm) = ssm {
         ssm(&["put-parameter", "--type", "SecureString", "--value", "from-backup"]);
     }
+    let (access_key_id, secret_access_key) = crate::users::create_user(inst, "ann", "ecs:ListClusters");
     let dry_run = operator.follow("Create and verify a backup");
     let listed = json(inst, &["backup", "ls"]);
     let backup_name = listed["backups"][0]["name"].as_str().unwrap();
@@ -206,6 +208,9 @@ async fn restores_old_backup_under_running_agents() {
     if let Some(ssm) = ssm {
         let parameter = ssm(&["get-parameter", "--with-decryption"]);
         assert!(parameter.contains("from-backup"), "the restored CA should decrypt secrets: {parameter}");
+        let ann = DevFile { access_key_id, secret_access_key, ..inst.file() };
+        let clusters = output_text(&aws_raw(&ann, &ann.aws, &["ecs", "list-clusters"]));
+        assert!(clusters.contains("clusterArns"), "the restored user should keep its key: {clusters}");
     }
     assert_cursor_expired(&Api::first(inst), before.applied_index).await;
 }

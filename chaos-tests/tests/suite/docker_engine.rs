@@ -66,7 +66,7 @@ async fn tasks_use_docker_extensions_and_time_out_on_hung_daemon() {
         ("ECS_ENGINE_TASK_CLEANUP_WAIT_DURATION", "1s".into()),
         ("ECS_IMAGE_PULL_TIMEOUT", "8s".into()),
     ]);
-    let settings = Settings { tables: GPUS, environment, credentials_from_masters: true };
+    let settings = Settings { tables: GPUS, environment };
     let _agent = Agent::join_with(&installation, INSTANCE_NAME, &settings);
 
     register(&api, idle(&installation, "idle")).await;
@@ -122,6 +122,7 @@ async fn check_volume_and_gpu(installation: &Installation, api: &Api, engine: &E
 
 /// Checks that a container receives new credentials before the old ones expire.
 async fn check_credential_renewal(installation: &Installation, api: &Api, faults: &Faults) {
+    workload::create_role(api, "web", &[]).await;
     let mut spec = idle(installation, "trusted");
     spec.task_role_arn = "arn:aws:iam::000000000000:role/web".into();
     register(api, spec).await;

@@ -92,6 +92,7 @@ async fn assert_documented_fields(runtime: Runtime) {
     let installation = Installation::start(Options { masters: 1, ..Options::new(runtime) }).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
+    workload::create_role(&api, "web", &[]).await;
     let mut tasks = Vec::new();
     for facts in TASKS {
         let family = facts.join("-");

@@ -34,6 +34,15 @@ fn put_environment(installation: &Installation, s3: &Server) {
     }
 }
 
+/// Creates the execution role, and restarts the agent with static credentials for it.
+async fn configure_role(installation: &Installation, api: &Api) {
+    workload::create_role(api, "talker", &[]).await;
+    let file = installation.data_dir().join("agents/agent-1.toml");
+    let roles = "\n[roles.'*']\naccess_key_id = 'id'\nsecret_access_key = 'secret'\n";
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + roles).unwrap();
+    processes::kill_now(installation.agent("agent-1").pid);
+}
+
 /// Runs a task that logs continuously and returns its ID.
 async fn run_logging_task(installation: &Installation, api: &Api, cloud_watch: &Server) -> String {
     let mut spec = workload::definition(&installation.image(), "talker", &["count", "FROM"]);
@@ -55,8 +64,11 @@ async fn run_logging_task(installation: &Installation, api: &Api, cloud_watch: &
     let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
     api.task_definitions().register_task_definition(register).await.unwrap();
     let request = RunTaskRequest { task_definition: "talker".into(), count: 1, ..RunTaskRequest::default() };
-    let launched = api.tasks().run_task(request).await.unwrap().into_inner();
-    workload::id(&launched.tasks[0])
+    wait::until("the restarted agent takes the task", TIMEOUT, async || {
+        let launched = api.tasks().run_task(request.clone()).await?.into_inner();
+        launched.tasks.first().map(workload::id).ok_or_else(|| anyhow::anyhow!("{:?}", launched.failures))
+    })
+    .await
 }
 
 async fn assert_lossless_delivery(runtime: Runtime) {
@@ -67,6 +79,7 @@ async fn assert_lossless_delivery(runtime: Runtime) {
     let installation = Installation::start(options).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
+    configure_role(&installation, &api).await;
     put_environment(&installation, &cloud_watch);
     let task = run_logging_task(&installation, &api, &cloud_watch).await;
     let stream = format!("talker/main/{task}");

@@ -47,6 +47,7 @@ async fn assert_task_environment(runtime: Runtime) {
     let installation = Installation::start(options).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
+    workload::create_role(&api, "web", &["ecs:ListTasks"]).await;
     let task = run(&installation, &api, "web", ROLE).await;
 
     let task_path = format!("{METADATA}/task");
@@ -70,7 +71,7 @@ async fn assert_task_environment(runtime: Runtime) {
     assert!(stats["networks"]["eth0"]["rx_packets"].is_u64(), "{stats}");
     let credentials = document(credentials);
     assert_eq!(credentials["RoleArn"], ROLE);
-    assert_eq!(credentials["AccessKeyId"], json!(installation.file().access_key_id));
+    assert!(credentials["AccessKeyId"].as_str().unwrap().starts_with("ASIA"), "{credentials}");
     assert!(rejected.contains("unable to get docker ID"), "{rejected}");
 
     // A task without a role has no credentials URI.

@@ -29,14 +29,17 @@ fn terraform(prefix: &Path, installation: &Installation, arguments: &[&str]) {
     assert!(output.status.success(), "terraform {arguments:?}: {}\n{stdout}{stderr}", output.status);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
-async fn plan_is_empty_after_apply_and_restart() {
+/// Applies two releases of the configuration in a directory of `chaos-tests`, restarts the masters and destroys it.
+/// The plan must be empty after each step.
+async fn assert_converges(directory: &str) {
     let Some(prefix) = need::terraform() else { return };
     let mut installation = Installation::start(Options::without_agents()).await;
-    fs::write(installation.scratch_dir().join("main.tf"), include_str!("../../terraform/main.tf")).unwrap();
-    let parameters = include_str!("../../terraform/parameters.tf");
-    fs::write(installation.scratch_dir().join("parameters.tf"), parameters).unwrap();
+    for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)).unwrap() {
+        let entry = entry.unwrap();
+        if entry.path().extension().is_some_and(|extension| extension == "tf") {
+            fs::copy(entry.path(), installation.scratch_dir().join(entry.file_name())).unwrap();
+        }
+    }
     let plugins = format!("-plugin-dir={}", prefix.join("plugins").display());
     terraform(&prefix, &installation, &["init", &plugins]);
 
@@ -49,4 +52,16 @@ async fn plan_is_empty_after_apply_and_restart() {
     installation.restart().await;
     terraform(&prefix, &installation, &["plan", "-detailed-exitcode", "-var=release=2"]);
     terraform(&prefix, &installation, &["destroy", "-auto-approve", "-var=release=2"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
+async fn plan_is_empty_after_apply_and_restart() {
+    assert_converges("terraform").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
+async fn stack_with_roles_secrets_and_a_repository_converges() {
+    assert_converges("terraform/stack").await;
 }

@@ -188,7 +188,13 @@ async fn finalize(installation: &Installation, old: &str, old_level: u32) {
         let rejected = ssm.call("PutParameter", parameter).await;
         assert!(rejected.status == 400 && rejected.body.to_string().contains("--finalize"), "{rejected:?}");
     }
+    let (id, secret) = crate::users::create_user(installation, "veteran", "ecs:ListClusters");
+    let veteran = Wire::new(&file, &file.aws).with_key(&id, &secret);
     let output = Operator::new(installation).follow("Finalize the upgrade");
+    // The user has migrated to IAM with its key and permissions.
+    assert!(text(installation, &["get", "iam:user"]).contains("veteran"));
+    assert_eq!(veteran.call("ListClusters", b"{}").await.status, 200);
+    assert_eq!(veteran.call("ListTasks", b"{}").await.error_type(), "AccessDeniedException");
     assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end())), "{output}");
     assert_eq!(ssm.call("PutParameter", parameter).await.status, 200);
     assert!(text(installation, &["get", "ssm:parameter"]).contains("release"));

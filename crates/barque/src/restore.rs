@@ -4,12 +4,13 @@ use crate::error::{Error, at};
 use crate::install::{HostOptions, MasterService, PREVIOUS_PREFIX};
 use crate::owner::{self, Owner};
 use crate::recover::{describe, finish, print};
-use crate::server::{OfMaster, ServerConfig, encryption};
+use crate::server::{OfMaster, ServerConfig, blobs, encryption};
 use crate::{authority, logging, secret};
-use barque_backup::{Backup, BackupError, Store};
+use barque_backup::{Backup, BackupError, S3, Store};
 use barque_identity::CertificateAuthority;
 use barque_proto::backup::v1::BackupHeader;
 use barque_replica::StateCopy;
+use barque_seal::Sealer;
 use clap::Args;
 use std::fs;
 use std::io;
@@ -43,6 +44,9 @@ pub(crate) struct RestoreOptions {
     /// Stop this host's master, and move its data to a subdirectory of the data directory
     #[arg(long)]
     force: bool,
+    /// Restore only the state, without the image layers and other blobs
+    #[arg(long)]
+    without_blobs: bool,
     /// Read and validate the backup, but change nothing
     #[arg(long)]
     dry_run: bool,
@@ -77,7 +81,7 @@ async fn restore(
         Err(error) if !options.dry_run && !options.force => return Err(error.into()),
         empty_check => empty_check,
     };
-    let (name, bytes) = read(config, options.backup.as_deref()).await?;
+    let (store, name, bytes) = read(config, options.backup.as_deref()).await?;
     let secret = read_secret(config, options.key_file.as_deref())?;
     let Backup { header, state } = open(bytes, &secret).map_err(|error| format!("{name}: {error}"))?;
     let contents = state.contents();
@@ -112,10 +116,39 @@ async fn restore(
     }
     let cluster_id = {
         let _owner = owner.map(Owner::impersonate).transpose()?;
+        let created = async {
+            let sealer = encryption::open(&config.encryption, &config.data_dir, true).await?;
+            if let Some(store) = store.filter(|_| !options.without_blobs) {
+                restore_blobs(config, &store, &name, &secret, sealer.clone()).await?;
+            }
+            create_cluster(config, header, state, sealer).await
+        };
         // After a failure, the next attempt must find the directory empty.
-        create_cluster(config, header, state).await.inspect_err(|_| drop(clear(&config.data_dir)))?
+        created.await.inspect_err(|_| drop(clear(&config.data_dir)))?
     };
     finish(service, &cluster_id, &config.name).await
+}
+
+/// Restores the blobs that were copied with the backup `name`, and reports the result.
+async fn restore_blobs(
+    config: &ServerConfig,
+    store: &Store,
+    name: &str,
+    secret: &[u8],
+    sealer: Sealer,
+) -> Result<(), Error> {
+    let name = name.rsplit('/').next().unwrap_or(name);
+    let restored = barque_blobs::restore(store, name, secret, blobs::disk(config, sealer)).await;
+    let restored = restored.map_err(|error| format!("{error}; --without-blobs restores only the state"))?;
+    let Some(restored) = restored else { return Ok(()) };
+    print(&format!("Restored {} blobs", restored.objects))?;
+    if restored.lost > 0 {
+        print(&format!(
+            "The copies of {} blobs are missing or damaged: push their images again",
+            restored.lost
+        ))?;
+    }
+    Ok(())
 }
 
 /// Creates a cluster from the backup in the empty data directory.
@@ -123,8 +156,8 @@ async fn create_cluster(
     config: &ServerConfig,
     header: BackupHeader,
     state: StateCopy,
+    sealer: Sealer,
 ) -> Result<String, Error> {
-    let sealer = encryption::open(&config.encryption, &config.data_dir, true).await?;
     let mut former_cluster_ids = header.former_cluster_ids;
     // Also records the cluster ID derived from the configuration, which may match no earlier cluster.
     for id in [header.cluster_id, config.cluster_id()] {
@@ -167,8 +200,12 @@ fn check_empty(data_dir: &Path) -> Result<(), DataDirError> {
     }
 }
 
-/// Returns the name and the contents of the selected backup.
-async fn read(config: &ServerConfig, backup: Option<&str>) -> Result<(String, Vec<u8>), Error> {
+/// Returns the location, the name and the contents of the selected backup. A file has a location only if blobs are
+/// stored next to it.
+async fn read(
+    config: &ServerConfig,
+    backup: Option<&str>,
+) -> Result<(Option<Store>, String, Vec<u8>), Error> {
     let (store, name) = match (backup, &config.backup) {
         (Some(location), configured) if location.starts_with("s3://") || Path::new(location).is_dir() => {
             let s3 = configured.as_ref().map(|configured| configured.s3()).unwrap_or_default();
@@ -178,14 +215,18 @@ async fn read(config: &ServerConfig, backup: Option<&str>) -> Result<(String, Ve
         (Some(file), configured)
             if configured.is_none() || file.contains('/') || Path::new(file).exists() =>
         {
-            return Ok((file.to_owned(), fs::read(file).map_err(at(Path::new(file)))?));
+            let bytes = fs::read(file).map_err(at(Path::new(file)))?;
+            let directory = std::path::absolute(file)?.with_file_name("");
+            let open = || Store::open(&directory.to_string_lossy(), &S3::default());
+            return Ok((directory.join("blobs").is_dir().then(open).transpose()?, file.to_owned(), bytes));
         }
         (name, Some(configured)) => (configured.store()?, name),
         (_, None) => {
             return Err("specify a backup file, directory or bucket: no [backup] table is configured".into());
         }
     };
-    Ok(store.get(name).await?)
+    let (name, bytes) = store.get(name).await?;
+    Ok((Some(store), name, bytes))
 }
 
 fn read_secret(config: &ServerConfig, key_file: Option<&Path>) -> Result<Vec<u8>, Error> {

@@ -4,6 +4,7 @@ mod administrator;
 mod background;
 mod backup;
 mod binary;
+pub(crate) mod blobs;
 mod config;
 mod config_file;
 pub(crate) mod encryption;
@@ -39,6 +40,7 @@ use barque_operations::Operations;
 use barque_replica::{Replica, ReplicaConfig};
 use barque_seal::Sealer;
 use binary::InstalledBinary;
+use blobs::BlobStores;
 use clap::Args;
 use leader_tasks::LeaderTasks;
 use ports::Ports;
@@ -174,31 +176,34 @@ async fn serve(
     // the other masters, so that two that start together do not wait for each other.
     let ports = Ports::bind(&config).await?;
     let cluster_id = current_cluster_id(&config.data_dir, &configured)?;
-    let replica = start(&config, &cluster_id, &security, key).await?;
+    let replica = start(&config, &cluster_id, &security, key.clone()).await?;
+    let blobs = BlobStores::open(&config, &replica, &security, key).await?;
     revocations::apply(&replica, &security);
     replica.consensus().serve(ports.raft)?;
     let is_new =
         !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
     let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
     let leading = LeaderTasks::start(&config, &replica)?;
-    let (backups, backup_scheduler) = backup::prepare(&config, &replica, &cluster_id, authority.as_ref())?;
+    let (backups, backup_scheduler) =
+        backup::prepare(&config, &replica, &blobs, &cluster_id, authority.as_ref())?;
     let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()))
         .with_backups(backups)
         .with_binary(Arc::new(binary))
         .with_sealer(sealer)
         .with_healthy_after(config.healthy_after_s)
         .with_rate_limits(config.rate_limits());
+    let operations = barque_services::install(blobs.install(operations));
     let has_key = administrator.is_some();
-    let credentials = UserKeys::new(operations.clone(), administrator);
-    let gateway =
-        Gateway::new(operations.clone(), barque_services::all(), Arc::new(credentials), Limits::default());
+    let gateway = gateway(&operations, UserKeys::new(operations.clone(), administrator));
     let node = NodeIdentity { cluster_id, version: env!("CARGO_PKG_VERSION").into() };
-    let grpc = routes(&operations, node, &dispatcher, authority, &gateway);
+    let grpc =
+        routes(&operations, node, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 
     let listeners_stop = stop.child_token();
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
-    let metrics = metrics::start(&config, &operations, &dispatcher, &security, aws_certificate.clone());
+    let metrics =
+        metrics::start(&config, &operations, &dispatcher, &blobs, &security, aws_certificate.clone());
     let monitoring = monitoring::router(&operations, metrics);
     let aws =
         tokio::spawn(serve_with_monitoring(gateway, monitoring, ports.aws, acceptor, listeners_stop.clone()));
@@ -214,6 +219,8 @@ async fn serve(
         never = security::reload_files(&config, &security, aws_certificate.as_deref(), replica.alarms()) => match never {},
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
         never = monitor_replica(&config, &security, &replica) => match never {},
+        never = barque_services::run_workers(&operations) => match never {},
+        never = blobs.run() => match never {},
         never = backup::run_scheduler(backup_scheduler) => match never {},
     };
     background::flush_audit_trail(&operations).await;
@@ -224,6 +231,11 @@ async fn serve(
     dispatcher.shutdown().await;
     drain(aws, grpc).await?;
     exit.map_err(|reason| format!("the master halted: {reason}").into())
+}
+
+fn gateway(operations: &Operations, credentials: UserKeys) -> Gateway {
+    Gateway::new(operations.clone(), barque_services::all(), Arc::new(credentials), Limits::default())
+        .with_routes(barque_services::routes(operations))
 }
 
 /// Runs the loops that follow this master's membership and health.
@@ -267,6 +279,7 @@ fn start_dispatcher(
         .with_heartbeat_timeout(std::time::Duration::from_millis(config.lost_after_ms));
     dispatcher.security = security.clone();
     dispatcher.last_update = last_update;
+    dispatcher.registry_address = config.registry_address();
     Dispatcher::start(dispatcher, replica.clone())
 }
 
@@ -301,11 +314,16 @@ fn routes(
     authority: Option<Arc<CertificateAuthority>>,
     gateway: &Gateway,
 ) -> Routes {
-    let mut routes = barque_control::routes(operations.clone(), node, barque_services::catalog())
-        .add_service(dispatcher.agent_service())
-        .add_service(dispatcher.name_service())
-        .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
-        .add_service(dispatcher.peer_service());
+    let mut routes = barque_control::routes(
+        operations.clone(),
+        node,
+        barque_services::catalog(),
+        barque_services::shared(),
+    )
+    .add_service(dispatcher.agent_service())
+    .add_service(dispatcher.name_service())
+    .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
+    .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {
         routes = routes
             .add_service(CertificateIssuer::service(authority, background::join_auditor(operations.clone())));

@@ -22,8 +22,10 @@ mod plan;
 mod policy;
 mod port_forward;
 mod revocation;
+mod role;
 mod run;
 mod scope;
+mod secret;
 mod security_group;
 mod service;
 mod setting;
@@ -106,12 +108,18 @@ pub enum Command {
     /// Manage images on instances
     #[command(subcommand)]
     Image(image::Image),
+    /// Manage secrets, which tasks receive as environment variables
+    #[command(subcommand)]
+    Secret(secret::Secret),
     /// Manage users, who sign requests to the AWS endpoint and have policies
     #[command(subcommand)]
     User(user::User),
     /// Manage the access keys of users
     #[command(subcommand)]
     Key(key::Key),
+    /// Manage IAM roles, which give tasks and instances their permissions
+    #[command(subcommand)]
+    Role(role::Role),
     /// Manage IAM policies
     #[command(subcommand)]
     Policy(policy::Policy),
@@ -163,9 +171,11 @@ impl Command {
             Self::Exec(command) => command.run().await,
             Self::Cp(command) => command.run().await.map(success),
             Self::PortForward(command) => command.run().await.map(success),
+            Self::Secret(command) => command.run().await.map(success),
             Self::Image(command) => command.run().await,
             Self::User(command) => command.run().await.map(success),
             Self::Key(command) => command.run().await.map(success),
+            Self::Role(command) => command.run().await.map(success),
             Self::Policy(command) => command.run().await.map(success),
             Self::Audit(command) => command.run().await.map(success),
             Self::Backup(command) => command.run().await.map(success),

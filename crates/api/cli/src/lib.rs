@@ -24,6 +24,7 @@ pub mod context;
 mod discovery;
 mod error;
 mod file;
+mod invoke;
 mod output;
 mod selection;
 mod terminal;

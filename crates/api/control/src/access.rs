@@ -61,6 +61,12 @@ const CALLS: &[(&str, &[Rule])] = &[
             Rule::changes("ecs:DeleteAttributes", &[INSTANCE]).in_cluster().if_present("remove"),
         ],
     ),
+    // `iam:PassRole` is checked when the change is proposed.
+    ("Instances/SetInstanceProfile", &[Rule::changes("barque:SetInstanceProfile", &[INSTANCE]).in_cluster()]),
+    (
+        "Instances/GetInstanceProfile",
+        &[Rule::reads("ecs:DescribeContainerInstances", &[INSTANCE]).in_cluster()],
+    ),
     ("Instances/LoadImage", &[Rule::changes("barque:LoadImage", &[INSTANCE]).in_cluster()]),
     ("Instances/PullImage", &[Rule::changes("barque:PullImage", &[INSTANCE]).in_cluster()]),
     ("Machines/RunCommand", &[Rule::changes("barque:RunCommand", &[INSTANCE]).in_cluster()]),

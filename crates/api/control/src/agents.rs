@@ -1,17 +1,27 @@
 //! RPCs that agents make on behalf of their own tasks.
 
-use barque_identity::{Caller as TlsCaller, Peer};
-use barque_model::{InstanceId, Invalid, Task, TaskId};
+mod limiter;
+mod reference;
+mod secrets;
+
+pub(crate) use limiter::TaskLimiter;
+pub use reference::Reference as SecretReference;
+
+use barque_identity::{Caller as TlsCaller, Identity, Peer};
+use barque_model::{InstanceId, Invalid, Task, TaskDefinition, TaskId};
 use barque_model_codec::ToProto;
 use barque_operations::task_protection::protected_until;
 use barque_operations::{Caller, Consistency, Described, ErrorKind, OperationError};
 use barque_proto::agent::v1::task_service_server::TaskService;
 use barque_proto::agent::v1::{
-    GetRoleCredentialsRequest, GetRoleCredentialsResponse, GetTaskTagsRequest, GetTaskTagsResponse,
+    GetRegistryLoginRequest, GetRegistryLoginResponse, GetRoleCredentialsRequest, GetRoleCredentialsResponse,
+    GetTaskSecretsRequest, GetTaskSecretsResponse, GetTaskTagsRequest, GetTaskTagsResponse,
     ProtectTaskRequest, ProtectTaskResponse,
 };
+use std::net::IpAddr;
 use std::sync::Arc;
-use tonic::{Extensions, Request, Response, Status};
+use std::time::Instant;
+use tonic::{Code, Extensions, Request, Response, Status};
 
 use crate::call::Api;
 use crate::error::status;
@@ -49,11 +59,11 @@ impl TaskService for Api {
         &self,
         request: Request<GetRoleCredentialsRequest>,
     ) -> Result<Response<GetRoleCredentialsResponse>, Status> {
-        check_agent_identity(request.extensions(), &request.get_ref().instance)?;
-        let GetRoleCredentialsRequest { instance, task } = request.into_inner();
-        // `task_on` performs the linearizable read.
+        let GetRoleCredentialsRequest { instance, task } = request.get_ref();
+        // `live_task` performs the linearizable read.
         self.read(true, async {
-            let task = self.task_on(&instance, &task).await?;
+            let task =
+                self.live_task(request.extensions(), "barque:GetRoleCredentials", instance, task).await?;
             let credentials = self.operations.role_credentials(&task).map_err(status)?;
             Ok(GetRoleCredentialsResponse {
                 role_arn: credentials.role_arn,
@@ -62,6 +72,34 @@ impl TaskService for Api {
                 session_token: credentials.session_token,
                 expires_at_ms: credentials.expires_at.0,
             })
+        })
+        .await
+    }
+
+    async fn get_task_secrets(
+        &self,
+        request: Request<GetTaskSecretsRequest>,
+    ) -> Result<Response<GetTaskSecretsResponse>, Status> {
+        let (extensions, GetTaskSecretsRequest { instance, task }) =
+            (request.extensions(), request.get_ref());
+        self.read(true, async {
+            let task = self.live_task(extensions, "barque:GetTaskSecrets", instance, task).await?;
+            let definition = self.admit_delivery(&task)?;
+            self.task_secrets(&task, &definition.spec, source(extensions)).await
+        })
+        .await
+    }
+
+    async fn get_registry_login(
+        &self,
+        request: Request<GetRegistryLoginRequest>,
+    ) -> Result<Response<GetRegistryLoginResponse>, Status> {
+        let (extensions, GetRegistryLoginRequest { instance, task }) =
+            (request.extensions(), request.get_ref());
+        self.read(true, async {
+            let task = self.live_task(extensions, "barque:GetRegistryLogin", instance, task).await?;
+            let definition = self.admit_delivery(&task)?;
+            self.registry_login(&task, &definition.spec, source(extensions)).await
         })
         .await
     }
@@ -88,6 +126,45 @@ impl TaskService for Api {
 }
 
 impl Api {
+    /// Returns a task that is placed on the caller's instance and has not stopped. Any other request is recorded
+    /// in the audit trail under `action`.
+    async fn live_task(
+        &self,
+        extensions: &Extensions,
+        action: &str,
+        instance: &str,
+        task: &str,
+    ) -> Result<Arc<Task>, Status> {
+        let found = async {
+            check_agent_identity(extensions, instance)?;
+            let task = Some(self.task_on(instance, task).await?).filter(|task| !task.is_stopped());
+            task.ok_or_else(|| {
+                status(OperationError::new(ErrorKind::ResourceNotFound, "The task has stopped."))
+            })
+        };
+        found.await.inspect_err(|error| {
+            if matches!(error.code(), Code::PermissionDenied | Code::NotFound) {
+                let caller = identity(extensions).map(ToString::to_string).unwrap_or_default();
+                self.operations.audit_non_principal_call(
+                    &caller,
+                    source(extensions),
+                    action,
+                    "AccessDeniedException",
+                );
+            }
+        })
+    }
+
+    /// Charges a request to the task's rate limit, and returns its definition.
+    fn admit_delivery(&self, task: &Task) -> Result<Arc<TaskDefinition>, Status> {
+        if !self.deliveries.take(task.id, Instant::now()) {
+            return Err(status(OperationError::new(ErrorKind::Throttled, "Rate exceeded")));
+        }
+        let definition =
+            self.operations.replica().with_state(|state| state.task_definition(&task.definition).cloned());
+        definition.ok_or_else(|| Status::not_found("The task's definition no longer exists."))
+    }
+
     /// Returns the task if it is placed on this instance.
     async fn task_on(&self, instance: &str, task: &str) -> Result<Arc<Task>, Status> {
         let invalid = |error: Invalid| status(OperationError::invalid(error.to_string()));
@@ -106,10 +183,19 @@ impl Api {
 /// Checks that an authenticated caller is this instance's agent. Passes if the listener does not authenticate
 /// callers.
 fn check_agent_identity(extensions: &Extensions, instance: &str) -> Result<(), Status> {
-    if let Some(TlsCaller::Authenticated(identity)) = extensions.get::<Peer>().map(|peer| &peer.caller)
+    if let Some(identity) = identity(extensions)
         && identity.name() != instance
     {
         return Err(Status::permission_denied(format!("{identity} is not the agent of instance {instance}")));
     }
     Ok(())
+}
+
+fn identity(extensions: &Extensions) -> Option<&Identity> {
+    let TlsCaller::Authenticated(identity) = &extensions.get::<Peer>()?.caller else { return None };
+    Some(identity)
+}
+
+fn source(extensions: &Extensions) -> Option<IpAddr> {
+    Some(extensions.get::<Peer>()?.address?.ip())
 }

@@ -8,11 +8,12 @@ use std::time::Duration;
 use barque_model_codec::batch;
 use barque_operations::access::Principal;
 use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged};
-use barque_service_kit::Catalog;
+use barque_service_kit::{Catalog, Services};
 use prost::Message;
 use tonic::{Response, Status};
 
 use crate::NodeIdentity;
+use crate::agents::TaskLimiter;
 use crate::error::{INDEX_KEY, status};
 use crate::quota::{Permit, Quota};
 
@@ -43,6 +44,8 @@ pub(crate) struct Api {
     pub(crate) operations: Operations,
     pub(crate) node: Arc<NodeIdentity>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) services: Services,
+    pub(crate) deliveries: Arc<TaskLimiter>,
     caller: Arc<Caller>,
     calls: Quota,
     streams: Quota,
@@ -50,10 +53,17 @@ pub(crate) struct Api {
 
 impl Api {
     /// Creates an API that acts as the root user until a caller is set.
-    pub(crate) fn new(operations: Operations, node: NodeIdentity, catalog: Catalog) -> Self {
+    pub(crate) fn new(
+        operations: Operations,
+        node: NodeIdentity,
+        catalog: Catalog,
+        services: Services,
+    ) -> Self {
         Self {
             node: Arc::new(node),
             catalog: Arc::new(catalog),
+            services,
+            deliveries: Arc::default(),
             caller: Arc::new(Caller { principal: operations.root_principal() }),
             operations,
             calls: Quota::new(CALLS_MAX),
@@ -63,7 +73,7 @@ impl Api {
 
     /// Returns a copy that acts as `principal`.
     pub(crate) fn with_principal(&self, principal: &Principal) -> Self {
-        let arn = principal.arn(self.operations.scope());
+        let (arn, _) = self.operations.identify(principal);
         Self { caller: Arc::new(Caller { principal: arn }), ..self.clone() }
     }
 

@@ -23,6 +23,28 @@ pub(crate) fn status(error: OperationError) -> Status {
     Status::with_metadata(code, error.message, metadata)
 }
 
+/// Converts the error of an AWS operation to a status, with its error code in the metadata.
+pub(crate) fn service_status(error: barque_service_kit::Error) -> Status {
+    let name = error.code.json_name();
+    let has = |words: &[&str]| words.iter().any(|word| name.contains(word));
+    let code = match error.code.json_status().as_u16() {
+        503 => Code::Unavailable,
+        500.. => Code::Internal,
+        _ if has(&["AccessDenied"]) => Code::PermissionDenied,
+        _ if has(&["NotFound", "NoSuch", "DoesNotExist"]) => Code::NotFound,
+        _ if has(&["Exists"]) => Code::AlreadyExists,
+        _ if has(&["Throttling", "LimitExceeded"]) => Code::ResourceExhausted,
+        _ if has(&["UnknownOperation"]) => Code::Unimplemented,
+        _ if has(&["Validation", "InvalidParameter", "InvalidInput", "Malformed", "Serialization"]) => {
+            Code::InvalidArgument
+        }
+        _ => Code::FailedPrecondition,
+    };
+    let mut metadata = MetadataMap::new();
+    metadata.insert(ERROR_KEY, MetadataValue::from_static(name));
+    Status::with_metadata(code, error.message, metadata)
+}
+
 /// Returns the status for a request that cannot be decoded.
 pub(crate) fn malformed(error: DecodeError) -> Status {
     status(OperationError::invalid(error.to_string()))

@@ -6,9 +6,10 @@ mod reauthorize;
 use std::convert::Infallible;
 use std::sync::LazyLock;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use barque_identity::{Caller, Peer, Role};
+use barque_model::Timestamp;
 use barque_operations::Consistency;
 use barque_operations::access::{Attempt, Effect, Principal, Requester, Rule};
 use barque_operations::call::Call;
@@ -36,6 +37,8 @@ use reauthorize::Grant;
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Size of the gRPC message prefix: a compression flag and a 4-byte length.
 const PREFIX_BYTES: usize = 5;
+/// The one RPC that the service kit's pipeline throttles, authorizes and audits, because its action is an input.
+const INVOKE_PATH: &str = "/barque.control.v1.Resources/Invoke";
 
 pub(crate) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(barque_proto::DESCRIPTORS)
@@ -122,7 +125,9 @@ fn authenticate(request: &Request<Body>) -> Result<Requester, Status> {
     let (principal, is_tls) = match peer.map(|peer| &peer.caller) {
         Some(Caller::Unchecked) => (Principal::Root, false),
         Some(Caller::Authenticated(identity)) if identity.role() == Role::Operator => {
-            (Principal::Operator(identity.name().to_owned()), true)
+            let issued_at = peer.and_then(|peer| peer.issued_at?.duration_since(UNIX_EPOCH).ok());
+            let issued_at = Timestamp(issued_at.unwrap_or_default().as_secs().saturating_mul(1000));
+            (Principal::Operator(identity.name().to_owned(), issued_at), true)
         }
         Some(Caller::Authenticated(_) | Caller::Expired(_) | Caller::Revoked(_) | Caller::Anonymous)
         | None => {
@@ -148,7 +153,17 @@ struct Admitted {
 /// Applies the rate limit and authorizes the call. The first message is always awaited here, under a timeout,
 /// but is decoded only if authorization or the audit trail needs it.
 async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Result<Admitted, Status> {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
+    if parts.uri.path() == INVOKE_PATH {
+        let ((_, body), principal) = (first_message(body).await?, requester.principal.clone());
+        parts.extensions.insert(requester);
+        return Ok(Admitted {
+            principal,
+            request: Request::from_parts(parts, body),
+            call: None,
+            grant: None,
+        });
+    }
     let path = parts.uri.path();
     let is_limited = api.operations.is_limited(&requester.principal);
     let rules = rules(path);
@@ -157,9 +172,7 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     }
     let action = rules.and_then(<[Rule]>::first).map_or(path, |rule| rule.action);
     let rate_check = api.operations.check_rate_limit(&requester.principal, action).map_err(status);
-    let first = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, peek(body)).await;
-    let (message, body) =
-        first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
+    let (message, body) = first_message(body).await?;
     let mutates = |rules: &[Rule]| rules.iter().any(|rule| rule.effect == Effect::Changes);
     let is_streaming = is_stream(path);
     let Some(rules) = rules.filter(|rules| is_limited || is_streaming || mutates(rules)) else {
@@ -192,6 +205,11 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     let (principal, operations) = (requester.principal.clone(), api.operations.clone());
     let grant = is_streaming.then(|| Grant { operations, requester, rules, input });
     Ok(Admitted { principal, request: Request::from_parts(parts, body), call: Some(call), grant })
+}
+
+async fn first_message(body: Body) -> Result<(Bytes, Body), Status> {
+    let first = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, peek(body)).await;
+    first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))?
 }
 
 /// Returns the first message of a call, and a body that replays the whole request.

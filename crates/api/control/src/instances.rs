@@ -5,8 +5,10 @@ use barque_operations::{Consistency, ErrorKind};
 use barque_proto::control::v1::instances_server::Instances;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, ChangeAttributesResponse, DeregisterInstanceRequest, DeregisterInstanceResponse,
-    GetInstanceRequest, GetInstanceResponse, ListInstancesRequest, ListInstancesResponse, LoadImageRequest,
-    LoadImageResponse, PullImageRequest, SetInstanceStatusRequest, SetInstanceStatusResponse,
+    GetInstanceProfileRequest, GetInstanceProfileResponse, GetInstanceRequest, GetInstanceResponse,
+    ListInstancesRequest, ListInstancesResponse, LoadImageRequest, LoadImageResponse, PullImageRequest,
+    SetInstanceProfileRequest, SetInstanceProfileResponse, SetInstanceStatusRequest,
+    SetInstanceStatusResponse,
 };
 use tonic::{Request, Response, Status, Streaming};
 
@@ -110,6 +112,35 @@ impl Instances for Api {
             }
             let updated = self.operations.get_instance(cluster, &instance, Consistency::Stale);
             Ok(ChangeAttributesResponse { instance: Some(view::instance(&updated.await.map_err(status)?)) })
+        })
+        .await
+    }
+
+    async fn set_instance_profile(
+        &self,
+        request: Request<SetInstanceProfileRequest>,
+    ) -> Result<Response<SetInstanceProfileResponse>, Status> {
+        let SetInstanceProfileRequest { cluster, instance, instance_profile } = request.into_inner();
+        self.change(async {
+            let (cluster, profile) = (non_empty(&cluster), non_empty(&instance_profile));
+            self.operations
+                .set_instance_profile(self.caller(), cluster, &instance, profile)
+                .await
+                .map_err(status)?;
+            Ok(SetInstanceProfileResponse {})
+        })
+        .await
+    }
+
+    async fn get_instance_profile(
+        &self,
+        request: Request<GetInstanceProfileRequest>,
+    ) -> Result<Response<GetInstanceProfileResponse>, Status> {
+        let GetInstanceProfileRequest { cluster, instance, stale } = request.into_inner();
+        self.read(stale, async {
+            let found = self.operations.instance_profile(non_empty(&cluster), &instance, Consistency::Stale);
+            let profile = found.await.map_err(status)?.unwrap_or_default();
+            Ok(GetInstanceProfileResponse { instance_profile: profile.name, role_arn: profile.role_arn })
         })
         .await
     }

@@ -27,6 +27,7 @@
 //!   `security_groups`, `masters`, `tags`, `account_settings`, `watches` with `past_events`.
 //! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), `backups`, `drills`
 //!   and `resources`.
+//! - `agents` serves agents on behalf of their tasks: credentials, secrets, registry logins and protection.
 //! - `guard` authorizes calls with the rules in `access`.
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
 //! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
@@ -73,6 +74,7 @@ mod view;
 mod watches;
 
 pub use access::mutating_action;
+pub use agents::SecretReference;
 pub use call::{CALL_TIMEOUT, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
 pub use error::{ERROR_KEY, INDEX_KEY};
 pub use telemetry::{REQUEST_ID_KEY, Telemetry, TelemetryLayer};
@@ -102,7 +104,7 @@ use barque_proto::control::v1::task_sets_server::TaskSetsServer;
 use barque_proto::control::v1::tasks_server::TasksServer;
 use barque_proto::control::v1::users_server::UsersServer;
 use barque_proto::control::v1::watches_server::WatchesServer;
-use barque_service_kit::Catalog;
+use barque_service_kit::{Catalog, Services};
 use tonic::service::Routes;
 
 use crate::call::Api;
@@ -118,11 +120,11 @@ pub struct NodeIdentity {
 }
 
 /// Returns all services of the native API, including server reflection and health checking, to be served over
-/// HTTP/2. `catalog` has the kinds that the `Resources` service shows.
+/// HTTP/2. `catalog` has the kinds that the `Resources` service shows, and `services` run its `Invoke` calls.
 #[must_use]
-pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog) -> Routes {
+pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog, services: Services) -> Routes {
     let health = health::service(operations.replica().clone());
-    let api = Api::new(operations, node, catalog);
+    let api = Api::new(operations, node, catalog, services);
     macro_rules! guarded {
         ($server:ident) => {
             Guard::new(api.clone(), |api| {

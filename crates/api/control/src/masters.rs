@@ -137,6 +137,7 @@ impl Api {
         let counts = overview.counts;
         GetStatusResponse {
             cluster_id: self.node.cluster_id.clone(),
+            registry_address: self.operations.registry_address().to_owned(),
             leader: overview.leader,
             term: overview.term,
             last_log_index: overview.last_log_index,

@@ -1,10 +1,11 @@
-//! Read-only access to the resource store. Secret values are never returned.
+//! Reads of the resource store, which never return secret values, and calls of AWS operations by name.
 
 use barque_model_codec::{ToProto, batch};
+use barque_operations::access::Requester;
 use barque_proto::control::v1::resources_server::Resources;
 use barque_proto::control::v1::{
-    GetResourceRequest, GetResourceResponse, ListResourceKindsRequest, ListResourceKindsResponse,
-    ListResourcesRequest, ListResourcesResponse, Resource, ResourceKind,
+    GetResourceRequest, GetResourceResponse, InvokeRequest, InvokeResponse, ListResourceKindsRequest,
+    ListResourceKindsResponse, ListResourcesRequest, ListResourcesResponse, Resource, ResourceKind,
 };
 use barque_proto::types::v1::{RowKey, RowReference};
 use barque_service_kit::StoreError;
@@ -12,7 +13,7 @@ use barque_state::store::{Key, OnDelete, Reference, Selector, Store, VersionedRo
 use tonic::{Request, Response, Status};
 
 use crate::call::{Api, RESPONSE_BYTES_MAX, page_size};
-use crate::error::status;
+use crate::error::{service_status, status};
 use crate::input::{invalid, non_empty};
 
 #[tonic::async_trait]
@@ -66,6 +67,20 @@ impl Resources for Api {
                 response.resources.push(resource);
             }
             Ok(response)
+        })
+        .await
+    }
+
+    async fn invoke(&self, request: Request<InvokeRequest>) -> Result<Response<InvokeResponse>, Status> {
+        let (_, mut extensions, InvokeRequest { action, input_json }) = request.into_parts();
+        let requester = extensions.remove::<Requester>();
+        let requester =
+            requester.ok_or_else(|| Status::unauthenticated("the caller is not authenticated"))?;
+        let input = serde_json::from_str(&input_json).ok().filter(serde_json::Value::is_object);
+        let input = input.ok_or_else(|| invalid("input_json: expected a JSON object".to_owned()))?;
+        self.change(async {
+            let output = self.services.invoke(&self.operations, &requester, &action, input).await;
+            Ok(InvokeResponse { output_json: output.map_err(service_status)?.to_string() })
         })
         .await
     }

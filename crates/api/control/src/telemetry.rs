@@ -16,7 +16,7 @@ use crate::guard::method;
 pub const REQUEST_ID_KEY: &str = "barque-request-id";
 
 /// Paths that are not part of the native API. The gateway records AWS calls itself.
-const IGNORED_PREFIXES: [&str; 4] = [AWS_PATH, "/grpc.", "/barque.agent.", "/barque.peer."];
+const IGNORED_PREFIXES: [&str; 5] = [AWS_PATH, "/grpc.", "/barque.agent.", "/barque.blobs.", "/barque.peer."];
 
 /// The outermost layer of the gRPC port, so that it also sees the calls that authorization rejects.
 #[derive(Debug, Clone, Copy)]

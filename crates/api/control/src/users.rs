@@ -1,7 +1,6 @@
-use barque_model::User;
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
-use barque_operations::access::Principal;
+use barque_operations::user_store::UserDetails;
 use barque_proto::control::v1::users_server::Users;
 use barque_proto::control::v1::{
     AccessKeyView, ChangeUserPoliciesRequest, ChangeUserPoliciesResponse, CreateAccessKeyRequest,
@@ -24,7 +23,7 @@ impl Users for Api {
         let CreateUserRequest { name, tags: input_tags } = request.into_inner();
         self.change(async {
             let created = self.operations.create_user(self.caller(), &name, tags(input_tags)?).await;
-            Ok(CreateUserResponse { user: Some(self.user_view(&*created.map_err(status)?)) })
+            Ok(CreateUserResponse { user: Some(user_view(created.map_err(status)?)) })
         })
         .await
     }
@@ -45,7 +44,7 @@ impl Users for Api {
         let GetUserRequest { name, stale } = request.into_inner();
         self.read(stale, async {
             let found = self.operations.get_user(&name, Consistency::Stale).await;
-            Ok(GetUserResponse { user: Some(self.user_view(&*found.map_err(status)?)) })
+            Ok(GetUserResponse { user: Some(user_view(found.map_err(status)?)) })
         })
         .await
     }
@@ -59,7 +58,7 @@ impl Users for Api {
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListUsersResponse {
-                users: paged.items.iter().map(|user| self.user_view(user)).collect(),
+                users: paged.items.into_iter().map(user_view).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )
@@ -73,7 +72,7 @@ impl Users for Api {
         let ChangeUserPoliciesRequest { user, attached, detached } = request.into_inner();
         self.change(async {
             let changed = self.operations.change_user_policies(self.caller(), &user, &attached, &detached);
-            Ok(ChangeUserPoliciesResponse { user: Some(self.user_view(&*changed.await.map_err(status)?)) })
+            Ok(ChangeUserPoliciesResponse { user: Some(user_view(changed.await.map_err(status)?)) })
         })
         .await
     }
@@ -116,23 +115,27 @@ impl Users for Api {
     }
 }
 
-impl Api {
-    /// Converts a user, omitting the secrets of its access keys.
-    fn user_view(&self, user: &User) -> UserView {
-        let keys = user.access_keys.iter().map(|key| AccessKeyView {
-            id: key.id.clone(),
-            is_active: key.is_active,
-            created_at_ms: key.created_at.0,
-        });
-        UserView {
-            name: user.name.to_string(),
-            arn: Principal::User(user.name.clone()).arn(self.operations.scope()),
-            id: user.id.clone(),
-            created_at_ms: user.created_at.0,
-            tags: user.tags.to_proto(),
-            policies: user.policies.iter().map(ToString::to_string).collect(),
-            is_limited: user.is_limited,
-            access_keys: keys.collect(),
-        }
+/// Converts a user, omitting the secrets of its access keys.
+fn user_view(details: UserDetails) -> UserView {
+    let UserDetails { user, arn, aws_managed_policies, inline_policies, groups, permissions_boundary } =
+        details;
+    let keys = user.access_keys.iter().map(|key| AccessKeyView {
+        id: key.id.clone(),
+        is_active: key.is_active,
+        created_at_ms: key.created_at.0,
+    });
+    UserView {
+        name: user.name.to_string(),
+        arn,
+        id: user.id.clone(),
+        created_at_ms: user.created_at.0,
+        tags: user.tags.to_proto(),
+        policies: user.policies.iter().map(ToString::to_string).collect(),
+        is_limited: user.is_limited,
+        access_keys: keys.collect(),
+        aws_managed_policies,
+        inline_policies,
+        groups,
+        permissions_boundary,
     }
 }

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 pub(crate) use barque_service_kit::Caller;
+use barque_service_kit::Origin;
 
 /// The length of every AWS secret access key. The signature library accepts no other.
 pub const SECRET_ACCESS_KEY_LENGTH: usize = 40;
@@ -40,7 +41,7 @@ pub struct AccessKey {
 pub(crate) struct Signer {
     /// The caller that the key authenticates.
     pub(crate) caller: Caller,
-    /// The access key ID.
+    /// The access key ID, which is empty for an unsigned request.
     pub(crate) access_key_id: String,
     /// The session token, for temporary credentials.
     pub(crate) session_token: Option<String>,
@@ -57,11 +58,19 @@ pub(crate) struct Signer {
 }
 
 impl Signer {
+    /// Describes the sender of an unsigned request.
+    pub(crate) fn anonymous(Origin { source, is_tls }: Origin) -> Self {
+        let principal = Principal::Anonymous(source);
+        let caller = Caller { account: String::new(), arn: String::new(), user_id: String::new(), principal };
+        let (access_key_id, host) = (String::new(), String::new());
+        Self { caller, access_key_id, session_token: None, host, is_tls, source, is_encrypted: is_tls }
+    }
+
     /// Returns the identity used for authorization.
     pub(crate) fn requester(&self) -> Requester {
         Requester {
             principal: self.caller.principal.clone(),
-            access_key_id: Some(self.access_key_id.clone()),
+            access_key_id: Some(self.access_key_id.clone()).filter(|id| !id.is_empty()),
             source: self.source,
             is_tls: self.is_encrypted,
         }
@@ -145,19 +154,14 @@ impl Credentials for UserKeys {
             return Ok(Some(key));
         }
         let found = self.operations.access_key_secret(access_key_id);
-        Ok(found.map(|(user, secret)| {
-            let (principal, scope) = (Principal::User(user.name.clone()), self.operations.scope());
-            let (account, arn) = (scope.account.clone(), principal.arn(scope));
-            AccessKey { secret, caller: Caller { account, arn, user_id: user.id.clone(), principal } }
+        Ok(found.map(|(user, secret)| AccessKey {
+            secret,
+            caller: Caller::new(&self.operations, Principal::User(user)),
         }))
     }
 
     fn find_session(&self, access_key_id: &str, session_token: &str) -> Option<AccessKey> {
         let (principal, secret) = self.operations.role_session(access_key_id, session_token)?;
-        let scope = self.operations.scope();
-        let (account, arn) = (scope.account.clone(), principal.arn(scope));
-        let session = arn.rsplit('/').next().unwrap_or_default();
-        let user_id = format!("{access_key_id}:{session}");
-        Some(AccessKey { secret, caller: Caller { account, arn, user_id, principal } })
+        Some(AccessKey { secret, caller: Caller::new(&self.operations, principal) })
     }
 }

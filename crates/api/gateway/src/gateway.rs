@@ -12,6 +12,7 @@ use std::time::SystemTime;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::handler::Handler as _;
 use axum::response::Response;
 use barque_identity::{CallerLimiter, ConnectionSlot, Peer};
 use barque_operations::Operations;
@@ -23,18 +24,19 @@ use tokio::sync::Semaphore;
 
 use crate::body;
 use crate::clock::Clock;
-use crate::credentials::Credentials;
+use crate::connection::{add_origin, origin};
+use crate::credentials::{Credentials, Signer};
 use crate::data_channel::{self, Sessions, Tickets};
 use crate::error::{ApiError, Code};
 use crate::limits::Limits;
 use crate::protocol::Protocol;
 use crate::service::ecs::Ecs;
 use crate::service::{KitService, Service, Services, built_in};
-use crate::sigv4;
+use crate::{query_string, sigv4};
 
 /// The AWS endpoint, which serves all services on one port.
 #[derive(Clone)]
-pub struct Gateway(Arc<Inner>);
+pub struct Gateway(Arc<Inner>, Router);
 
 struct Inner {
     services: Services,
@@ -97,16 +99,16 @@ impl Gateway {
         let services = Services::new(services);
         let slots = Semaphore::new(limits.concurrent_requests_max);
         let pending_bodies = CallerLimiter::new(limits.pending_bodies_max.0, limits.pending_bodies_max.1);
-        Self(Arc::new(Inner {
-            services,
-            sessions,
-            credentials,
-            region,
-            limits,
-            clock,
-            slots,
-            pending_bodies,
-        }))
+        let inner = Inner { services, sessions, credentials, region, limits, clock, slots, pending_bodies };
+        Self(Arc::new(inner), Router::new())
+    }
+
+    /// Adds routes that speak a protocol of their own, such as the image registry. They authenticate their
+    /// callers, and limit the size, duration and number of their requests. Each request has an
+    /// [`Origin`](barque_service_kit::Origin) among its extensions.
+    #[must_use]
+    pub fn with_routes(self, routes: Router) -> Self {
+        Self(self.0, self.1.merge(routes.layer(axum::middleware::map_request(add_origin))))
     }
 
     /// Returns the endpoint's limits.
@@ -118,7 +120,7 @@ impl Gateway {
     ///
     /// The router does not limit connections or header sizes. Serve it with [`crate::serve()`].
     pub fn router(&self) -> Router {
-        Router::new().fallback(handle_request).with_state(self.clone())
+        self.1.clone().fallback_service(handle_request.with_state(self.clone()))
     }
 
     /// Ends the terminal sessions, which outlive their requests.
@@ -136,16 +138,30 @@ impl Gateway {
         request: &mut ApiRequest,
     ) -> Result<http::Response<Bytes>, ApiError> {
         let Inner { services, credentials, region, clock, slots, .. } = self.0.as_ref();
-        let name = sigv4::scope(&parts.headers)?.service;
+        let scope = sigv4::scope(parts)?;
+        // Only awsQuery services have operations that accept unsigned requests.
+        if scope.is_none() && protocol != Some(Protocol::Query) {
+            return Err(missing_signature());
+        }
         let body = self.receive(parts, body).await?;
         let _slot = slots.try_acquire().map_err(|_| overloaded())?;
-        services.check_served(name, parts, &body)?;
-        let signer = sigv4::verify(parts, &body, region, name, credentials, clock()).await?;
-        if let Some(slot) = parts.extensions.get::<ConnectionSlot>() {
-            slot.mark_authenticated();
-        }
-        let (service, protocol, call) = services.route(name, protocol, parts, &body)?;
+        let input = query_string::input(protocol, parts, body.clone());
+        let (name, signer) = if let Some(scope) = &scope {
+            services.check_served(&scope.service, parts, &input)?;
+            let signer = sigv4::verify(parts, &body, scope, region, credentials, clock()).await?;
+            if let Some(slot) = parts.extensions.get::<ConnectionSlot>() {
+                slot.mark_authenticated();
+            }
+            (scope.service.as_str(), signer)
+        } else {
+            let name = services.accepting_unsigned(&input).ok_or_else(missing_signature)?;
+            (name, Signer::anonymous(origin(&parts.extensions)))
+        };
+        let (service, protocol, call) = services.route(name, protocol, parts, &input)?;
         let operation = call.operation;
+        if scope.is_none() && !service.accepts_unsigned(&operation) {
+            return Err(missing_signature());
+        }
         let input = call.input.into_document(service.schema(), &operation)?;
         request.set_operation(format!("{name}:{operation}"));
         let output = request.scope(service.call(&operation, input, signer)).await;
@@ -172,6 +188,10 @@ impl Gateway {
     }
 }
 
+fn missing_signature() -> ApiError {
+    ApiError::new(Code::MissingAuthenticationToken, "Missing Authentication Token")
+}
+
 fn overloaded() -> ApiError {
     ApiError::new(Code::Overloaded, "Too many concurrent requests. Try again in a moment.")
 }
@@ -183,7 +203,7 @@ async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Res
         return sessions.accept(request);
     }
     let (parts, body) = request.into_parts();
-    let protocol = Protocol::detect(&parts.headers);
+    let protocol = query_string::protocol(&parts);
     let mut request = ApiRequest::begin("aws", parts.headers.get("traceparent").map(HeaderValue::as_bytes));
     let id = request.id().to_string();
     let call = gateway.call(&parts, body, protocol, &mut request);

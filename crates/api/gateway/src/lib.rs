@@ -10,7 +10,7 @@
 //!
 //! # Invariants
 //! - Nothing in a request is trusted before its signature is verified, except the service name in its
-//!   credential scope.
+//!   credential scope. An unsigned request reaches only an operation that authenticates the sender by its input.
 //! - An oversized body is rejected before it is buffered, every message is bounded, and no input causes a
 //!   panic.
 //! - Every ECS operation is authorized before its input is validated. An operation without a rule is available
@@ -40,6 +40,7 @@ mod data_channel;
 mod error;
 mod gateway;
 mod limits;
+mod query_string;
 mod reference;
 mod request_id;
 mod serve;

@@ -3,7 +3,6 @@
 
 pub(crate) mod ecs;
 mod ssm;
-mod sts;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -21,6 +20,9 @@ use crate::error::{ApiError, Code};
 use crate::protocol::{Call, Protocol, operation_name, shorten};
 use crate::schema::Schema;
 
+/// Maximum size of an unsigned call, which is decoded before its sender is known.
+const UNSIGNED_BYTES_MAX: usize = 64 * 1024;
+
 /// An AWS service, or a part of one, which maps input documents to output documents.
 #[async_trait]
 pub(crate) trait Service: Send + Sync + 'static {
@@ -30,6 +32,11 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// Returns whether this part of the service implements an operation.
     fn implements(&self, _operation: &str) -> bool {
         true
+    }
+
+    /// Returns whether an operation authenticates the sender by its input, and needs no signature.
+    fn accepts_unsigned(&self, _operation: &str) -> bool {
+        false
     }
 
     /// Executes a call.
@@ -55,6 +62,10 @@ impl Service for KitService {
         self.service.support(operation).is_some()
     }
 
+    fn accepts_unsigned(&self, operation: &str) -> bool {
+        self.service.accepts_unsigned(operation)
+    }
+
     async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
         let request = Request { operation, caller: &signer.caller, requester: &signer.requester() };
         Ok(self.service.call(&self.operations, request, input).await?)
@@ -72,8 +83,8 @@ impl Service for KitService {
 /// caller, and returns whether it existed.
 pub(crate) fn built_in(
     end_session: impl Fn(&str, &Caller) -> bool + Send + Sync + 'static,
-) -> [kit::Service; 2] {
-    [sts::service(), ssm::service(end_session)]
+) -> [kit::Service; 1] {
+    [ssm::service(end_session)]
 }
 
 /// The services of an endpoint.
@@ -100,7 +111,18 @@ impl Services {
         )))
     }
 
-    /// Decodes an authenticated request and finds its service.
+    /// Returns the signing name of the service that accepts the awsQuery call `form` without a signature.
+    pub(crate) fn accepting_unsigned(&self, form: &[u8]) -> Option<&str> {
+        if form.len() > UNSIGNED_BYTES_MAX {
+            return None;
+        }
+        let operation =
+            std::str::from_utf8(form).ok()?.split('&').find_map(|pair| pair.strip_prefix("Action="))?;
+        let service = self.0.iter().find(|service| service.accepts_unsigned(operation))?;
+        Some(service.schema().signing_name())
+    }
+
+    /// Decodes a request and finds its service.
     pub(crate) fn route(
         &self,
         signing_name: &str,
@@ -117,7 +139,9 @@ impl Services {
         let speaks = |protocol: &Protocol| {
             self.signed_as(signing_name).any(|service| protocol.serves(service.schema()))
         };
-        let protocol = protocol.filter(|protocol| parts.method == Method::POST && speaks(protocol));
+        let has_method =
+            parts.method == Method::POST || parts.method == Method::GET && protocol == Some(Protocol::Query);
+        let protocol = protocol.filter(|protocol| has_method && speaks(protocol));
         let protocol = protocol.ok_or_else(|| unsupported("in this protocol"))?;
         let call = protocol.decode(&parts.headers, body)?;
         let api = call.api.as_deref().unwrap_or_default();

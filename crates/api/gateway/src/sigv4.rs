@@ -4,7 +4,8 @@
 //! credential scope to select the service, looks up the key, and maps failures to AWS's error names and
 //! messages.
 //!
-//! **Invariants:** Only the `Authorization` header is used; a signature in the query string is not accepted.
+//! **Invariants:** The signature is in the `Authorization` header or in the query string, never in both. It is
+//! valid for 15 minutes, which `X-Amz-Expires` can only shorten.
 //! `host` and every `x-amz-*` header must be signed, so that the operation cannot be swapped. The payload
 //! hash is computed from the received body and never read from a header, so an unsigned payload fails
 //! verification.
@@ -15,63 +16,81 @@ use std::str::FromStr as _;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use barque_identity::{Caller as TlsCaller, Peer};
+use barque_service_kit::Origin;
 use bytes::Bytes;
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use futures::FutureExt as _;
-use http::{HeaderMap, Request, header, request};
+use http::{Request, header, request};
+use scratchstack_aws_signature::auth::SigV4Authenticator;
+use scratchstack_aws_signature::canonical::CanonicalRequest;
 use scratchstack_aws_signature::{
     GetSigningKeyRequest, GetSigningKeyResponse, KSecretKey, SignatureError, SignatureOptions,
-    SignedHeaderRequirements, sigv4_validate_request,
+    SignedHeaderRequirements,
 };
 
-use crate::connection::OverTls;
+use crate::connection::origin;
 use crate::credentials::{Credentials, SECRET_ACCESS_KEY_LENGTH, Signer};
 use crate::error::{ApiError, Code};
+use crate::query_string::parameter;
+
+/// How far the time of a signature may differ from the clock.
+const VALIDITY: TimeDelta = TimeDelta::minutes(15);
+/// The services that have a global endpoint on AWS, for which clients sign with [`GLOBAL_REGION`].
+const GLOBAL_SERVICES: [&str; 2] = ["iam", "sts"];
+const GLOBAL_REGION: &str = "us-east-1";
 
 /// A request's credential scope, such as `AKID/20261123/us-east-1/ecs/aws4_request`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Scope<'a> {
-    pub(crate) access_key_id: &'a str,
-    pub(crate) region: &'a str,
-    pub(crate) service: &'a str,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Scope {
+    pub(crate) service: String,
+    access_key_id: String,
+    region: String,
+    /// The whole scope of a presigned request.
+    presigned: Option<String>,
 }
 
-/// Parses the credential scope without verifying it.
-pub(crate) fn scope(headers: &HeaderMap) -> Result<Scope<'_>, ApiError> {
-    let Some(authorization) = headers.get(header::AUTHORIZATION) else {
-        return Err(ApiError::new(Code::MissingAuthenticationToken, "Missing Authentication Token"));
+/// Parses the credential scope without verifying it. Returns `None` for an unsigned request.
+pub(crate) fn scope(parts: &request::Parts) -> Result<Option<Scope>, ApiError> {
+    let presigned = parameter(parts, "X-Amz-Credential").map(String::from);
+    let credential = match (parts.headers.get(header::AUTHORIZATION), &presigned) {
+        (None, None) => return Ok(None),
+        (None, Some(credential)) => credential,
+        (Some(_), Some(_)) => return Err(ApiError::new(Code::InvalidSignature, TWO_SIGNATURES)),
+        (Some(authorization), None) => authorization
+            .to_str()
+            .map_err(|_| incomplete("The Authorization header is not printable text."))?
+            .split([' ', ','])
+            .find_map(|part| part.trim().strip_prefix("Credential="))
+            .ok_or_else(|| incomplete("Authorization header requires 'Credential' parameter."))?,
     };
-    let incomplete = |message: &str| ApiError::new(Code::IncompleteSignature, message);
-    let text =
-        authorization.to_str().map_err(|_| incomplete("The Authorization header is not printable text."))?;
-    let credential = text
-        .split([' ', ','])
-        .find_map(|part| part.trim().strip_prefix("Credential="))
-        .ok_or_else(|| incomplete("Authorization header requires 'Credential' parameter."))?;
-    let parts: Vec<&str> = credential.split('/').collect();
-    let [access_key_id, _, region, service, _] = parts.as_slice() else {
+    let elements: Vec<String> = credential.split('/').take(6).map(String::from).collect();
+    let Ok([access_key_id, _, region, service, _]) = <[String; 5]>::try_from(elements) else {
         return Err(incomplete(
             "Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term.",
         ));
     };
-    Ok(Scope { access_key_id, region, service })
+    Ok(Some(Scope { service, access_key_id, region, presigned }))
 }
 
-/// Verifies a request's signature for `service` in `region` at time `now`, and returns the signer.
+/// Verifies a request's signature at time `now` for an endpoint that serves `region`, and returns the signer.
 pub(crate) async fn verify(
     parts: &request::Parts,
     body: &Bytes,
+    scope: &Scope,
     region: &str,
-    service: &str,
     credentials: &Arc<dyn Credentials>,
     now: SystemTime,
 ) -> Result<Signer, ApiError> {
-    let Scope { access_key_id: id, region: signed_region, .. } = scope(&parts.headers)?;
-    if signed_region != region {
-        return Err(wrong_region(signed_region, region));
+    let is_global = scope.region == GLOBAL_REGION && GLOBAL_SERVICES.contains(&scope.service.as_str());
+    if scope.region != region && !is_global {
+        return Err(wrong_region(&scope.region, region));
     }
-    let token = parts.headers.get(SESSION_TOKEN).map(|token| token.to_str().unwrap_or_default().to_owned());
+    let (id, head, now) = (&scope.access_key_id, signed_head(parts), to_datetime(now));
+    let header = |name| head.headers.get(name).map(|value| value.to_str().unwrap_or_default().to_owned());
+    let token = match scope.presigned {
+        Some(_) => parameter(parts, "X-Amz-Security-Token").map(String::from),
+        None => header(SESSION_TOKEN),
+    };
     let key = match &token {
         Some(token) => credentials.find_session(id, token),
         None => credentials.find(id).await.map_err(|error| {
@@ -81,25 +100,51 @@ pub(crate) async fn verify(
     };
     let caller = key.as_ref().map(|key| key.caller.clone());
     let session_token = token.clone();
-    let key = key.map(|key| Key { id: id.to_owned(), secret: key.secret, token });
+    let key = key.map(|key| Key { id: id.clone(), secret: key.secret, token });
     let mut signing_key = tower::service_fn(move |request| ready(signing_key(&request, key.as_ref())));
-    let (signed, now) = (signed_request(parts, body.clone()), to_datetime(now));
-    let header = |name| signed.headers().get(name).and_then(|value| value.to_str().ok());
-    let host = header(header::HOST.as_str()).unwrap_or_default().to_owned();
-    let peer = parts.extensions.get::<Peer>();
-    // Agents proxy their containers' requests over their own authenticated TLS connections.
-    let is_from_agent = peer.is_some_and(|peer| matches!(peer.caller, TlsCaller::Authenticated(_)));
-    let is_encrypted = is_from_agent || parts.extensions.get::<OverTls>().is_some();
-    let is_tls = is_encrypted || header("x-forwarded-proto") == Some("https");
-    let source = peer.and_then(|peer| peer.address).map(|address| address.ip());
-    let options = SignatureOptions::default();
+    let host = header(header::HOST.as_str()).unwrap_or_default();
+    let Origin { source, is_tls: is_encrypted } = origin(&parts.extensions);
+    let is_tls = is_encrypted || header("x-forwarded-proto").is_some_and(|scheme| scheme == "https");
+    let authenticator = authenticator(head, body.clone(), scope).map_err(to_api_error)?;
     // The library awaits only the key, which is already available, so its future completes on the first poll.
-    sigv4_validate_request(signed, region, service, &mut signing_key, now, &SIGNED_HEADERS, options)
+    authenticator
+        .validate_signature(&scope.region, &scope.service, now, VALIDITY, &mut signing_key)
         .now_or_never()
         .ok_or_else(|| ApiError::new(Code::Internal, "The signature could not be verified."))?
         .map_err(to_api_error)?;
+    check_expiry(parts, now - authenticator.request_timestamp())?;
     let caller = caller.ok_or_else(unknown_key)?;
-    Ok(Signer { caller, access_key_id: id.to_owned(), session_token, host, is_tls, source, is_encrypted })
+    Ok(Signer { caller, access_key_id: id.clone(), session_token, host, is_tls, source, is_encrypted })
+}
+
+fn authenticator(
+    head: request::Parts,
+    body: Bytes,
+    scope: &Scope,
+) -> Result<SigV4Authenticator, SignatureError> {
+    let (canonical, ..) = CanonicalRequest::from_request_parts(head, body, SignatureOptions::default())?;
+    let mut parameters = canonical.get_auth_parameters(&SIGNED_HEADERS)?;
+    // The library leaves the slashes of a scope in the query string percent-encoded.
+    if let Some(credential) = &scope.presigned {
+        parameters.builder.credential(credential.clone());
+    }
+    canonical.get_authenticator_from_auth_parameters(parameters)
+}
+
+/// Checks the age of a signature against `X-Amz-Expires`.
+fn check_expiry(parts: &request::Parts, age: TimeDelta) -> Result<(), ApiError> {
+    let Some(expires) = parameter(parts, "X-Amz-Expires") else { return Ok(()) };
+    let expires_s: u32 =
+        expires.parse().map_err(|_| incomplete("X-Amz-Expires must be a number of seconds."))?;
+    if age.num_seconds() <= i64::from(expires_s) {
+        return Ok(());
+    }
+    let message = format!("Signature expired: the request was valid for {expires_s} seconds.");
+    Err(ApiError::new(Code::InvalidSignature, message))
+}
+
+fn incomplete(message: &str) -> ApiError {
+    ApiError::new(Code::IncompleteSignature, message)
 }
 
 /// Requires all `x-amz-*` headers to be signed. The library itself requires `host`.
@@ -123,8 +168,8 @@ impl SignedHeaderRequirements for AwsHeaders {
 }
 
 /// Builds the request to verify. HTTP/2 carries the host only in the URI, so it is copied to a header.
-fn signed_request(parts: &request::Parts, body: Bytes) -> Request<Bytes> {
-    let mut request = Request::new(body);
+fn signed_head(parts: &request::Parts) -> request::Parts {
+    let mut request = Request::new(());
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = parts.uri.clone();
     *request.headers_mut() = parts.headers.clone();
@@ -132,7 +177,7 @@ fn signed_request(parts: &request::Parts, body: Bytes) -> Request<Bytes> {
     if let Some(host) = host.filter(|_| !parts.headers.contains_key(header::HOST)) {
         request.headers_mut().insert(header::HOST, host);
     }
-    request
+    request.into_parts().0
 }
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -175,16 +220,14 @@ fn signing_key(request: &GetSigningKeyRequest, key: Option<&Key>) -> Result<GetS
 /// Maximum length of a client's region in an error message.
 const REGION_BYTES_MAX: usize = 64;
 const SESSION_TOKEN: &str = "x-amz-security-token";
+const TWO_SIGNATURES: &str = "The request carries more than one signature.";
 const UNKNOWN_KEY: &str = "The security token included in the request is invalid.";
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the library's enum is non-exhaustive")]
-fn to_api_error(error: BoxError) -> ApiError {
+fn to_api_error(error: SignatureError) -> ApiError {
     let message = match error.to_string() {
-        message if message.is_empty() => "The request carries more than one signature.".to_owned(),
+        message if message.is_empty() => TWO_SIGNATURES.to_owned(),
         message => message,
-    };
-    let Some(error) = error.downcast_ref::<SignatureError>() else {
-        return ApiError::new(Code::Internal, "The signature could not be verified.");
     };
     let code = match error {
         SignatureError::MissingAuthenticationToken(_) => Code::MissingAuthenticationToken,

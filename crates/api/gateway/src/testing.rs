@@ -39,6 +39,10 @@ impl Service for Echo {
         &self.0
     }
 
+    fn accepts_unsigned(&self, operation: &str) -> bool {
+        operation == "AssumeRoleWithWebIdentity" && self.0.signing_name() == "sts"
+    }
+
     async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
         if operation == "Hang" {
             std::future::pending::<()>().await;
@@ -53,16 +57,25 @@ pub(crate) fn gateway(now: SystemTime, limits: Limits) -> Gateway {
         "signingName": "ecs", "version": "2014-11-13", "targetPrefix": ECS_TARGET, "protocols": ["json"],
         "operations": {}, "shapes": {},
     });
-    echo_gateway(&[&ecs.to_string(), include_str!("../model/sts.json")], now, limits)
+    let sts = json!({
+        "signingName": "sts", "version": "2011-06-15", "xmlNamespace": "sts", "protocols": ["query"],
+        "operations": {}, "shapes": {},
+    });
+    echo_gateway(&[&ecs.to_string(), &sts.to_string()], now, limits)
 }
 
 /// Creates a gateway with an [`Echo`] for each table.
 pub(crate) fn echo_gateway(tables: &[&str], now: SystemTime, limits: Limits) -> Gateway {
+    echo_gateway_in("us-east-1", tables, now, limits)
+}
+
+/// Creates a gateway for any region with an [`Echo`] for each table.
+pub(crate) fn echo_gateway_in(region: &str, tables: &[&str], now: SystemTime, limits: Limits) -> Gateway {
     let credentials = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
     let services =
         tables.iter().map(|table| Box::new(Echo(Schema::from_table(table).unwrap())) as _).collect();
     let clock = Arc::new(move || now);
-    Gateway::with_services(services, None, Arc::new(credentials), "us-east-1".to_owned(), limits, clock)
+    Gateway::with_services(services, None, Arc::new(credentials), region.to_owned(), limits, clock)
 }
 
 /// A request recorded from botocore.

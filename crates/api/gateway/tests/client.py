@@ -7,7 +7,6 @@ import botocore.session
 
 session = botocore.session.get_session()
 ecs = session.create_client("ecs")
-sts = session.create_client("sts")
 
 
 def waiter(name):
@@ -25,8 +24,6 @@ def assert_rejected(call, code, **arguments):
         return error
     raise AssertionError(f"{call} was not rejected with {code}")
 
-
-assert sts.get_caller_identity()["Account"] == "123456789012"
 
 for name in ["one", "two", "three"]:
     ecs.create_cluster(clusterName=name, tags=[{"key": "größe", "value": "ä / b"}])

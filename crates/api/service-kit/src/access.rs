@@ -17,7 +17,9 @@ pub struct Access {
     action: Option<&'static str>,
     pub(crate) resource: Option<String>,
     alias: Option<String>,
+    resource_policy: Option<String>,
     keys: BTreeMap<String, ConditionValue>,
+    shown_as: Option<String>,
     resource_tags: Vec<Tag>,
 }
 
@@ -34,10 +36,28 @@ impl Access {
         Self { alias: Some(arn), ..self }
     }
 
+    /// Adds the resource's own policy, as JSON. Its `Allow` can replace that of an identity-based policy, and its
+    /// `Deny` overrides any `Allow`.
+    #[must_use]
+    pub fn resource_policy(self, resource_policy: Option<String>) -> Self {
+        Self { resource_policy, ..self }
+    }
+
     /// Requires another action than the operation's, such as `iam:PassRole`.
     #[must_use]
     pub fn action(self, action: &'static str) -> Self {
         Self { action: Some(action), ..self }
+    }
+
+    /// Sets the ARN for denials and audit records, where the real ARN would reveal that the resource exists.
+    #[must_use]
+    pub fn shown_as(self, arn: String) -> Self {
+        Self { shown_as: Some(arn), ..self }
+    }
+
+    /// Returns the ARN for denials and audit records.
+    pub(crate) fn shown(&self) -> Option<String> {
+        self.shown_as.clone().or_else(|| self.resource.clone())
     }
 
     /// Adds a single-valued condition key.
@@ -77,12 +97,16 @@ impl Access {
 pub(crate) fn authorize(
     authorizer: &Authorizer<'_>,
     action: &str,
-    mut required: Vec<Access>,
+    required: Result<Vec<Access>, Error>,
 ) -> Result<(), Error> {
+    // For an unrestricted caller, the operation itself reports invalid input.
+    let mut required = if authorizer.is_restricted() { required? } else { required.unwrap_or_default() };
     if required.is_empty() {
         required.push(Access::default());
     }
-    for Access { action: other, resource, alias, mut keys, resource_tags } in required {
+    for Access { action: other, resource, alias, mut keys, resource_tags, resource_policy, shown_as } in
+        required
+    {
         let action = other.unwrap_or(action);
         for prefix in ["aws", action.split(':').next().unwrap_or_default()] {
             let key = |tag: &Tag| {
@@ -90,7 +114,12 @@ pub(crate) fn authorize(
             };
             keys.extend(resource_tags.iter().map(key));
         }
-        authorizer.check(action, resource, alias, keys).map_err(from_operation)?;
+        authorizer.check(action, resource.clone(), alias, keys, resource_policy).map_err(|mut error| {
+            if let Some((real, shown)) = resource.zip(shown_as) {
+                error.message = error.message.replace(&real, &shown);
+            }
+            from_operation(error)
+        })?;
     }
     Ok(())
 }

@@ -31,7 +31,9 @@ impl From<StoreError> for Error {
     }
 }
 
-pub(crate) fn from_operation(error: OperationError) -> Error {
+/// Converts the error of a method of `Operations`.
+#[must_use]
+pub fn from_operation(error: OperationError) -> Error {
     let codes = [
         (ErrorKind::AccessDenied, Code::AccessDenied),
         (ErrorKind::Throttled, Code::Throttled),

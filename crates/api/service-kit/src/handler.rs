@@ -1,7 +1,7 @@
 //! Erases the types of operations, so that the pipeline is compiled once instead of once per operation.
 
 use crate::access::Access;
-use crate::operation::{Action, Caller, Mutation, Query};
+use crate::operation::{Action, Caller, Context, Mutation, Query};
 use crate::transaction::Transaction;
 use crate::view::View;
 use barque_aws_protocol::reference::Support;
@@ -15,13 +15,14 @@ type Outcome = Result<Value, Error>;
 type AccessFn = Box<dyn Fn(&View<'_>) -> Result<Vec<Access>, Error> + Send + Sync>;
 type QueryFn = Box<dyn Fn(&View<'_>) -> Outcome + Send + Sync>;
 type MutationFn = Box<dyn Fn(&mut Transaction<'_>, &Caller) -> Outcome + Send + Sync>;
-type ActionFn = Box<dyn Fn(Caller) -> Pin<Box<dyn Future<Output = Outcome> + Send>> + Send + Sync>;
+type ActionFn = Box<dyn Fn(Context) -> Pin<Box<dyn Future<Output = Outcome> + Send>> + Send + Sync>;
 
 /// An implemented operation.
 pub(crate) struct Handler {
     pub(crate) support: Support,
     pub(crate) is_audited: bool,
     pub(crate) requires_permission: bool,
+    pub(crate) requires_signature: bool,
     /// Deserializes a validated document.
     pub(crate) bind: Box<dyn Fn(Value) -> Result<Bound, Error> + Send + Sync>,
 }
@@ -42,7 +43,7 @@ impl Handler {
     pub(crate) fn query<O: Query>() -> Self {
         let support = Support { fields: O::FIELDS, is_recorded_only: false };
         let run = |input: Arc<O::Input>| Run::Query(Box::new(move |view| encode::<O>(O::run(view, &input))));
-        Self { is_audited: false, ..Self::new::<O>(support, O::access, run) }
+        Self { is_audited: O::IS_AUDITED, ..Self::new::<O>(support, O::access, run) }
     }
 
     pub(crate) fn mutation<O: Mutation>() -> Self {
@@ -56,12 +57,17 @@ impl Handler {
         let (support, action) = (Support { fields: A::FIELDS, is_recorded_only: false }, Arc::new(action));
         let handler = Self::new::<O>(support, A::access, move |input| {
             let action = Arc::clone(&action);
-            Run::Action(Box::new(move |caller| {
+            Run::Action(Box::new(move |context| {
                 let (action, input) = (Arc::clone(&action), Arc::clone(&input));
-                Box::pin(async move { encode::<O>(action.run(&caller, &input).await) })
+                Box::pin(async move { encode::<O>(action.run(&context, &input).await) })
             }))
         });
-        Self { is_audited: A::IS_AUDITED, requires_permission: A::REQUIRES_PERMISSION, ..handler }
+        Self {
+            is_audited: A::IS_AUDITED,
+            requires_permission: A::REQUIRES_PERMISSION,
+            requires_signature: A::REQUIRES_SIGNATURE,
+            ..handler
+        }
     }
 
     fn new<O: Operation>(
@@ -76,7 +82,13 @@ impl Handler {
             let run = run(Arc::clone(&input));
             Ok(Bound { access: Box::new(move |view| access(view, &input)), run })
         };
-        Self { support, is_audited: true, requires_permission: true, bind: Box::new(bind) }
+        Self {
+            support,
+            is_audited: true,
+            requires_permission: true,
+            requires_signature: true,
+            bind: Box::new(bind),
+        }
     }
 }
 

@@ -24,7 +24,8 @@
 //! tagging and pagination for any kind.
 //!
 //! **Invariants**
-//! - A restricted caller is denied unless its policies allow every [`Access`] of the operation.
+//! - A restricted caller is denied unless its policies allow every [`Access`] of the operation. A `Deny` in a
+//!   resource's own policy also applies to unrestricted callers, except for the actions that manage that policy.
 //! - An input member that the operation does not list as supported is rejected by name.
 //! - An audit record contains the action and ARNs, and no other part of the input.
 //! - Transactions are serializable: every read becomes a condition of the commit.
@@ -42,6 +43,7 @@ pub mod tags;
 
 mod access;
 mod catalog;
+mod guard;
 mod handler;
 mod operation;
 mod page;
@@ -49,20 +51,23 @@ mod pipeline;
 mod resource;
 mod runner;
 mod service;
+mod services;
 mod store_error;
 mod transaction;
 mod view;
 
 pub use access::Access;
 pub use barque_aws_protocol::{Code, Error};
-pub use barque_store::{IndexEntry, Key, Reference, STORE_LEVEL, StoreRejection};
+pub use barque_store::{IAM_LEVEL, IndexEntry, Key, Reference, STORE_LEVEL, StoreRejection};
 pub use catalog::{Catalog, CatalogError, Kind};
-pub use operation::{Action, Caller, Mutation, Query};
+pub use guard::{Guard, Origin};
+pub use operation::{Action, Caller, Context, Mutation, Query};
 pub use page::Page;
 pub use pipeline::Request;
 pub use resource::{Resource, Sealed, Stored};
 pub use runner::{read, transact};
 pub use service::Service;
+pub use services::Services;
 pub use store_error::StoreError;
 pub use transaction::Transaction;
 pub use view::View;

@@ -9,7 +9,8 @@ use crate::transaction::Transaction;
 use crate::view::View;
 use barque_aws_protocol::Error;
 use barque_aws_protocol::shape::Operation;
-use barque_operations::access::Principal;
+use barque_operations::Operations;
+use barque_operations::access::{Principal, Requester};
 
 /// The authenticated sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,11 +25,34 @@ pub struct Caller {
     pub principal: Principal,
 }
 
+impl Caller {
+    /// Describes a principal, from the local state.
+    #[must_use]
+    pub fn new(operations: &Operations, principal: Principal) -> Self {
+        let (arn, user_id) = operations.identify(&principal);
+        Self { account: operations.scope().account.clone(), arn, user_id, principal }
+    }
+}
+
+/// The environment of an [`Action`].
+#[derive(Debug, Clone)]
+pub struct Context {
+    /// The master that serves the call, for [`read`](crate::read) and [`transact`](crate::transact).
+    pub operations: Operations,
+    /// The sender.
+    pub caller: Caller,
+    /// The sender's credentials and connection.
+    pub requester: Requester,
+}
+
 /// An operation that reads a linearizable snapshot.
 pub trait Query: Operation {
     /// The supported input fields, in the notation of [`barque_aws_protocol::validate::supported`]. A request
     /// that sets any other field is rejected.
     const FIELDS: &'static [&'static str];
+
+    /// Whether calls are recorded in the audit trail, as reads of secret values are.
+    const IS_AUDITED: bool = false;
 
     /// Returns the permissions that the call requires.
     ///
@@ -80,6 +104,10 @@ pub trait Action<O: Operation>: Send + Sync + 'static {
     /// Whether policies apply. If not, every authenticated caller may call the operation.
     const REQUIRES_PERMISSION: bool = true;
 
+    /// Whether requests need a signature. If not, the operation authenticates the sender by its input, and the
+    /// principal of an unsigned request is [`Principal::Anonymous`].
+    const REQUIRES_SIGNATURE: bool = true;
+
     /// Returns the permissions that the call requires. The default is the operation's action on `*`.
     ///
     /// # Errors
@@ -90,6 +118,9 @@ pub trait Action<O: Operation>: Send + Sync + 'static {
     }
 
     /// Runs the operation.
-    fn run(&self, caller: &Caller, input: &O::Input)
-    -> impl Future<Output = Result<O::Output, Error>> + Send;
+    fn run(
+        &self,
+        context: &Context,
+        input: &O::Input,
+    ) -> impl Future<Output = Result<O::Output, Error>> + Send;
 }

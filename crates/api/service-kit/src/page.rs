@@ -52,15 +52,33 @@ impl Page {
         resources: impl Iterator<Item = Result<Stored<R>, StoreError>>,
         mut item: impl FnMut(&Stored<R>) -> Result<Option<T>, Error>,
     ) -> Result<(Vec<T>, Option<String>), Error> {
+        self.fill(resources.filter_map(|resource| {
+            let entry = |resource: Stored<R>| Ok(item(&resource)?.map(|item| (resource.id(), item)));
+            resource.map_err(Error::from).and_then(entry).transpose()
+        }))
+    }
+
+    /// Fills the page from pairs of an ID and an item, sorted by ID, for lists that are not resources of one
+    /// kind. Pairs that precede the page are skipped. Returns the items, and a token if more follow.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error of `entries`.
+    pub fn fill<T>(
+        &self,
+        entries: impl IntoIterator<Item = Result<(String, T), Error>>,
+    ) -> Result<(Vec<T>, Option<String>), Error> {
         let (mut items, mut last_id) = (Vec::new(), String::new());
-        for resource in resources {
-            let resource = resource?;
-            let Some(item) = item(&resource)? else { continue };
+        for entry in entries {
+            let (id, item) = entry?;
+            if self.after.as_ref().is_some_and(|after| id <= *after) {
+                continue;
+            }
             if items.len() == self.size {
                 return Ok((items, Some(Blob(format!("{}{last_id}", self.prefix).into_bytes()).to_base64())));
             }
             items.push(item);
-            last_id = resource.id();
+            last_id = id;
         }
         Ok((items, None))
     }

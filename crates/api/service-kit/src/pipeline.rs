@@ -7,10 +7,10 @@
 //! Validation precedes authorization, as on AWS, because resources are derived from the typed input. It
 //! depends only on the model, so it reveals nothing to an unauthorized caller.
 
-use crate::access::authorize;
+use crate::access::{Access, authorize};
 use crate::code::from_operation;
 use crate::handler::{Bound, Handler, Run};
-use crate::operation::Caller;
+use crate::operation::{Caller, Context};
 use crate::runner::{read, transact};
 use crate::service::Service;
 use crate::view::View;
@@ -44,7 +44,7 @@ impl Service {
         &self,
         operations: &Operations,
         request: Request<'_>,
-        input: Value,
+        mut input: Value,
     ) -> Result<Value, Error> {
         let (service, name) = (self.schema.signing_name(), request.operation);
         let Some((handler, schema)) = self.handlers.get(name).zip(self.schema.operation(name)) else {
@@ -55,7 +55,14 @@ impl Service {
             operations.check_rate_limit(&request.requester.principal, &action).map_err(from_operation);
         let bound = throttled
             .and_then(|()| self.validate(schema, handler, &input))
+            .and_then(|()| (self.complete_input)(name, request.caller, &mut input))
             .and_then(|()| (handler.bind)(input));
+        let bound = match (bound, &self.prepare) {
+            (Ok(bound), Some(prepare)) => {
+                prepare(operations.clone()).await.map(|()| bound).map_err(Error::from)
+            }
+            (bound, _) => bound,
+        };
         let call = if handler.is_audited {
             operations.begin_action(
                 request.requester,
@@ -110,7 +117,7 @@ async fn resources(operations: &Operations, bound: Option<&Bound>) -> Vec<String
     let Some(bound) = bound else { return Vec::new() };
     let required =
         read(operations, Consistency::Stale, |view| (bound.access)(view)).await.unwrap_or_default();
-    let mut arns: Vec<String> = required.into_iter().filter_map(|access| access.resource).collect();
+    let mut arns: Vec<String> = required.iter().filter_map(Access::shown).collect();
     arns.dedup();
     arns
 }
@@ -123,16 +130,16 @@ async fn execute(
     bound: &Bound,
 ) -> Result<Value, Error> {
     let authorizer = if handler.requires_permission {
-        call.authorizer(request.requester).await.map_err(from_operation)?
+        Some(call.authorizer(request.requester).await.map_err(from_operation)?)
     } else {
         None
     };
     let check = |view: &View<'_>| match &authorizer {
-        Some(authorizer) => authorize(authorizer, action, (bound.access)(view)?),
+        Some(authorizer) => authorize(authorizer, action, (bound.access)(view)),
         None => Ok(()),
     };
     // A call is denied before it is admitted, so that denials count against the caller's audit budget. Loading
-    // the authorizer included a read barrier.
+    // a restricted caller's authorizer included a read barrier.
     if authorizer.is_some() && !matches!(bound.run, Run::Query(_)) {
         read(operations, Consistency::Stale, check).await?;
     }
@@ -146,7 +153,10 @@ async fn execute(
             Run::Mutation(run) => {
                 transact(operations, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
             }
-            Run::Action(run) => run(request.caller.clone()).await,
+            Run::Action(run) => {
+                let (caller, requester) = (request.caller.clone(), request.requester.clone());
+                run(Context { operations: operations.clone(), caller, requester }).await
+            }
         }
     })
     .await

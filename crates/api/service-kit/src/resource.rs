@@ -40,6 +40,13 @@ pub trait Resource: prost::Message + Default + 'static {
         STORE_LEVEL
     }
 
+    /// Returns the associated data that binds the secret of the resource `key` to it. The prefix separates it from
+    /// other uses of the sealer. Only a kind that imports existing ciphertexts overrides this.
+    #[must_use]
+    fn secret_owner(key: &Key) -> String {
+        format!("resource/{key}")
+    }
+
     /// Returns the key of the resource of this kind with the given ID.
     fn key(id: &str) -> Key {
         Key::new(Self::KIND, id)
@@ -73,8 +80,11 @@ impl<R: Resource> Stored<R> {
         if value.encoded_len() != row.body.len() {
             return Err(undecodable("it has fields from a later release; upgrade this master".to_owned()));
         }
-        let secret =
-            (!row.secret.is_empty()).then(|| Sealed { key: row.key.clone(), ciphertext: row.secret.clone() });
+        let secret = (!row.secret.is_empty()).then(|| Sealed {
+            key: row.key.clone(),
+            owner: R::secret_owner(&row.key),
+            ciphertext: row.secret.clone(),
+        });
         Ok(Self { value, tags: row.tags.clone(), secret })
     }
 }
@@ -83,6 +93,7 @@ impl<R: Resource> Stored<R> {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Sealed {
     pub(crate) key: Key,
+    pub(crate) owner: String,
     ciphertext: Vec<u8>,
 }
 
@@ -98,10 +109,4 @@ impl fmt::Debug for Sealed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Sealed").finish_non_exhaustive()
     }
-}
-
-/// Returns the associated data that binds a secret to its row. The prefix separates it from other uses of
-/// the sealer, such as session tokens.
-pub(crate) fn secret_owner(key: &Key) -> String {
-    format!("resource/{key}")
 }

@@ -76,5 +76,7 @@ async fn read_barrier(operations: &Operations, consistency: Consistency) -> Resu
 
 fn snapshot(operations: &Operations) -> View<'_> {
     let (now, sealer) = (operations.replica().now(), operations.sealer().ok());
-    operations.replica().with_state(|state| View::new(state, now, operations.scope(), sealer))
+    let mut view = operations.replica().with_state(|state| View::new(state, now, operations.scope(), sealer));
+    view.operations = Some(operations);
+    view
 }

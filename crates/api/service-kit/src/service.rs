@@ -2,13 +2,25 @@
 
 use crate::catalog::Kind;
 use crate::handler::Handler;
-use crate::operation::{Action, Mutation, Query};
-use barque_aws_protocol::Code;
+use crate::operation::{Action, Caller, Mutation, Query};
+use crate::store_error::StoreError;
 use barque_aws_protocol::reference::Support;
 use barque_aws_protocol::schema::Schema;
 use barque_aws_protocol::shape::Operation;
 use barque_aws_protocol::validate::supported::unknown_paths;
+use barque_aws_protocol::{Code, Error};
+use barque_operations::Operations;
+use serde_json::Value;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::pin::Pin;
+
+type Worker = Box<dyn Fn(Operations) -> Pin<Box<dyn Future<Output = Infallible> + Send>> + Send + Sync>;
+
+type Prepare =
+    Box<dyn Fn(Operations) -> Pin<Box<dyn Future<Output = Result<(), StoreError>> + Send>> + Send + Sync>;
+
+type CompleteInput = fn(&str, &Caller, &mut Value) -> Result<(), Error>;
 
 /// An AWS service, or a part of one. [`Service::call`] runs its operations.
 pub struct Service {
@@ -17,6 +29,9 @@ pub struct Service {
     /// Pairs of a generic error code and the service's own.
     pub(crate) codes: Vec<(Code, Code)>,
     kinds: Vec<Kind>,
+    pub(crate) workers: Vec<Worker>,
+    pub(crate) prepare: Option<Prepare>,
+    pub(crate) complete_input: CompleteInput,
 }
 
 impl std::fmt::Debug for Service {
@@ -35,7 +50,15 @@ impl Service {
     #[must_use]
     pub fn new(table: &'static str) -> Self {
         let schema = Schema::from_table(table).expect("the embedded table is valid");
-        Self { schema, handlers: BTreeMap::new(), codes: Vec::new(), kinds: Vec::new() }
+        Self {
+            schema,
+            handlers: BTreeMap::new(),
+            codes: Vec::new(),
+            kinds: Vec::new(),
+            workers: Vec::new(),
+            prepare: None,
+            complete_input: |_, _, _| Ok(()),
+        }
     }
 
     /// Adds a resource kind that the service stores.
@@ -61,6 +84,34 @@ impl Service {
     #[must_use]
     pub fn action<O: Operation>(self, action: impl Action<O>) -> Self {
         self.add(O::NAME, Handler::action(action))
+    }
+
+    /// Adds a background loop, which every master runs until it shuts down. A loop that only the leader should
+    /// run checks leadership itself, and its transactions keep it correct if two masters briefly overlap.
+    #[must_use]
+    pub fn worker<F: Future<Output = Infallible> + Send + 'static>(
+        mut self,
+        run: fn(Operations) -> F,
+    ) -> Self {
+        self.workers.push(Box::new(move |operations| Box::pin(run(operations))));
+        self
+    }
+
+    /// Sets a step that completes before any call is authorized, such as a migration of the service's data. It
+    /// must be cheap when it has nothing to do. If it fails, so does the call.
+    #[must_use]
+    pub fn prepare<F: Future<Output = Result<(), StoreError>> + Send + 'static>(
+        self,
+        run: fn(Operations) -> F,
+    ) -> Self {
+        Self { prepare: Some(Box::new(move |operations| Box::pin(run(operations)))), ..self }
+    }
+
+    /// Sets a function that fills in the input members whose defaults depend on the caller. It receives the
+    /// operation's name and the validated input, before authorization.
+    #[must_use]
+    pub fn complete_input(self, complete_input: CompleteInput) -> Self {
+        Self { complete_input, ..self }
     }
 
     /// Reports the error `generic`, from [`Code`] or [`crate::code`], as the service's error `own`.
@@ -92,6 +143,12 @@ impl Service {
     #[must_use]
     pub fn is_audited(&self, operation: &str) -> bool {
         self.handlers.get(operation).is_some_and(|handler| handler.is_audited)
+    }
+
+    /// Returns whether an operation accepts unsigned requests.
+    #[must_use]
+    pub fn accepts_unsigned(&self, operation: &str) -> bool {
+        self.handlers.get(operation).is_some_and(|handler| !handler.requires_signature)
     }
 
     fn add(mut self, name: &'static str, handler: Handler) -> Self {

@@ -1,6 +1,6 @@
 //! Optimistic, serializable transactions.
 
-use crate::resource::{Resource, Stored, secret_owner};
+use crate::resource::{Resource, Stored};
 use crate::store_error::StoreError;
 use crate::view::View;
 use barque_model::Tag;
@@ -99,11 +99,21 @@ impl<'a> Transaction<'a> {
         let secret = match plaintext {
             Some(plaintext) => self
                 .sealer()?
-                .seal(&secret_owner(&row.key), plaintext)
+                .seal(&R::secret_owner(&row.key), plaintext)
                 .map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?,
             None => Vec::new(),
         };
         self.put_row(Row { secret, ..row }, R::QUOTA)
+    }
+
+    /// Stores a secret value that is already encrypted for the resource's [`Resource::secret_owner`].
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Transaction::set_tags`].
+    pub fn import_secret<R: Resource>(&mut self, id: &str, ciphertext: Vec<u8>) -> Result<(), StoreError> {
+        let row = Row { secret: ciphertext, ..self.existing_row(R::key(id))? };
+        self.put_row(row, R::QUOTA)
     }
 
     /// Deletes a resource and those that the delete cascades to. Returns whether it existed.

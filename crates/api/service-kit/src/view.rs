@@ -1,14 +1,15 @@
 //! Typed reads of a snapshot of the store.
 
-use crate::resource::{Resource, Sealed, Stored, secret_owner};
+use crate::resource::{Resource, Sealed, Stored};
 use crate::store_error::StoreError;
 use barque_identity::Sealer;
-use barque_model::{Scope, Timestamp};
-use barque_operations::{ErrorKind, OperationError};
+use barque_model::{ContainerInstance, Scope, Timestamp};
+use barque_operations::{ErrorKind, OperationError, Operations};
 use barque_state::State;
 use barque_store::{Key, Row, Selector, Store, VersionedRow};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
 
 /// A consistent snapshot of all resources.
 ///
@@ -19,6 +20,9 @@ pub struct View<'a> {
     now: Timestamp,
     scope: &'a Scope,
     sealer: Option<&'a Sealer>,
+    /// The master, from which `instances` is loaded on first use.
+    pub(crate) operations: Option<&'a Operations>,
+    instances: OnceLock<Vec<Arc<ContainerInstance>>>,
     /// Everything that was read, from which a transaction derives its conditions.
     pub(crate) reads: Mutex<BTreeSet<Selector>>,
 }
@@ -35,7 +39,8 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn new(state: &State, now: Timestamp, scope: &'a Scope, sealer: Option<&'a Sealer>) -> Self {
         let (store, feature_level) = (state.store().clone(), state.feature_level());
-        Self { store, feature_level, now: now.max(state.now()), scope, sealer, reads: Mutex::default() }
+        let (now, instances, reads) = (now.max(state.now()), OnceLock::new(), Mutex::default());
+        Self { store, feature_level, now, scope, sealer, operations: None, instances, reads }
     }
 
     /// Returns the time at which the snapshot was taken.
@@ -48,6 +53,23 @@ impl<'a> View<'a> {
     #[must_use]
     pub const fn scope(&self) -> &'a Scope {
         self.scope
+    }
+
+    /// Returns the registered container instances of all clusters, sorted by ID. They are at least as recent as
+    /// the snapshot and do not change during its life, but a transaction does not conflict with changes to
+    /// them. A view from [`View::new`] has none.
+    #[must_use]
+    pub fn instances(&self) -> &[Arc<ContainerInstance>] {
+        let load = |operations: &Operations| {
+            operations.replica().with_state(|state| state.instances().cloned().collect())
+        };
+        self.instances.get_or_init(|| self.operations.map(load).unwrap_or_default())
+    }
+
+    /// Returns the `HOST:PORT` of the image registry. A view from [`View::new`] returns an empty string.
+    #[must_use]
+    pub fn registry_address(&self) -> &'a str {
+        self.operations.map_or("", Operations::registry_address)
     }
 
     /// Returns a resource by ID.
@@ -96,7 +118,7 @@ impl<'a> View<'a> {
     ///
     /// Returns [`StoreError::Undecryptable`] if this master lacks the key that encrypted the value.
     pub fn open(&self, secret: &Sealed) -> Result<Vec<u8>, StoreError> {
-        let plaintext = self.sealer()?.open(&secret_owner(&secret.key), secret.ciphertext());
+        let plaintext = self.sealer()?.open(&secret.owner, secret.ciphertext());
         plaintext.ok_or_else(|| StoreError::Undecryptable(secret.key.clone()))
     }
 

@@ -5,6 +5,7 @@ use super::tls::Tls;
 use crate::agent::AgentFile;
 use crate::config;
 use crate::error::Error;
+use crate::server::blobs::BlobsConfig;
 use crate::server::encryption::EncryptionConfig;
 use crate::server::{MachinesConfig, MasterConfig, OperatorsConfig, ServerConfig, TimingName};
 use barque_agent::{AwsLogs, OperatorPolicy, RoleCredentials, Secrets, TaskPolicy};
@@ -43,7 +44,7 @@ pub(super) struct AccessKey {
 }
 
 impl AccessKey {
-    /// Returns this key as role credentials. It is the only key, so all task roles use it.
+    /// Returns this key as credentials for the agents.
     fn role(&self) -> RoleCredentials {
         RoleCredentials {
             access_key_id: self.access_key_id.clone(),
@@ -174,6 +175,7 @@ impl Layout {
                 raft_addr: master_config.raft_addr,
                 control_addr: master_config.control_addr,
                 aws_addr: master_config.aws_addr,
+                registry_address: None,
                 listen: self.listen,
                 data_dir: master.data_dir.clone(),
                 authority: self.tls.as_ref().map(|tls| tls.authority.clone()),
@@ -201,6 +203,7 @@ impl Layout {
                 archive_calls_max: 250_000,
                 deregister_after_s: None,
                 encryption: EncryptionConfig::default(),
+                blobs: BlobsConfig::default(),
                 backup: None,
                 replace_masters_after_s: 300,
                 operators: OperatorsConfig { updates: true },
@@ -256,8 +259,6 @@ impl Layout {
             // The operator is the developer who owns this host.
             operators: OperatorPolicy { commands: true, updates: true },
             secrets: secrets.clone(),
-            // On a single-user host, tasks get the user's permissions, so roles need no policies.
-            roles: BTreeMap::from([("*".to_owned(), self.access.role())]),
             // A CloudWatch Logs compatible endpoint can be set with the `awslogs-endpoint` log option.
             awslogs: AwsLogs { endpoint: None, credentials: Some(self.access.role()) },
             ..AgentFile::default()

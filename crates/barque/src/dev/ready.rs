@@ -1,10 +1,13 @@
-//! Waits for readiness: a leader is elected, all agents are connected and the `default` cluster exists.
+//! Waits for readiness: a leader is elected, all agents are connected, the `default` cluster exists and a new
+//! installation has its feature level.
 
 use super::layout::Layout;
 use crate::error::Error;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::{CreateClusterRequest, GetStatusRequest, GetStatusResponse};
+use barque_proto::control::v1::{
+    CreateClusterRequest, GetStatusRequest, GetStatusResponse, RaiseFeatureLevelRequest,
+};
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
@@ -25,6 +28,7 @@ pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
         poll_until(async || all_follow_one_leader(&channels).await).await;
         let first = channels.first().ok_or("no master is configured")?.clone();
         poll_until(async || create_cluster(first.clone()).await).await;
+        poll_until(async || set_feature_level(first.clone()).await).await;
         let agents = u32::try_from(layout.agents.len()).unwrap_or(u32::MAX);
         poll_until(async || {
             status(first.clone()).await.is_some_and(|status| status.connected_instance_count >= agents)
@@ -89,4 +93,11 @@ async fn all_report_healthy_masters(channels: &[Channel]) -> bool {
 async fn create_cluster(channel: Channel) -> bool {
     let request = CreateClusterRequest { name: "default".into(), tags: Vec::new() };
     ClustersClient::new(channel).create_cluster(request).await.is_ok()
+}
+
+/// Raises the feature level of a new installation, unless its leader has already done so. IAM calls fail before that.
+async fn set_feature_level(channel: Channel) -> bool {
+    let Some(status) = status(channel.clone()).await else { return false };
+    status.feature_level > 0
+        || MastersClient::new(channel).raise_feature_level(RaiseFeatureLevelRequest {}).await.is_ok()
 }

@@ -210,6 +210,9 @@ impl MasterPlan {
             table.retain(|key, _| !["masters", "cluster_id", "join_token"].contains(&key));
             let others = masters.iter().filter(|address| **address != own.control_addr);
             table.insert("join".into(), others.cloned().collect::<Vec<_>>().into());
+            if !status.registry_address.is_empty() {
+                table.insert("registry_address".into(), status.registry_address.clone().into());
+            }
             let peers =
                 status.masters.iter().filter(|master| master.role == "LEADER" && master.name != own.name);
             checks.raft_ports(peers.map(|master| master.raft.as_str())).await;
@@ -310,6 +313,8 @@ impl MasterPlan {
         ClustersClient::new(channel).create_cluster(cluster).await.map_err(failed)?;
         let mut table = self.table.clone();
         table.remove("masters");
+        // Repository URIs must not change with the membership.
+        table.entry("registry_address").or_insert(self.config.registry_address().into());
         layout::write_config(Service::Master, &table, group).map(drop)
     }
 }

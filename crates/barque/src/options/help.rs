@@ -9,7 +9,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
         "Set up hosts",
         &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"],
     ),
-    ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "alarm"]),
+    ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "secret", "alarm"]),
     (
         "Inspect and debug",
         &[
@@ -27,7 +27,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Manage clusters", &["cluster", "instance", "capacity", "network", "security-group", "tag", "setting"]),
-    ("Control access", &["context", "env", "user", "key", "policy", "authority", "audit"]),
+    ("Control access", &["context", "env", "user", "key", "role", "policy", "authority", "audit"]),
     ("Maintain the installation", &["master", "upgrade", "drill", "backup", "restore", "recover", "unlock"]),
 ];
 
@@ -75,10 +75,15 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque context import production production.toml",
     "barque context use production",
     "barque env --context production",
+    "barque secret put db/password password.txt",
+    "barque secret put session-key --generate",
     "barque user create ann",
     "barque key create ann",
     "barque policy put deploy deploy.json",
     "barque policy attach ann deploy",
+    "barque role create web-execution --for execution --secret db/password",
+    "barque role create web --policy-file web.json",
+    "barque role grant web --policy AmazonSSMReadOnlyAccess",
     "barque authority create authority.pem",
     "barque authority token --authority authority.pem --hours 24",
     "barque drill leader-loss --dry-run",

@@ -1,6 +1,7 @@
 //! Backup location and schedule of a master.
 
 use super::ServerConfig;
+use super::blobs::BlobStores;
 use crate::error::Error;
 use crate::secret;
 use barque_backup::{BackupPolicy, BackupScheduler, Backups, Origin, S3, Store};
@@ -31,6 +32,9 @@ pub(crate) struct BackupConfig {
     /// Number of days that backups are retained.
     #[serde(default = "default_keep_days")]
     keep_days: u32,
+    /// Whether each backup also copies the new objects of the embedded blob store, such as image layers.
+    #[serde(default = "default_include_blobs")]
+    include_blobs: bool,
     /// Endpoint of an S3-compatible store. Defaults to Amazon S3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     endpoint: Option<String>,
@@ -90,10 +94,12 @@ impl BackupConfig {
 pub(super) fn prepare(
     config: &ServerConfig,
     replica: &Replica,
+    blobs: &BlobStores,
     cluster_id: &str,
     authority: Option<&Arc<CertificateAuthority>>,
 ) -> Result<(Option<Backups>, Option<BackupScheduler>), Error> {
     let Some(backup) = &config.backup else { return Ok((None, None)) };
+    let (store, policy) = (backup.store()?, backup.plan()?);
     let origin = Origin {
         cluster_id: cluster_id.to_owned(),
         name: config.name.clone(),
@@ -101,8 +107,11 @@ pub(super) fn prepare(
         ca_pem: authority.cloned().map(|authority| -> Arc<dyn Fn() -> String + Send + Sync> {
             Arc::new(move || authority.to_pem())
         }),
+        attachments: backup
+            .include_blobs
+            .then(|| blobs.embedded.attachments(store.clone(), policy.secret.clone())),
     };
-    let (backups, scheduler) = Backups::new(replica.clone(), backup.store()?, backup.plan()?, origin);
+    let (backups, scheduler) = Backups::new(replica.clone(), store, policy, origin);
     Ok((Some(backups), Some(scheduler)))
 }
 
@@ -116,6 +125,10 @@ pub(super) async fn run_scheduler(scheduler: Option<BackupScheduler>) -> Infalli
 
 fn default_every_s() -> u64 {
     DAY_S
+}
+
+fn default_include_blobs() -> bool {
+    true
 }
 
 fn default_keep() -> usize {

@@ -4,6 +4,7 @@
 mod reference;
 
 use super::backup::BackupConfig;
+use super::blobs::BlobsConfig;
 use super::encryption::EncryptionConfig;
 use super::machines::MachinesConfig;
 use barque_consensus::Timing;
@@ -32,6 +33,10 @@ pub(crate) struct ServerConfig {
     pub(crate) control_addr: String,
     /// Advertised address for AWS clients.
     pub(crate) aws_addr: String,
+    /// The `HOST[:PORT]` with which the URIs of ECR repositories begin, identical on all masters. It must lead to the
+    /// AWS port of any master. If unset, it is the `aws_addr` of the first entry of `masters`, or else this master's.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "registry_host")]
+    pub(crate) registry_address: Option<String>,
     /// Local address to bind the three ports to, if it differs from the advertised one, as behind NAT or a
     /// proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -117,6 +122,9 @@ pub(crate) struct ServerConfig {
     /// Source of the secret that decrypts the data directory.
     #[serde(default)]
     pub(crate) encryption: EncryptionConfig,
+    /// Where image layers and other blobs are stored.
+    #[serde(default, skip_serializing_if = "BlobsConfig::is_default")]
+    pub(crate) blobs: BlobsConfig,
     /// Backup destination and schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<BackupConfig>,
@@ -230,6 +238,12 @@ impl ServerConfig {
             .map(|address| bound_address(address, self.listen))
     }
 
+    /// Returns the address with which repository URIs begin.
+    pub(crate) fn registry_address(&self) -> String {
+        let default = self.masters.first().map_or(&self.aws_addr, |first| &first.aws_addr);
+        self.registry_address.as_ref().unwrap_or(default).clone()
+    }
+
     /// Returns this master's name and addresses.
     pub(crate) fn master(&self) -> MasterConfig {
         MasterConfig {
@@ -286,6 +300,19 @@ impl ServerConfig {
         names.sort();
         hex::encode(&Sha256::digest(names.join("\n"))[..8])
     }
+}
+
+/// Accepts only what container tools take for a registry's host in an image name.
+fn registry_host<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let address = String::deserialize(deserializer)?;
+    let is_authority = address.parse::<axum::http::uri::Authority>().is_ok_and(|authority| {
+        authority.host() == address
+            || authority.port().is_some_and(|port| format!("{}:{port}", authority.host()) == address)
+    });
+    if !is_authority || !(address.contains(['.', ':']) || address == "localhost") {
+        return Err(serde::de::Error::custom("expected HOST:PORT, or a host name with a dot"));
+    }
+    Ok(Some(address))
 }
 
 fn default_region() -> String {
@@ -401,6 +428,23 @@ mod tests {
         assert_eq!(bound_address("master-1.example:7020", "0.0.0.0".parse().ok()), "0.0.0.0:7020");
         assert_eq!(bound_address("10.0.1.10:7020", "::".parse().ok()), "[::]:7020");
         assert_eq!(bound_address("nowhere", "::".parse().ok()), "nowhere");
+    }
+
+    #[test]
+    fn registry_address_is_validated_and_defaults_to_first_master() {
+        let example = include_str!("../../../../deploy/server.toml");
+        let mut config: ServerConfig = toml::from_str(example).unwrap();
+        config.aws_addr = config.masters[1].aws_addr.clone();
+        assert_eq!(config.registry_address(), config.masters[0].aws_addr);
+        let parse =
+            |address| toml::from_str::<ServerConfig>(&format!("registry_address = '{address}'\n{example}"));
+        for valid in ["registry.example", "registry:7030", "[::1]:7030"] {
+            assert_eq!(parse(valid).unwrap().registry_address(), valid);
+        }
+        for invalid in ["", "registry", "https://a.example", "a.example/b", "ann@a.example:1", "a.example:x"]
+        {
+            assert!(parse(invalid).is_err(), "{invalid}");
+        }
     }
 
     #[test]

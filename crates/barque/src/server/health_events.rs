@@ -112,6 +112,7 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         AlarmKind::MasterUnreachable => return Some(format!("master {master} is reachable again")),
         AlarmKind::MasterLagging => "replication lag",
         AlarmKind::DiskFull => "disk space",
+        AlarmKind::BlobsDegraded => "blobs",
         AlarmKind::BackupFailed => "failed backup",
         AlarmKind::BackupOverdue => "overdue backup",
         AlarmKind::CaExpiring => "CA expiry",

@@ -4,8 +4,10 @@ mod workload;
 
 use super::ServerConfig;
 use super::backup::BackupConfig;
+use super::blobs::BlobStores;
 use crate::metrics::{add_certificates, process, route};
 use axum::routing::MethodRouter;
+use barque_blobs::Usage;
 use barque_consensus::{Role, Status};
 use barque_dispatcher::Dispatcher;
 use barque_identity::{Security, ServerCertificate};
@@ -21,12 +23,14 @@ pub(super) fn start(
     config: &ServerConfig,
     operations: &Operations,
     dispatcher: &Dispatcher,
+    blobs: &BlobStores,
     security: &Security,
     aws: Option<Arc<ServerCertificate>>,
 ) -> MethodRouter {
     let (operations, dispatcher, security) = (operations.clone(), dispatcher.clone(), security.clone());
     let (name, zone, data_dir) = (config.name.clone(), config.zone.clone(), config.data_dir.clone());
     let backup_interval = config.backup.as_ref().and_then(BackupConfig::interval);
+    let blobs = blobs.embedded.clone();
     route(install_master(), move || {
         let sample = Sample {
             identity: [&name, &zone],
@@ -35,6 +39,7 @@ pub(super) fn start(
             workload: operations.replica().with_state(Workload::of),
             sessions: dispatcher.session_count(),
             backup_interval,
+            blobs: blobs.usage(),
         };
         let mut catalog = Catalog::default();
         sample.add_to(&mut catalog);
@@ -56,6 +61,7 @@ pub(crate) struct Sample<'a> {
     workload: Workload,
     sessions: usize,
     backup_interval: Option<Duration>,
+    blobs: Usage,
 }
 
 impl Sample<'_> {
@@ -72,9 +78,27 @@ impl Sample<'_> {
             "Interval between scheduled backups, or 0 if there is no schedule",
             self.backup_interval.unwrap_or_default().as_secs_f64(),
         );
+        self.add_blobs(catalog);
         self.add_raft(catalog);
         self.add_health(catalog);
         self.workload.add_to(catalog);
+    }
+
+    fn add_blobs(&self, catalog: &mut Catalog) {
+        let Usage { objects, missing_objects, used_bytes, available_bytes } = self.blobs;
+        let mut add = |name, help, value: u64| catalog.gauge(name, help, value as f64);
+        add("barque_blobs_objects", "Objects in the embedded blob store", objects);
+        add(
+            "barque_blobs_missing_objects",
+            "Objects of which this master has no intact copy yet",
+            missing_objects,
+        );
+        add("barque_blobs_used_bytes", "Size of the embedded blob store on this master", used_bytes);
+        add(
+            "barque_blobs_available_bytes",
+            "Space that the quota and the disk leave for more blobs",
+            available_bytes,
+        );
     }
 
     fn add_raft(&self, catalog: &mut Catalog) {

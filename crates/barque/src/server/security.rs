@@ -3,6 +3,7 @@
 use super::ServerConfig;
 use crate::authority;
 use crate::error::Error;
+use axum::http::uri::Authority;
 use barque_identity::{Acceptor, CertificateAuthority, Clients, Security, ServerCertificate, is_loopback};
 use barque_replica::{AlarmKind, Alarms};
 use std::convert::Infallible;
@@ -40,6 +41,8 @@ pub(crate) fn load(config: &ServerConfig) -> Result<(Security, Option<Arc<Certif
     let host =
         |address: &String| address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
     let mut hosts: Vec<String> = addresses.into_iter().filter_map(host).collect();
+    let registry = config.registry_address.as_deref().and_then(|address| address.parse::<Authority>().ok());
+    hosts.extend(registry.map(|registry| registry.host().trim_matches(['[', ']']).to_owned()));
     hosts.sort_unstable();
     hosts.dedup();
     Ok((Security::for_master(Arc::clone(&authority), &config.name, hosts)?, Some(authority)))

@@ -17,15 +17,16 @@ pub enum Access {
     Only(Role),
 }
 
-/// Path prefix under which agents forward requests from their containers' AWS clients.
+/// Path prefix under which the gRPC port serves the AWS endpoint, including the image registry. Agents forward
+/// the requests of their containers there.
 pub const AWS_PATH: &str = "/aws";
 
 /// The response body for requests that are not gRPC calls.
 const NOT_GRPC: &str = "this port serves only gRPC: use grpc.health.v1.Health, or /readyz on the AWS port\n";
 
-/// The authorization table: gRPC path prefixes and their permitted callers. Paths that are not listed are
-/// denied.
-pub const PERMISSIONS: [(&str, Access); 12] = [
+/// The authorization table: gRPC path prefixes and their permitted callers. A caller needs one matching
+/// entry, so paths that are not listed are denied.
+pub const PERMISSIONS: [(&str, Access); 14] = [
     ("/barque.control.v1.", Access::Only(Role::Operator)),
     ("/barque.agent.v1.AgentService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.NameService/", Access::Only(Role::Agent)),
@@ -34,10 +35,13 @@ pub const PERMISSIONS: [(&str, Access); 12] = [
     ("/barque.agent.v1.CertificateService/", Access::Any),
     // The service itself requires a join token or an agent certificate.
     ("/barque.agent.v1.RegistrationService/", Access::Any),
+    ("/barque.blobs.v1.BlobService/", Access::Only(Role::Master)),
     ("/barque.peer.v1.PeerService/", Access::Only(Role::Master)),
     ("/barque.raft.v1.RaftService/", Access::Only(Role::Master)),
     // The gateway authenticates the signer of the forwarded request.
     ("/aws/", Access::Only(Role::Agent)),
+    // `barque image push`. The registry itself requires an authorization token.
+    ("/aws/v2/", Access::Only(Role::Operator)),
     ("/grpc.health.v1.Health/", Access::Any),
     ("/grpc.reflection.v1.ServerReflection/", Access::Only(Role::Operator)),
     ("/grpc.reflection.v1alpha.ServerReflection/", Access::Only(Role::Operator)),
@@ -58,7 +62,12 @@ pub fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
         }
         Caller::Anonymous | Caller::Expired(_) | Caller::Authenticated(_) => {}
     }
-    let access = PERMISSIONS.iter().find(|(prefix, _)| path.starts_with(prefix)).map(|(_, access)| *access);
+    let mut matching = PERMISSIONS.iter().filter(|entry| path.starts_with(entry.0)).map(|entry| entry.1);
+    let names_caller = |access: &Access| match caller {
+        Caller::Authenticated(identity) => *access == Access::Only(identity.role()),
+        Caller::Unchecked | Caller::Anonymous | Caller::Expired(_) | Caller::Revoked(_) => false,
+    };
+    let access = matching.clone().find(names_caller).or_else(|| matching.next());
     match (access, caller) {
         (None, _) => Err(Status::permission_denied(format!("no role may call {path}"))),
         (Some(Access::Any), _) => Ok(()),
@@ -125,7 +134,7 @@ where
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         // Treat a connection without peer information as anonymous.
-        let anonymous = Peer { address: None, caller: Caller::Anonymous };
+        let anonymous = Peer { address: None, caller: Caller::Anonymous, issued_at: None };
         let peer = request.extensions().get::<Peer>().unwrap_or(&anonymous);
         let path = request.uri().path();
         if !is_grpc(&request) && !path.strip_prefix(AWS_PATH).is_some_and(|rest| rest.starts_with('/')) {

@@ -8,6 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::SystemTime;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
@@ -18,6 +19,8 @@ pub struct Peer {
     pub address: Option<SocketAddr>,
     /// The authentication result.
     pub caller: Caller,
+    /// When the peer's certificate was issued, if it presented one. An operator's revocation applies up to its time.
+    pub issued_at: Option<SystemTime>,
 }
 
 /// The authentication result for a caller.
@@ -57,7 +60,7 @@ impl<S: AsyncRead + AsyncWrite + std::fmt::Debug + Send + Unpin> Socket for S {}
 impl Connection {
     /// Wraps a socket as a plaintext, unauthenticated connection.
     pub fn plain(socket: impl Socket + 'static, address: Option<SocketAddr>) -> Self {
-        let peer = Peer { address, caller: Caller::Unchecked };
+        let peer = Peer { address, caller: Caller::Unchecked, issued_at: None };
         Self { stream: Box::new(socket), peer, admitted: None, preamble: None, slot: None }
     }
 

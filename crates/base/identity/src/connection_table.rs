@@ -185,6 +185,15 @@ impl ConnectionSlot {
             entries.authenticated.insert(self.address, self.id, entry);
         }
     }
+
+    /// Evicts the connection, for example because its client has stopped reading a response.
+    pub fn evict(&self) {
+        let mut entries = self.entries.lock();
+        let entry = entries.authenticated.remove(self.address, self.id);
+        if let Some(entry) = entry.or_else(|| entries.unauthenticated.remove(self.address, self.id)) {
+            entry.evicted.cancel();
+        }
+    }
 }
 
 /// A socket that counts against its port's limit. Reads and writes fail once it is evicted.
@@ -224,7 +233,7 @@ impl AdmittedSocket {
         if result.is_pending() && self.evicted.as_mut().poll(cx).is_ready() {
             let error = io::Error::new(
                 io::ErrorKind::ConnectionAborted,
-                "connection evicted because the port is full",
+                "connection evicted because the port is full or the client has stalled",
             );
             return Poll::Ready(Err(error));
         }

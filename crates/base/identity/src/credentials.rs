@@ -74,6 +74,12 @@ impl Credentials {
         iter::once(key).chain(certificates.map(|certificate| pem("CERTIFICATE", certificate))).collect()
     }
 
+    /// Encodes the trusted CA certificates as PEM.
+    #[must_use]
+    pub fn ca_pem(&self) -> String {
+        self.ca_roots.iter().map(|root| pem("CERTIFICATE", root)).collect()
+    }
+
     /// Atomically writes the credentials to a file that only its owner can read.
     ///
     /// # Errors

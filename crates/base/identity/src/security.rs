@@ -346,11 +346,11 @@ async fn connect_tls(tls: &Tls, socket: GatedSocket, address: Option<SocketAddr>
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.ok_or_else(|| io::Error::other("the server presented no certificate"))?;
     let owner = Owner::parse(certificate).map_err(io::Error::other)?;
-    let identity = owner.identity.clone();
+    let (identity, issued_at) = (owner.identity.clone(), Some(owner.issued_at));
     let admitted = tls.registry.admit(owner, certificate, &trusted);
     if admitted.is_none() {
         return Err(io::Error::other(format!("the certificate of {identity} was revoked")));
     }
     let (stream, caller): (Box<dyn Socket>, _) = (Box::new(stream), Caller::Authenticated(identity));
-    Ok(Connection { stream, peer: Peer { address, caller }, admitted, preamble: None, slot: None })
+    Ok(Connection { stream, peer: Peer { address, caller, issued_at }, admitted, preamble: None, slot: None })
 }

@@ -1,11 +1,13 @@
 //! Parses and validates policy documents, so that evaluation ignores no part of them.
 
+use crate::condition::{check_variables, conditions};
 use crate::json::Unique;
-use crate::key::{self, ConditionError};
-use crate::variable::{self, Part, VariableError};
-use barque_model::user::validate_document_size;
-use iam_rs::{IAMOperator, IAMPolicy, Validate};
+use crate::key;
+use crate::principal::{Grantee, NamedPrincipal};
+use barque_model::limits::{POLICY_BYTES_MAX, POLICY_LENGTH_MAX};
+use iam_rs::{IAMPolicy, PolicyEvaluator, Validate};
 use serde_json::{Map, Value};
+use std::sync::Arc;
 
 /// The policy language version that introduced variables.
 const VERSION: &str = "2012-10-17";
@@ -13,158 +15,274 @@ const VERSION_WITHOUT_VARIABLES: &str = "2008-10-17";
 
 /// The reason a policy document is invalid or unsupported.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("Malformed policy document: {0}.")]
-pub struct Malformed(pub(crate) String);
+#[error("Malformed policy document: {reason}.")]
+pub struct Malformed {
+    reason: String,
+    is_too_large: bool,
+}
 
-/// A validated policy document.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Document {
-    /// Statements in the form that `iam-rs` reads, with variables not yet substituted.
-    pub(crate) statements: Vec<Value>,
+impl Malformed {
+    pub(crate) fn new(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), is_too_large: false }
+    }
+
+    /// Returns whether the document exceeds the size limit of its kind.
+    #[must_use]
+    pub const fn is_too_large(&self) -> bool {
+        self.is_too_large
+    }
+}
+
+/// The use of a policy, which determines its elements and its size limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum PolicyKind {
+    /// A managed identity-based policy.
+    Managed,
+    /// An inline identity-based policy. It has the highest limit of the identity-based kinds.
+    Inline,
+    /// A policy that limits a role session.
+    Session,
+    /// A role's trust policy, which names principals and no resources.
+    Trust,
+    /// The policy of a secret or repository, which names principals.
+    Resource,
+}
+
+impl PolicyKind {
+    /// Returns the maximum [`document_length`].
+    const fn length_max(self) -> usize {
+        match self {
+            Self::Managed => POLICY_LENGTH_MAX,
+            Self::Inline => 10_240,
+            Self::Session => 2048,
+            Self::Trust => 4096,
+            Self::Resource => 20_480,
+        }
+    }
+}
+
+/// Returns the length of a document as IAM counts it: in characters other than white space.
+#[must_use]
+pub fn document_length(text: &str) -> usize {
+    text.chars().filter(|character| !character.is_whitespace()).count()
+}
+
+/// A validated policy document. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Document(Arc<Parsed>);
+
+#[derive(Debug)]
+struct Parsed {
+    statements: Vec<Statement>,
+    /// Absent if the statements depend on the principal, through variables or `Principal` elements.
+    compiled: Option<PolicyEvaluator>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Statement {
+    /// The `Principal` element, which identity-based policies lack.
+    pub(crate) grantees: Vec<Grantee>,
+    /// The other elements in the form that `iam-rs` reads, with variables not yet substituted.
+    pub(crate) body: Value,
+    /// Whether the statement had an empty `Sid` or `Condition`, which `body` omits.
+    had_empty_element: bool,
 }
 
 impl Document {
+    /// Parses a managed policy.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Document::parse_as`].
+    pub fn parse(text: &str) -> Result<Self, Malformed> {
+        Self::parse_as(PolicyKind::Managed, text)
+    }
+
+    /// Parses the policy of a secret or repository.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Document::parse_as`].
+    pub fn parse_resource_policy(text: &str) -> Result<Self, Malformed> {
+        Self::parse_as(PolicyKind::Resource, text)
+    }
+
     /// Parses and validates a policy document.
     ///
     /// # Errors
     ///
-    /// Returns an error if the text is too large, is not a valid user policy, or uses an unsupported element.
-    pub fn parse(text: &str) -> Result<Self, Malformed> {
-        validate_document_size(text).map_err(|invalid| Malformed(invalid.to_string()))?;
-        let Unique(value) = serde_json::from_str(text).map_err(|error| Malformed(error.to_string()))?;
+    /// Returns an error if the text is too large, is not a valid policy of this kind, or uses an unsupported element.
+    pub fn parse_as(kind: PolicyKind, text: &str) -> Result<Self, Malformed> {
+        let (length, length_max) = (document_length(text), kind.length_max());
+        if length > length_max || text.len() > POLICY_BYTES_MAX {
+            let reason =
+                format!("A policy has at most {length_max} characters without white space: {length}");
+            return Err(Malformed { reason, is_too_large: true });
+        }
+        let Unique(value) = serde_json::from_str(text).map_err(|error| Malformed::new(error.to_string()))?;
         let mut document = object(value, "the document", &["Version", "Id", "Statement"])?;
         let version = document.remove("Version");
         let version = version.as_ref().map_or(Some(VERSION_WITHOUT_VARIABLES), Value::as_str);
         if !matches!(version, Some(VERSION | VERSION_WITHOUT_VARIABLES)) {
-            return Err(Malformed(format!("Version must be {VERSION}")));
-        }
-        if version == Some(VERSION_WITHOUT_VARIABLES) && text.contains("${") {
-            return Err(Malformed(format!("variables require Version {VERSION}")));
+            return Err(Malformed::new(format!("Version must be {VERSION}")));
         }
         let statements = match document.remove("Statement") {
             Some(Value::Array(statements)) => statements,
             Some(statement) => vec![statement],
             None => Vec::new(),
         };
-        let statements = statements.into_iter().map(statement).collect::<Result<_, _>>()?;
-        let document = Self { statements };
-        let policy = document.policy(document.statements.clone())?;
-        policy.validate_result().map_err(|error| Malformed(error.to_string().trim().to_owned()))?;
-        Ok(document)
-    }
-
-    /// Builds an `iam-rs` policy from `statements`.
-    pub(crate) fn policy(&self, statements: Vec<Value>) -> Result<IAMPolicy, Malformed> {
-        let document = serde_json::json!({"Version": VERSION, "Statement": statements});
-        serde_json::from_value(document).map_err(|error| Malformed(error.to_string()))
+        // JSON escapes can hide a variable in `text`.
+        let has_variables = statements.iter().any(|statement| statement.to_string().contains("${"));
+        if version == Some(VERSION_WITHOUT_VARIABLES) && text.contains("${") {
+            return Err(Malformed::new(format!("variables require Version {VERSION}")));
+        }
+        let statements: Vec<Statement> =
+            statements.into_iter().map(|value| Statement::parse(kind, value)).collect::<Result<_, _>>()?;
+        let policy = policy(statements.iter().map(|statement| statement.body.clone()).collect())?;
+        policy.validate_result().map_err(|error| Malformed::new(error.to_string().trim()))?;
+        let is_fixed = !has_variables && !matches!(kind, PolicyKind::Trust | PolicyKind::Resource);
+        let compiled = is_fixed.then(|| PolicyEvaluator::with_policies(vec![policy]));
+        Ok(Self(Arc::new(Parsed { statements, compiled })))
     }
 
     /// Returns the names of the condition keys that the statements test.
     pub fn condition_keys(&self) -> impl Iterator<Item = &str> {
-        let conditions =
-            self.statements.iter().filter_map(|statement| statement.get("Condition")?.as_object());
-        conditions.flat_map(Map::values).filter_map(Value::as_object).flat_map(Map::keys).map(String::as_str)
+        self.statements().iter().flat_map(Statement::conditions).map(|(_, key, _)| key)
+    }
+
+    /// Returns the users, roles and role sessions that the statements name.
+    pub fn named_principals(&self) -> impl Iterator<Item = NamedPrincipal<'_>> {
+        self.statements().iter().flat_map(|statement| &statement.grantees).filter_map(|grantee| match grantee
+        {
+            Grantee::Arn(arn) => NamedPrincipal::parse(arn),
+            Grantee::Anyone | Grantee::Account(_) | Grantee::Service(_) | Grantee::Federated(_) => None,
+        })
+    }
+
+    /// Describes an element of a managed policy that releases before feature level 6 cannot parse.
+    #[must_use]
+    pub fn element_of_iam_level(&self) -> Option<String> {
+        let key = self.condition_keys().find(|name| !key::predates_iam_level(name));
+        let has_empty = self.statements().iter().any(|statement| statement.had_empty_element);
+        key.map(|key| format!("The condition key {key}"))
+            .or_else(|| has_empty.then(|| "An empty Sid or Condition".to_owned()))
+    }
+
+    pub(crate) fn statements(&self) -> &[Statement] {
+        &self.0.statements
+    }
+
+    pub(crate) fn compiled(&self) -> Option<&PolicyEvaluator> {
+        self.0.compiled.as_ref()
     }
 }
 
-/// Returns the members of a JSON object, rejecting any that are not in `known`.
-fn object(value: Value, element: &str, known: &[&str]) -> Result<Map<String, Value>, Malformed> {
-    let Value::Object(members) = value else { return Err(Malformed(format!("{element} must be an object"))) };
-    match members.keys().find(|name| !known.contains(&name.as_str())) {
-        None => Ok(members),
-        Some(name) => Err(Malformed(format!("{element} cannot contain '{name}'"))),
-    }
-}
-
-fn statement(value: Value) -> Result<Value, Malformed> {
-    const KNOWN: [&str; 7] = ["Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"];
-    let mut statement = object(value, "a user policy statement", &KNOWN)?;
-    for name in ["Resource", "NotResource"] {
-        for resource in statement.get(name).into_iter().flat_map(strings) {
-            check_variables(resource).map_err(|error| Malformed(format!("{resource}: {error}")))?;
-            if resource.split(':').nth(2).is_some_and(|service| service.contains(['*', '?'])) {
-                return Err(Malformed(format!("{resource}: the service of an ARN cannot have wildcards")));
+impl Statement {
+    fn parse(kind: PolicyKind, value: Value) -> Result<Self, Malformed> {
+        let (element, own): (_, &[&str]) = match kind {
+            PolicyKind::Trust => ("a trust policy statement", &["Principal"]),
+            PolicyKind::Resource => {
+                ("a resource policy statement", &["Principal", "Resource", "NotResource"])
             }
-        }
-    }
-    if let Some(condition) = statement.remove("Condition") {
-        statement.insert("Condition".to_owned(), conditions(condition)?);
-    }
-    Ok(statement.into())
-}
-
-/// Validates a statement's conditions and rewrites their operators so that `iam-rs` evaluates them as AWS
-/// does.
-fn conditions(value: Value) -> Result<Value, Malformed> {
-    let Value::Object(blocks) = value else { return Err(Malformed("Condition must be an object".into())) };
-    let mut conditions: Map<String, Value> = Map::new();
-    for (operator, keys) in blocks {
-        let parsed: IAMOperator =
-            operator.parse().map_err(|_| Malformed(format!("the operator {operator} is not supported")))?;
-        let Value::Object(keys) = keys else {
-            return Err(Malformed(format!("{operator} must be an object")));
+            PolicyKind::Managed | PolicyKind::Inline | PolicyKind::Session => {
+                ("an identity-based policy statement", &["Resource", "NotResource"])
+            }
         };
-        for (name, value) in keys {
-            let invalid =
-                |reason: ConditionError| Malformed(format!("condition {operator} on {name}: {reason}"));
-            let key = key::find(&name)
-                .ok_or_else(|| Malformed(format!("the condition key {name} is not supported")))?;
-            let normalized = key.operator(&parsed).map_err(invalid)?;
-            let value = condition_value(key, &parsed, value).map_err(invalid)?;
-            let block = conditions.entry(normalized.as_str()).or_insert_with(|| Map::new().into());
-            let block = block.as_object_mut().ok_or_else(|| invalid(ConditionError::NotAnObject))?;
-            if block.insert(name.clone(), value).is_some() {
-                return Err(invalid(ConditionError::DuplicateOperator));
+        let mut body =
+            object(value, element, &[&["Sid", "Effect", "Action", "NotAction", "Condition"], own].concat())?;
+        let element_count = body.len();
+        // Resource policies allow any text as the `Sid`, which has no effect.
+        body.retain(|name, value| match name.as_str() {
+            "Sid" => value.as_str().is_none_or(|sid| !sid.is_empty() && kind != PolicyKind::Resource),
+            "Condition" => !value.as_object().is_some_and(Map::is_empty),
+            _ => true,
+        });
+        let had_empty_element = body.len() < element_count;
+        let mut grantees = Vec::new();
+        if own.contains(&"Principal") {
+            grantees = Grantee::parse_all(&body.remove("Principal").unwrap_or_default())?;
+            if !body.contains_key("NotResource") {
+                body.entry("Resource").or_insert_with(|| "*".into());
             }
         }
-    }
-    Ok(conditions.into())
-}
-
-fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Result<Value, ConditionError> {
-    let text = |value: Value| match value {
-        Value::String(text) => Ok(text),
-        Value::Bool(flag) => Ok(flag.to_string()),
-        Value::Number(number) => Ok(number.to_string()),
-        Value::Null | Value::Array(_) | Value::Object(_) => Err(ConditionError::NotAString),
-    };
-    let values = if let Value::Array(values) = value { values } else { vec![value] };
-    let values: Vec<String> = values.into_iter().map(text).collect::<Result<_, _>>()?;
-    for value in &values {
-        if *operator == IAMOperator::Null {
-            if !matches!(value.as_str(), "true" | "false") {
-                return Err(ConditionError::NullValue);
+        for (name, value) in &mut body {
+            match name.as_str() {
+                "Resource" | "NotResource" => normalize_resources(value)?,
+                "Condition" => *value = conditions(value.take())?,
+                _ => {}
             }
-        } else if value.contains("${") && key.takes_variables() {
-            check_variables(value)
-                .map_err(|source| ConditionError::Variable { text: value.clone(), source })?;
-        } else if !key.accepts(value) {
-            return Err(ConditionError::InvalidValue(value.clone()));
         }
+        let statement = Self { grantees, body: body.into(), had_empty_element };
+        if kind == PolicyKind::Trust {
+            statement.check_shared_issuer()?;
+        }
+        Ok(statement)
     }
-    // Unwrap a single value, because some operators do not accept a list.
-    Ok(match <[String; 1]>::try_from(values) {
-        Ok([value]) => value.into(),
-        Err(values) => values.into(),
-    })
+
+    pub(crate) fn is_allow(&self) -> bool {
+        self.body["Effect"] == "Allow"
+    }
+
+    /// Returns the operator, key and values of each condition.
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = (&str, &str, &Value)> {
+        self.body["Condition"].as_object().into_iter().flatten().flat_map(|(operator, keys)| {
+            keys.as_object()
+                .into_iter()
+                .flatten()
+                .map(|(key, values)| (operator.as_str(), key.as_str(), values))
+        })
+    }
 }
 
-/// Checks that `text` uses only variables whose values are known before a call is made.
-fn check_variables(text: &str) -> Result<(), VariableError> {
-    for part in variable::parts(text)? {
-        let Part::Variable { name, default } = part else { continue };
-        if !variable::is_known(name) {
-            return Err(VariableError::Unknown(name.to_owned()));
+fn policy(statements: Vec<Value>) -> Result<IAMPolicy, Malformed> {
+    let document = serde_json::json!({"Version": VERSION, "Statement": statements});
+    serde_json::from_value(document).map_err(|error| Malformed::new(error.to_string()))
+}
+
+/// Compiles statements whose variables are substituted.
+pub(crate) fn evaluator(statements: Vec<Value>) -> Result<PolicyEvaluator, Malformed> {
+    Ok(PolicyEvaluator::with_policies(vec![policy(statements)?]))
+}
+
+/// Rewrites the account `aws` of AWS managed policies, in a pattern or a resource. `iam-rs` accepts only accounts
+/// that have 12 digits or a wildcard, and `aws?` matches no account but itself.
+pub(crate) fn mask_aws_account(arn: &str) -> String {
+    arn.replacen(":iam::aws:", ":iam::aws?:", 1)
+}
+
+/// Replaces the asterisks of text that is not a pattern with a noncharacter. `iam-rs` matches a pattern's `*` literally
+/// if the text has one at that position, so `role/*/web` would otherwise evade a `Deny` on `role/*`.
+pub(crate) fn mask_asterisks(text: &str) -> String {
+    text.replace('*', "\u{fdd0}")
+}
+
+fn normalize_resources(value: &mut Value) -> Result<(), Malformed> {
+    let resources =
+        if let Value::Array(values) = value { values.as_mut_slice() } else { std::slice::from_mut(value) };
+    for resource in resources {
+        let Value::String(resource) = resource else { continue };
+        check_variables(resource).map_err(|error| Malformed::new(format!("{resource}: {error}")))?;
+        if resource.split(':').nth(2).is_some_and(|service| service.contains(['*', '?'])) {
+            return Err(Malformed::new(format!("{resource}: the service of an ARN cannot have wildcards")));
         }
-        if default.is_some_and(|default| default.contains(['*', '?', '$'])) {
-            return Err(VariableError::InvalidDefault);
-        }
+        *resource = mask_aws_account(resource);
     }
     Ok(())
 }
 
+/// Returns the members of a JSON object, rejecting any that are not in `known`.
+fn object(value: Value, element: &str, known: &[&str]) -> Result<Map<String, Value>, Malformed> {
+    let Value::Object(members) = value else {
+        return Err(Malformed::new(format!("{element} must be an object")));
+    };
+    match members.keys().find(|name| !known.contains(&name.as_str())) {
+        None => Ok(members),
+        Some(name) => Err(Malformed::new(format!("{element} cannot contain '{name}'"))),
+    }
+}
+
 /// Returns the strings in a value that is a string or a list of strings.
-fn strings(value: &Value) -> Vec<&str> {
+pub(crate) fn strings(value: &Value) -> Vec<&str> {
     let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     values.iter().filter_map(Value::as_str).collect()
 }

@@ -1,4 +1,9 @@
 //! Supported condition keys: those that requests have a value for, or are known never to have.
+//!
+//! An unlisted key that is global or belongs to a served service is rejected. AWS might supply it where Barque does
+//! not, which would make a `Deny` ineffective. The keys of other services occur only in calls of those services, so
+//! they are accepted and always absent. The keys of an identity provider, `ISSUER:CLAIM`, are accepted because every
+//! claim of a token is supplied.
 
 use crate::variable::VariableError;
 use iam_rs::{IAMOperator, OperatorType};
@@ -36,6 +41,8 @@ enum Kind {
     Time,
     Address,
     Arn,
+    /// The type is unknown.
+    Any,
 }
 
 /// A supported condition key.
@@ -46,7 +53,11 @@ pub(crate) struct Key {
     is_list: bool,
 }
 
-/// Supported keys, in lower case. A name that ends in a slash is followed by a tag key.
+/// The prefixes whose keys must be listed.
+const SERVED_PREFIXES: [&str; 8] = ["aws", "barque", "ecr", "ecs", "iam", "secretsmanager", "ssm", "sts"];
+
+/// Keys by lower-case name, with their type and whether they are multivalued. A name that ends in a slash is
+/// followed by a tag key. Releases before feature level 6 know only these.
 const KEYS: [(&str, Kind, bool); 42] = [
     ("aws:currenttime", Kind::Time, false),
     ("aws:epochtime", Kind::Time, false),
@@ -93,14 +104,77 @@ const KEYS: [(&str, Kind, bool); 42] = [
     ("ssm:resourcetag/", Kind::Text, false),
 ];
 
+/// The keys that were added with feature level 6.
+const IAM_LEVEL_KEYS: &[(&str, Kind, bool)] = &[
+    ("aws:federatedprovider", Kind::Arn, false),
+    ("aws:principalisawsservice", Kind::Flag, false),
+    ("aws:principalservicename", Kind::Text, false),
+    ("aws:sourceaccount", Kind::Text, false),
+    ("aws:sourcearn", Kind::Arn, false),
+    ("aws:sourceidentity", Kind::Text, false),
+    ("aws:tokenissuetime", Kind::Time, false),
+    ("aws:viaawsservice", Kind::Flag, false),
+    ("ecr:resourcetag/", Kind::Text, false),
+    ("iam:awsservicename", Kind::Text, false),
+    ("iam:permissionsboundary", Kind::Arn, false),
+    ("secretsmanager:blockpublicpolicy", Kind::Flag, false),
+    ("secretsmanager:description", Kind::Text, false),
+    ("secretsmanager:forcedeletewithoutrecovery", Kind::Flag, false),
+    ("secretsmanager:name", Kind::Text, false),
+    ("secretsmanager:recoverywindowindays", Kind::Number, false),
+    ("secretsmanager:resourcetag/", Kind::Text, false),
+    ("secretsmanager:secretid", Kind::Any, false),
+    ("secretsmanager:versionid", Kind::Text, false),
+    ("secretsmanager:versionstage", Kind::Text, false),
+    ("sts:durationseconds", Kind::Number, false),
+    ("sts:externalid", Kind::Text, false),
+    ("sts:rolesessionname", Kind::Text, false),
+    ("sts:sourceidentity", Kind::Text, false),
+    ("sts:transitivetagkeys", Kind::Text, true),
+    // No request has these: there are no organizations or VPC endpoints, and no service forwards a caller's request.
+    ("aws:calledvia", Kind::Text, true),
+    ("aws:calledviafirst", Kind::Text, false),
+    ("aws:calledvialast", Kind::Text, false),
+    ("aws:principalorgid", Kind::Text, false),
+    ("aws:principalorgpaths", Kind::Text, true),
+    ("aws:resourceorgid", Kind::Text, false),
+    ("aws:resourceorgpaths", Kind::Text, true),
+    ("aws:sourceorgid", Kind::Text, false),
+    ("aws:sourceorgpaths", Kind::Text, true),
+    ("aws:sourceowner", Kind::Text, false),
+    ("aws:sourcevpc", Kind::Text, false),
+    ("aws:sourcevpce", Kind::Text, false),
+    ("aws:vpcsourceip", Kind::Address, false),
+    // The features that these describe are rejected.
+    ("secretsmanager:addreplicaregions", Kind::Text, true),
+    ("secretsmanager:kmskeyid", Kind::Text, false),
+    ("secretsmanager:resource/allowrotationlambdaarn", Kind::Arn, false),
+    ("secretsmanager:rotationlambdaarn", Kind::Arn, false),
+    ("sts:awsservicename", Kind::Text, false),
+];
+
 /// Looks up a key by name, ignoring case as AWS does.
 pub(crate) fn find(name: &str) -> Option<Key> {
+    let (prefix, rest) = name.split_once(':')?;
+    let is_served = SERVED_PREFIXES.iter().any(|served| served.eq_ignore_ascii_case(prefix.trim()));
+    if !is_served && !prefix.is_empty() && !rest.is_empty() && !name.contains("${") {
+        return Some(Key { kind: Kind::Any, is_list: false });
+    }
+    find_in(&KEYS, name).or_else(|| find_in(IAM_LEVEL_KEYS, name))
+}
+
+/// Returns whether releases before feature level 6 accept the key.
+pub(crate) fn predates_iam_level(name: &str) -> bool {
+    find_in(&KEYS, name).is_some()
+}
+
+fn find_in(keys: &[(&str, Kind, bool)], name: &str) -> Option<Key> {
     let name = name.to_ascii_lowercase();
     let matches_name = |known: &str| match known.strip_suffix('/') {
         None => name == known,
         Some(_) => name.len() > known.len() && name.starts_with(known),
     };
-    let found = KEYS.iter().find(|(known, ..)| matches_name(known));
+    let found = keys.iter().find(|(known, ..)| matches_name(known));
     found.map(|(_, kind, is_list)| Key { kind: *kind, is_list: *is_list })
 }
 
@@ -122,6 +196,7 @@ impl Key {
             Kind::Time => matches!(category, OperatorType::Date | OperatorType::Numeric),
             Kind::Address => category == OperatorType::IpAddress,
             Kind::Arn => matches!(category, OperatorType::String | OperatorType::Arn),
+            Kind::Any => true,
         };
         let name = given.as_str();
         if !is_compatible {
@@ -141,7 +216,7 @@ impl Key {
 
     /// Returns whether values for this key may contain variables.
     pub(crate) fn takes_variables(self) -> bool {
-        matches!(self.kind, Kind::Text | Kind::Arn)
+        matches!(self.kind, Kind::Text | Kind::Arn | Kind::Any)
     }
 
     /// Returns whether `value` is valid for this key in a condition.
@@ -154,7 +229,7 @@ impl Key {
             // ARNs are matched component by component, so all six must be present.
             Kind::Arn => value == "*" || value.starts_with("arn:") && value.split(':').count() >= 6,
             // The operator validates these.
-            Kind::Text | Kind::Number | Kind::Time => true,
+            Kind::Text | Kind::Number | Kind::Time | Kind::Any => true,
         }
     }
 }

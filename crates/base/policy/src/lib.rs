@@ -1,27 +1,37 @@
 //! Validation and evaluation of AWS IAM policy documents, used for the authorization of API calls.
 //!
 //! ```text
-//! JSON --Document::parse--> Document --Permissions::new, once per user and change--> Permissions --decide, per call--> Decision
+//! JSON --Document::parse_as, once per text--> Document --Permissions::evaluate, per request--> allowed or Denial
 //! ```
 //!
-//! `iam-rs` performs the evaluation. This crate adds what that library leaves to its caller: it rejects
-//! documents with elements that would be silently ignored, substitutes variables before patterns are parsed
-//! so that a value cannot become a pattern, and normalizes operators that AWS treats as equivalent.
+//! `iam-rs` matches actions, resources and conditions. This crate adds what that library leaves to its caller: it
+//! rejects documents with elements that would be silently ignored, substitutes variables so that a value cannot
+//! become a pattern, normalizes operators that AWS treats as equivalent, matches principals, and combines the
+//! types of policies.
 //!
 //! **Invariants**
-//! - Anything not explicitly allowed is denied, and a `Deny` overrides any `Allow`.
-//! - A document with an unknown condition key, operator, variable or element is rejected, never partially
-//!   applied.
+//! - A `Deny` in any policy overrides every `Allow`.
+//! - The identity-based policies, the permissions boundary and the session policies must each allow a request. An
+//!   `Allow` in the resource's policy replaces only the first, and only if it names the caller or `*`.
+//! - A trust policy must always allow, and trusts a user or role only under the unique ID that it was written for.
+//! - A document with an operator, variable, element or condition key that would not be evaluated is rejected,
+//!   never partially applied.
 //! - An `Allow` with an unset variable allows nothing.
 //!
-//! **Not here**: policy attachments (`barque-state`); the mapping of calls to actions and resources
-//! (`barque-operations` and the API crates); resource and role policies.
+//! **Not here**: policy attachments (`barque-iam`); the mapping of calls to actions and resources
+//! (`barque-operations` and the API crates).
 
+mod condition;
 mod document;
+mod exposure;
 mod json;
 mod key;
 mod permissions;
+mod principal;
 mod variable;
 
-pub use document::{Document, Malformed};
-pub use permissions::{ConditionValue, Decision, Permissions, Principal, RequestContext};
+pub use document::{Document, Malformed, PolicyKind, document_length};
+pub use permissions::{
+    ConditionValue, Decision, Denial, Permissions, Request, RequestContext, ResourcePolicy,
+};
+pub use principal::{NamedPrincipal, Principal, PrincipalKind};

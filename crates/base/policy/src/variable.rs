@@ -1,7 +1,6 @@
 //! Policy variables: `${aws:username}`, `${aws:PrincipalTag/team, 'none'}`.
 //!
-//! Only variables that describe the principal are supported. They are the same for all of a user's calls, so
-//! they are substituted once.
+//! Only variables that describe the principal are supported.
 
 use serde_json::Value;
 

@@ -39,6 +39,10 @@ package!(
     backup, "barque.backup.v1"
 );
 package!(
+    /// The embedded blob store.
+    blobs, "barque.blobs.v1"
+);
+package!(
     /// The native API.
     control, "barque.control.v1"
 );

@@ -42,6 +42,9 @@ pub const INCARNATION: &str = "barque.incarnation";
 /// Built-in attribute: the agent keeps a task PENDING until stopping tasks have released what it needs.
 pub const TASK_QUEUE: &str = "barque.capability.task-queue";
 
+/// Built-in attribute: the agent supports SSM Run Command, and its configuration allows commands.
+pub const RUN_COMMAND: &str = "barque.capability.run-command";
+
 /// Built-in attribute, set in an agent's configuration: the machines that capacity providers launch have the
 /// capabilities and the size of this instance.
 pub const MACHINE_TEMPLATE: &str = "barque.machine-template";

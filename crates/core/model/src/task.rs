@@ -23,6 +23,13 @@ use core::net::Ipv4Addr;
 /// reason.
 pub const FAILED_HEALTH_CHECKS_REASON: &str = "Task failed container health checks";
 
+/// The start of ECS's stop reason for a task whose task role or execution role cannot be assumed.
+pub const UNASSUMABLE_ROLE_REASON: &str = "ECS was unable to assume the role";
+
+/// The start of ECS's stop reason for a task whose secrets or registry credentials cannot be read.
+pub const UNREADABLE_SECRETS_REASON: &str =
+    "ResourceInitializationError: unable to pull secrets or registry auth";
+
 /// A task. Only agent reports (and the loss of the instance) write `last_status` and `containers`; only the
 /// API and the controllers write `desired_status` and its related fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -214,6 +221,12 @@ impl TaskOverride {
     #[must_use]
     pub fn task_role<'a>(&'a self, spec: &'a TaskDefinitionSpec) -> &'a str {
         if self.task_role_arn.is_empty() { &spec.task_role_arn } else { &self.task_role_arn }
+    }
+
+    /// Returns the effective execution role; empty if there is none.
+    #[must_use]
+    pub fn execution_role<'a>(&'a self, spec: &'a TaskDefinitionSpec) -> &'a str {
+        if self.execution_role_arn.is_empty() { &spec.execution_role_arn } else { &self.execution_role_arn }
     }
 
     /// Returns the overrides for a container, if any.

@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, InstanceId, ServiceKey, TaskId};
+use barque_model::task::{UNASSUMABLE_ROLE_REASON, UNREADABLE_SECRETS_REASON};
 use barque_model::{LifecycleStage, Service, Task, Timestamp};
 use barque_placement::{FilterFailure, PlacementFailure};
 use barque_state::State;
@@ -178,6 +179,18 @@ pub(crate) fn impaired(key: &ServiceKey, last_failed: &Task) -> String {
         "(service {name}) is unable to consistently start tasks successfully.{explanation}{DETAIL}{}",
         cause(last_failed)
     )
+}
+
+/// Reports a task that did not start because of its roles or secrets. Returns `None` for other failures.
+pub(crate) fn uninitialized(key: &ServiceKey, failed: &Task) -> Option<String> {
+    let (name, reason) = (&key.name, failed.stopped_reason.as_str());
+    if reason.starts_with(UNASSUMABLE_ROLE_REASON) {
+        return Some(format!("(service {name}) failed to launch a task with (error {reason})."));
+    }
+    let reason = reason.strip_prefix(UNREADABLE_SECRETS_REASON)?.trim_start_matches([':', ' ']);
+    Some(format!(
+        "(service {name}) was unable to place a task. Reason: {UNREADABLE_SECRETS_REASON}.{DETAIL}{reason}"
+    ))
 }
 
 /// Not in ECS, which does not track failures per instance.

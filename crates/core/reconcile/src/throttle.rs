@@ -209,6 +209,7 @@ impl<'a> Throttle<'a> {
         if !plan.report.notes.contains(&Note::Throttled { until }) {
             plan.note(Note::Throttled { until });
         }
+        messages.extend(message::uninitialized(self.key, streak.last.task));
         if streak.rounds >= REPORTED_ROUNDS {
             messages.push(message::impaired(self.key, streak.last.task));
         }

@@ -15,6 +15,7 @@ mod repeat;
 mod revocation;
 mod security_group;
 mod service;
+mod store;
 mod tag;
 mod task;
 mod task_definition;
@@ -22,7 +23,7 @@ mod user;
 
 pub use service::after_step;
 
-use crate::command::{Command, Commit, RecordMasterEvent};
+use crate::command::{Command, RecordMasterEvent};
 use crate::digest;
 use crate::entry::{Applied, Entry, Output};
 use crate::event::{Event, MasterChange};
@@ -74,6 +75,7 @@ impl State {
 }
 
 fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Rejection> {
+    user::reject_if_frozen(change, command)?;
     match command {
         Command::CreateCluster(command) => cluster::create(change, command),
         Command::UpdateCluster(command) => cluster::update(change, command),
@@ -127,15 +129,9 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
         Command::RevokeIdentity(command) => revocation::revoke(change, command),
         Command::RecordCalls(command) => audit::record(change, command),
         Command::RecordMasterEvent(command) => Ok(record_master_event(change, command)),
-        Command::Commit(command) => commit(change, command),
+        Command::Commit(command) => store::commit(change, command),
         Command::RaiseFeatureLevel(level) => raise_feature_level(change, *level),
     }
-}
-
-fn commit(change: &mut Change<'_>, command: &Commit) -> Result<Output, Rejection> {
-    let changed = change.state.store.commit(change.index, command).map_err(Rejection::Store)?;
-    change.events.extend(changed.into_iter().map(Event::ResourceChanged));
-    Ok(Output::Done)
 }
 
 fn raise_feature_level(change: &mut Change<'_>, level: u32) -> Result<Output, Rejection> {

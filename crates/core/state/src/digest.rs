@@ -169,6 +169,9 @@ impl Fold {
                 self.text(name.as_str());
                 self.text(state.policy(name).map_or("", |policy| &policy.document));
             }
+            Event::AccessChanged(AccessChange::UserRow(name, _) | AccessChange::PolicyRow(name, _)) => {
+                self.text(name)
+            }
             Event::AccessChanged(AccessChange::Identity(identity)) => {
                 self.text(identity);
                 self.write_u64(

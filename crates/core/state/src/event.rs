@@ -99,8 +99,8 @@ impl Event {
             Self::NetworkChanged => "NetworkChanged",
             Self::SecurityGroupChanged(_) => "SecurityGroupChanged",
             Self::AlarmChanged(_) => "AlarmChanged",
-            Self::AccessChanged(AccessChange::User(_)) => "UserChanged",
-            Self::AccessChanged(AccessChange::Policy(_)) => "PolicyChanged",
+            Self::AccessChanged(AccessChange::User(_) | AccessChange::UserRow(..)) => "UserChanged",
+            Self::AccessChanged(AccessChange::Policy(_) | AccessChange::PolicyRow(..)) => "PolicyChanged",
             Self::AccessChanged(AccessChange::Identity(_)) => "IdentityRevoked",
             Self::ResourceChanged(_) => "ResourceChanged",
             Self::MasterChanged(_) => "MasterChanged",
@@ -139,7 +139,11 @@ impl Event {
             Self::AlarmChanged(name) => name.clone(),
             Self::AccessChanged(AccessChange::User(name)) => name.to_string(),
             Self::AccessChanged(AccessChange::Policy(name)) => name.to_string(),
-            Self::AccessChanged(AccessChange::Identity(identity)) => identity.clone(),
+            Self::AccessChanged(
+                AccessChange::Identity(name)
+                | AccessChange::UserRow(name, _)
+                | AccessChange::PolicyRow(name, _),
+            ) => name.clone(),
             Self::ResourceChanged(key) => key.to_string(),
             Self::MasterChanged(change) => change.master.clone(),
             Self::FeatureLevelRaised(level) => level.to_string(),
@@ -192,6 +196,21 @@ pub enum AccessChange {
     Policy(PolicyName),
     /// This identity's certificates were revoked.
     Identity(String),
+    /// Like [`AccessChange::User`], for the user of this name in the store.
+    UserRow(String, RowChange),
+    /// Like [`AccessChange::Policy`], for the policy of this name in the store.
+    PolicyRow(String, RowChange),
+}
+
+/// How a commit changed a user or a policy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowChange {
+    /// It did not exist before the commit.
+    Created,
+    /// It exists before and after the commit.
+    Updated,
+    /// It does not exist after the commit.
+    Deleted,
 }
 
 impl From<AccessChange> for Event {

@@ -28,7 +28,8 @@
 //! **Modules**
 //! - Input and output: [`command`], [`entry`], [`event`] with its [`Subject`], [`rejection`], and [`request`]
 //!   for deduplication.
-//! - The resources of services other than ECS: [`store`].
+//! - The resources of services other than ECS: [`store`], and [`iam`] for the rows that replace users and
+//!   policies.
 //! - Transitions and storage: `apply/` has one file per aggregate, and `table/` the maps and their indexes.
 //! - Verification: `check` tests the invariants, and `digest` hashes the applied entries.
 //! - Support: [`health`] of tasks, the masters' [`clock`], [`Capture`] for snapshots, and [`builder`] for
@@ -74,6 +75,7 @@ mod digest;
 pub mod entry;
 pub mod event;
 pub mod health;
+pub mod iam;
 pub mod rejection;
 pub mod request;
 mod state;

@@ -66,7 +66,9 @@ impl Subject {
                 wrap_resource(state.policy(name), Self::Policy)
             }
             Event::AccountSettingChanged(_)
-            | Event::AccessChanged(AccessChange::Identity(_))
+            | Event::AccessChanged(
+                AccessChange::Identity(_) | AccessChange::UserRow(..) | AccessChange::PolicyRow(..),
+            )
             | Event::AlarmChanged(_)
             | Event::NetworkChanged
             | Event::SecurityGroupChanged(_)

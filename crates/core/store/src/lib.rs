@@ -35,3 +35,6 @@ pub use store::Store;
 
 /// The feature level that introduces the store.
 pub const STORE_LEVEL: u32 = 5;
+
+/// The feature level that introduces the resources of IAM, Secrets Manager, Run Command and ECR.
+pub const IAM_LEVEL: u32 = 6;

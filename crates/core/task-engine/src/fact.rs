@@ -106,6 +106,8 @@ pub enum FailureKind {
     Transient,
     /// A retry will not succeed.
     Permanent,
+    /// The task's roles or secrets are unusable. A task that is starting stops with the failure's own reason.
+    Initialization,
     /// The runtime did not respond; the action may still take effect.
     TimedOut,
     /// The target of the action does not exist.

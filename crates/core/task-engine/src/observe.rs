@@ -188,6 +188,12 @@ impl TaskRun {
                 let container = container.clone();
                 self.on_container_lost(&container, now);
             }
+            (
+                Action::CreateSandbox | Action::Pull { .. } | Action::Create { .. },
+                FailureKind::Initialization,
+            ) => {
+                self.request_stop(Some(StopCode::TaskFailedToStart), &failure.reason);
+            }
             _ if should_retry => {
                 let at = now.plus_ms(backoff_ms(self.id, tries));
                 self.retries.insert(action, Retry { attempts: tries, at });

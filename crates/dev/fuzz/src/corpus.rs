@@ -81,6 +81,8 @@ fn decode_line(line: &str) -> Option<Vec<u8>> {
             // An escaped backslash: the next part is literal.
             [] => (b'\\', parts.next()?),
             [b'n', ..] => (b'\n', &part[1..]),
+            // JSON's own escape is kept, so that hand-written lines can nest documents.
+            [b'"', ..] => (b'\\', part),
             [b'x', ..] => (u8::from_str_radix(part.get(1..3)?, 16).ok()?, &part[3..]),
             _ => return None,
         };

@@ -44,7 +44,7 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 21] = [
     Target {
         name: "query",
         about: "the cluster query language: parsing, evaluation and printing",
@@ -72,6 +72,13 @@ pub const TARGETS: [Target; 17] = [
         form: Form::Bytes,
         iterations: 1000,
         run: target::identity::identity,
+    },
+    Target {
+        name: "jwt",
+        about: "the header, claims and key set of a web identity token, in one document",
+        form: Form::Json,
+        iterations: 500,
+        run: target::web_identity::token,
     },
     Target {
         name: "entry",
@@ -114,6 +121,27 @@ pub const TARGETS: [Target; 17] = [
         form: Form::Bytes,
         iterations: 100,
         run: target::archive::image,
+    },
+    Target {
+        name: "manifest",
+        about: "image manifests and indexes",
+        form: Form::Json,
+        iterations: 3000,
+        run: target::ecr::manifest,
+    },
+    Target {
+        name: "lifecycle",
+        about: "ECR lifecycle policies and their evaluation",
+        form: Form::Json,
+        iterations: 3000,
+        run: target::ecr::lifecycle,
+    },
+    Target {
+        name: "registry",
+        about: "the paths and byte ranges of requests to the image registry",
+        form: Form::Text,
+        iterations: 3000,
+        run: target::registry::request,
     },
     Target {
         name: "engine",

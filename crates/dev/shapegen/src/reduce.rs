@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::Error;
-use crate::services::{Service, Style};
+use crate::services::{DROPPED_PATTERNS, Service, Style};
 use crate::table::{Kind, Operation, Shape, Table};
 
 /// The relevant part of `service-2.json`. Other fields, notably the documentation, are dropped during
@@ -126,7 +126,9 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
         pending.extend(
             [&shape.member, &shape.key, &shape.value].into_iter().flatten().map(|r| r.shape.as_str()),
         );
-        shapes.insert(name.to_owned(), reduce_shape(model, shape));
+        let mut reduced = reduce_shape(model, shape);
+        reduced.pattern.take_if(|_| DROPPED_PATTERNS.contains(&(service.name, name)));
+        shapes.insert(name.to_owned(), reduced);
     }
     let Metadata { signing_name, endpoint_prefix, protocol, protocols, .. } = &model.metadata;
     Ok(Table {

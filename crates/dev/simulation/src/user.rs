@@ -17,7 +17,7 @@ use barque_seed_runner::bank;
 use barque_state::command::{
     CreateCluster, CreateService, RegisterTaskDefinition, ServiceChanges, StopTasks, UpdateService,
 };
-use barque_state::store::STORE_LEVEL;
+use barque_state::store::IAM_LEVEL;
 use barque_state::{Command, EARLY_RELEASE_LEVEL, Output, State};
 
 use crate::oracle::Oracle;
@@ -111,8 +111,8 @@ async fn commit(replica: Replica, oracle: Oracle) {
     while !oracle.is_repaired() {
         if !oracle.is_idle() {
             let command = replica.with_state(|state| {
-                if state.feature_level() < STORE_LEVEL {
-                    return Command::RaiseFeatureLevel(STORE_LEVEL);
+                if state.feature_level() < IAM_LEVEL {
+                    return Command::RaiseFeatureLevel(IAM_LEVEL);
                 }
                 Command::Commit(bank::next_commit(state.store(), &mut random))
             });

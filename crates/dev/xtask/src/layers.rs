@@ -11,7 +11,7 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 54] = [
+pub const LAYERS: [(&str, u8); 60] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -38,6 +38,7 @@ pub const LAYERS: [(&str, u8); 54] = [
     ("barque-consensus", 4),
     ("barque-replica", 5),
     ("barque-backup", 5),
+    ("barque-blobs", 5),
     ("barque-runtime", 5),
     ("barque-host", 5),
     ("barque-image", 5),
@@ -54,7 +55,12 @@ pub const LAYERS: [(&str, u8); 54] = [
     ("barque-gateway", 8),
     ("barque-control", 8),
     ("barque-cli", 8),
+    ("barque-ecr", 8),
+    ("barque-iam", 8),
+    ("barque-run-command", 8),
+    ("barque-secrets-manager", 8),
     ("barque-ssm", 8),
+    ("barque-sts", 8),
     ("barque-services", 9),
     ("barque", 9),
     ("barque-bench", 10),

@@ -1,6 +1,6 @@
 //! `cargo xtask verify`: the checks that CI runs, in two tiers.
 //!
-//! The default tier runs the README's test command, the lints, and a share of the slow scenarios and mutants. The share rotates
+//! The default tier runs the README's test command, the lints, and a share of the slow scenarios. The share rotates
 //! daily, so a local run checks the same share as the CI run that follows it. The full tier runs everything.
 
 use std::io;
@@ -36,7 +36,7 @@ pub struct Options {
     /// Run everything: all slow scenarios and mutants, cgroup v2 under QEMU, the runbooks on separate machines, the upgrade from the pinned commit, long simulations and rustdoc.
     #[arg(long)]
     full: bool,
-    /// Select the share of slow scenarios and mutants [default: days since 1970 in UTC].
+    /// Select the share of slow scenarios [default: days since 1970 in UTC].
     #[arg(long, conflicts_with = "full")]
     round: Option<usize>,
 }
@@ -64,9 +64,6 @@ pub fn run(options: &Options) -> bool {
     } else {
         let round = options.round.unwrap_or_else(today);
         steps.push(xtask("slow-share", &format!("slow-share {round}")));
-        // A full-stack mutant can take most of an hour to detect, so only the full tier runs those.
-        let mutants = format!("chaos mutants --simulator logic --count 1 --offset {round}");
-        background_steps.push(niced(xtask("mutants", &mutants)));
     }
     run_with_background("verify", &steps, &background_steps)
 }
@@ -155,11 +152,6 @@ fn tests(mut step: Step) -> Step {
 
 fn xtask(name: &'static str, arguments: &str) -> Step {
     Step::new(name, &format!("cargo xtask {arguments}"))
-}
-
-fn niced(mut step: Step) -> Step {
-    step.command.splice(0..0, ["nice", "-n", "19"].map(String::from));
-    step
 }
 
 #[cfg(test)]

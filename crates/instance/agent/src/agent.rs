@@ -18,6 +18,7 @@ use crate::security_groups;
 use crate::session::{self, MasterList, Session};
 use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
+use crate::task_client::TaskClient;
 use crate::task_network;
 use crate::usage;
 use barque_host::metadata_listener::HostMetadataListener;
@@ -82,19 +83,20 @@ impl Agent {
         let _stops_on_drop = stop.clone().drop_guard();
         let listener = OptionFuture::from(config.introspection.map(introspection::bind)).await.transpose()?;
         let checkpoint = Checkpoint::open(&config.state).await?;
-        let RestoredState { identity, tasks, last_contact, log_positions, metadata_endpoint } =
+        let RestoredState { identity, tasks, last_contact, log_positions, metadata_endpoint, ssm_commands } =
             checkpoint.read()?;
         let restored =
             (naming::scope(&identity), LastContact::resume(last_contact), LogDeliveries::new(log_positions));
-        let endpoint_setup =
-            EndpointSetup::prepare(&config, &checkpoint, &metadata_endpoint, runtime.metadata_listeners())
-                .await?;
+        let sockets = runtime.metadata_listeners();
+        let endpoint = EndpointSetup::prepare(&config, &checkpoint, &metadata_endpoint, sockets).await?;
         let view = Arc::new(Mutex::new(SessionView { identity: identity.clone(), master: None }));
-        let directions = endpoint_setup.as_ref().map(|endpoint_setup| Arc::clone(&endpoint_setup.directions));
+        let directions = endpoint.as_ref().map(|setup| Arc::clone(&setup.directions));
         let hello = hello(&config, runtime.as_ref(), directions.as_deref());
         let metadata = (directions, metadata_files(&config, &view));
-        let shared =
-            Arc::new(Shared::new(&config, runtime, checkpoint.clone(), restored, metadata, stop.clone()));
+        let (connections, connected) = watch::channel(None);
+        let client = TaskClient { connections: connected.clone(), session: Arc::clone(&view) };
+        let shared = Shared::new(&config, runtime, checkpoint, restored, metadata, client, stop.clone());
+        let shared = Arc::new(shared);
         let (origin, incarnation) = resume(&config, &identity, &shared).await;
         let generations = tasks.iter().map(|(id, memory)| (*id, memory.generation)).collect();
         let mut fence = Fence::new(identity.generation, identity.recovered_at, generations);
@@ -103,15 +105,14 @@ impl Agent {
         let supervisor = Supervisor::start(shared.clone(), tasks, config.stopped_tasks_max, evicted).await?;
         config.liveness.attach(&commands);
         fence.observe_container_generation(supervisor.newest_generation);
-        let (connections, connected) = watch::channel(None);
         let cleaner =
             Arc::new(GarbageCollector::new(shared.clone(), config.cleanup.clone(), commands.clone()));
-        let streams = Streams::new(&shared, &config, &cleaner, &view);
+        let streams = Streams::new(&shared, &config, &cleaner, &view, ssm_commands);
         let session = Session {
             hello,
             masters: master_list(&config, &identity.masters),
             shared: Arc::clone(&shared),
-            checkpoint,
+            checkpoint: shared.checkpoint.clone(),
             identity,
             origin,
             incarnation,
@@ -134,8 +135,8 @@ impl Agent {
         components.start("session", session.run());
         components.start("garbage collector", cleaner.run());
         components.start_background_components(&config, &shared);
-        if let Some(endpoint_setup) = endpoint_setup {
-            components.start_container_services(&config, &shared, &view, connected.clone(), endpoint_setup);
+        if let Some(endpoint) = endpoint {
+            components.start_container_services(&config, &shared, &view, connected.clone(), endpoint);
         }
         if let Some(listener) = listener {
             let pages = Introspection::new(&config, shared.views.clone(), view);

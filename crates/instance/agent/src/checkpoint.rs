@@ -20,8 +20,8 @@ pub use memory::MemoryCheckpoint;
 pub(crate) use record::{Identity, TaskState, assigned as record_assigned};
 
 use crate::error::AgentError;
-use barque_model::TaskId;
 use barque_model::limits::SESSIONS_PER_START;
+use barque_model::{TaskId, Timestamp};
 use barque_proto::agent::v1::MetadataListenerRecord;
 use barque_runtime::LogPosition;
 use prost::Message;
@@ -41,6 +41,8 @@ const METADATA_ENDPOINT: &[u8] = b"door"; // vocabulary: a stored key
 const TASK_PREFIX: &[u8] = b"task/";
 /// Key prefix of log delivery positions, followed by the task and container.
 const LOG_PREFIX: &[u8] = b"log/";
+/// Key prefix of the SSM commands that the agent has received, followed by the command ID.
+const COMMAND_PREFIX: &[u8] = b"command/";
 
 /// A handle to the agent's persistent state. It is cheap to clone.
 #[derive(Clone)]
@@ -59,6 +61,8 @@ pub(crate) struct RestoredState {
     /// The delivery position of each container log.
     pub(crate) log_positions: BTreeMap<LogKey, LogPosition>,
     pub(crate) metadata_endpoint: MetadataListenerRecord,
+    /// The expiry of each SSM command that the agent has received, by command ID.
+    pub(crate) ssm_commands: BTreeMap<String, Timestamp>,
 }
 
 impl Checkpoint {
@@ -99,6 +103,9 @@ impl Checkpoint {
                 restored.last_contact = bytes.map(|bytes| Duration::from_millis(u64::from_le_bytes(bytes)));
             } else if key.starts_with(LOG_PREFIX) {
                 restored.log_positions.extend(decode_log_position(&key, &value));
+            } else if let Some(id) = key.strip_prefix(COMMAND_PREFIX) {
+                let expires_at = Timestamp(value.as_slice().try_into().map_or(u64::MAX, u64::from_le_bytes));
+                restored.ssm_commands.insert(String::from_utf8_lossy(id).into_owned(), expires_at);
             } else if key == METADATA_ENDPOINT {
                 let metadata_endpoint = MetadataListenerRecord::decode(value.as_slice());
                 restored.metadata_endpoint = metadata_endpoint
@@ -157,6 +164,13 @@ impl Checkpoint {
         self.sync().await
     }
 
+    /// Stores or deletes the expiry of an SSM command without waiting for the disk.
+    pub(crate) fn put_ssm_command(&self, id: &str, expires_at: Option<Timestamp>) -> Result<(), AgentError> {
+        let (key, value) =
+            ([COMMAND_PREFIX, id.as_bytes()].concat(), expires_at.map(|at| at.0.to_le_bytes().into()));
+        self.records.put(key, value).map_err(|source| self.state_error(source))
+    }
+
     /// Stores a task without waiting for the disk.
     pub(crate) fn put_task(&self, id: TaskId, record: Vec<u8>) -> Result<(), AgentError> {
         self.records.put(task_key(id), Some(record)).map_err(|source| self.state_error(source))
@@ -170,6 +184,12 @@ impl Checkpoint {
     /// Waits until all earlier changes are durable, unless the disk is full.
     pub(crate) async fn sync(&self) -> Result<(), AgentError> {
         self.records.sync().await.map_err(|source| self.state_error(source))
+    }
+
+    /// Waits until all earlier changes are durable, and fails if the disk is full.
+    pub(crate) async fn sync_strictly(&self) -> Result<(), AgentError> {
+        self.sync().await?;
+        if self.records.is_full() { Err(self.state_error(io::ErrorKind::StorageFull.into())) } else { Ok(()) }
     }
 
     fn state_error(&self, source: io::Error) -> AgentError {

@@ -163,12 +163,17 @@ impl GarbageCollector {
     /// Removes an image unless a task needs it, and returns whether it was removed.
     async fn remove(&self, image: &PulledImage) -> bool {
         let reference = &image.reference;
-        if self.shared.views.is_image_in_use(reference) {
+        let aliases = self.shared.builtin_registry.aliases(reference);
+        let is_needed = || {
+            let is_excluded = |name: &str| self.excluded_images.contains(&full_name(name));
+            aliases.iter().any(|name| is_excluded(name) || self.shared.views.is_image_in_use(name))
+        };
+        if is_needed() {
             return false;
         }
         // A task that needs the image from now on waits for this lock and then pulls it again.
         let _guard = self.shared.pulls.lock_image(reference).await;
-        if self.shared.views.is_image_in_use(reference) {
+        if is_needed() {
             return false;
         }
         let removal = self.shared.runtime.remove_image(reference);

@@ -14,6 +14,7 @@
 //! - Concurrent pulls and starts are limited across all tasks.
 
 mod execute;
+mod image;
 mod observer;
 mod pulls;
 mod spec;
@@ -25,6 +26,7 @@ pub(crate) use spec::{container_id, each_port, uses_dns_port};
 pub(crate) use supervisor::{Command, Supervisor};
 pub(crate) use view::{ContainerView, TaskView, Views};
 
+use crate::builtin_registry::BuiltinRegistry;
 use crate::checkpoint::{Checkpoint, StateLocation, TaskState};
 use crate::clock::{Clock, LastContact};
 use crate::config::{AgentConfig, AwsLogs};
@@ -36,7 +38,8 @@ use crate::outbox::Outbox;
 use crate::policy::TaskPolicy;
 use crate::registry::RegistryAuth;
 use crate::role::RoleCredentials;
-use crate::secret::Secrets;
+use crate::task_client::TaskClient;
+use crate::task_secrets::TaskSecrets;
 use barque_log_driver::DRIVERS;
 use barque_model::container_definition::LogDriver;
 use barque_model::{ContainerDefinition, Scope, TaskId};
@@ -81,10 +84,11 @@ pub(crate) struct Shared {
     pub(crate) gpus: Vec<Gpu>,
     /// The host's restrictions on tasks.
     pub(crate) policy: Arc<TaskPolicy>,
-    pub(crate) secrets: Arc<Secrets>,
+    pub(crate) secrets: TaskSecrets,
     /// Credentials by role.
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
     pub(crate) registry_auth: RegistryAuth,
+    pub(crate) builtin_registry: BuiltinRegistry,
     pub(crate) aws_logs: AwsLogs,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
     /// Support for log router containers, if available.
@@ -112,6 +116,7 @@ impl Shared {
         checkpoint: Checkpoint,
         (scope, last_contact, log_deliveries): (Scope, LastContact, LogDeliveries),
         (locator, metadata_files): (Option<Arc<EndpointLocator>>, Option<MetadataFiles>),
+        masters: TaskClient,
         stop: CancellationToken,
     ) -> Self {
         let mut policy = config.tasks.clone();
@@ -149,7 +154,8 @@ impl Shared {
             metadata_files,
             gpus: config.gpus.clone(),
             policy: Arc::new(policy),
-            secrets: Arc::new(config.secrets.clone()),
+            builtin_registry: BuiltinRegistry::new(masters.clone(), stop.clone()),
+            secrets: TaskSecrets::new(config.secrets.clone(), masters),
             roles: config.roles.clone(),
             registry_auth: config.registry_auth.clone(),
             aws_logs: config.aws_logs.clone(),

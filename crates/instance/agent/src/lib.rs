@@ -14,6 +14,7 @@
 //! - A report is retained until a master has committed it. A task's exit is persisted before it is reported.
 //! - An agent on a copied data directory runs no tasks (`origin`). After a reboot, no task resumes until a
 //!   master has accepted the agent.
+//! - Secrets from the masters are held only in memory, and no report or log line contains them.
 //! - Containers keep running when the agent exits or crashes.
 //! - There is no global state, so thousands of agents can run in one process.
 //!
@@ -24,7 +25,8 @@
 //! - Startup: `agent`, `config`, `error`, and `binary` for agent updates.
 //! - Communication with masters: `session`, `session_view`, `assignment`, `outbox`, `stream`, `usage`.
 //! - Tasks: `engine`, `checkpoint`, and `cleanup` for task and image garbage collection.
-//! - Task inputs: `secret`, `environment_file`, `registry`, `role`.
+//! - Task inputs: `task_secrets`, `builtin_registry` and `task_client` from the masters; `secret`,
+//!   `environment_file`, `registry` and `role` from the host.
 //! - Networking: `task_network`, `security_groups`, and `names` for DNS service discovery.
 //! - Logs: `log_delivery`, `firelens`.
 //! - Local HTTP APIs: `endpoint` for task metadata, `introspection`, and `naming` for the names that they
@@ -36,6 +38,7 @@
 mod agent;
 mod assignment;
 mod binary;
+mod builtin_registry;
 mod checkpoint;
 mod cleanup;
 mod clock;
@@ -66,7 +69,9 @@ mod session;
 mod session_view;
 pub mod simulation;
 mod stream;
+mod task_client;
 mod task_network;
+mod task_secrets;
 mod usage;
 
 pub use crate::checkpoint::StateLocation;

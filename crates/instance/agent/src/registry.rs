@@ -1,10 +1,7 @@
-//! Registry credentials, configured for all tasks on the host or taken from a secret named in the task
-//! definition.
+//! Registry credentials that are configured for all tasks on the host.
 
-use crate::secret::{SecretError, Secrets};
 use barque_image::reference::normalize;
-use barque_model::ContainerDefinition;
-use barque_runtime::{RegistryCredentials, RuntimeError, RuntimeErrorKind};
+use barque_runtime::RegistryCredentials;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -95,24 +92,6 @@ impl RegistryAuth {
             |name: &str| image.strip_prefix(name).is_some_and(|rest| rest.starts_with(['/', ':', '@']));
         let users = self.0.iter().filter(|(name, _)| is_prefix(name));
         users.max_by_key(|(name, _)| name.len()).map(|(_, credentials)| credentials)
-    }
-
-    /// Returns the credentials for pulling an image of a task. Containers that share an image share one pull,
-    /// which uses the secret that any of them names.
-    pub(crate) fn for_containers(
-        &self,
-        secrets: &Secrets,
-        containers: &[ContainerDefinition],
-        image: &str,
-    ) -> Result<Option<RegistryCredentials>, RuntimeError> {
-        let named = containers.iter().filter(|container| container.image == image);
-        let secret =
-            named.map(|container| container.repository_credentials.as_str()).find(|name| !name.is_empty());
-        let Some(secret) = secret else { return Ok(self.for_image(image).cloned()) };
-        let credentials = secrets.registry_credentials(secret);
-        let pull_error =
-            |error: SecretError| RuntimeError::new(RuntimeErrorKind::CannotPullContainer, error.to_string());
-        credentials.map(Some).map_err(pull_error)
     }
 }
 

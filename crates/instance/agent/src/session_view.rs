@@ -2,7 +2,11 @@
 
 use crate::checkpoint::Identity;
 use barque_identity::Security;
+use std::sync::{Arc, OnceLock};
 use tonic::transport::{Channel, Endpoint};
+
+/// Maximum unread data of one image layer and of all layers, in bytes.
+const PULL_WINDOW_BYTES: (u32, u32) = (2 << 20, 64 << 20);
 
 /// Session state exposed through introspection.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +23,23 @@ pub(crate) struct Connections {
     pub(crate) session: Channel,
     /// Connection for requests from containers, which may read their responses slowly.
     pub(crate) calls: Channel,
+    pulls: Arc<(MasterConnector, OnceLock<Channel>)>,
+}
+
+impl Connections {
+    pub(crate) fn new(session: Channel, calls: Channel, master: MasterConnector) -> Self {
+        Self { session, calls, pulls: Arc::new((master, OnceLock::new())) }
+    }
+
+    /// Returns the connection for image pulls, whose large transfers must not delay heartbeats.
+    pub(crate) fn pulls(&self) -> Channel {
+        let (master, channel) = &*self.pulls;
+        let connect = || {
+            let endpoint = master.endpoint.clone().initial_stream_window_size(PULL_WINDOW_BYTES.0);
+            master.security.connect_lazy(&endpoint.initial_connection_window_size(PULL_WINDOW_BYTES.1))
+        };
+        channel.get_or_init(connect).clone()
+    }
 }
 
 /// The endpoint and security settings for connecting to a master.

@@ -23,14 +23,16 @@ use crate::cleanup::GarbageCollector;
 use crate::config::{AgentConfig, ImageLoader};
 use crate::engine::Shared;
 use crate::session_view::{MasterConnector, SessionView};
-use crate::stream::machine::MachineAccess;
+use crate::stream::machine::{Invocations, MachineAccess};
 use barque_identity::Isolation;
+use barque_model::Timestamp;
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{StreamEnd, StreamFrame, StreamOpen, stream_frame::Frame};
 use error::StreamError;
 use frames::{CallerSender, Disconnected, Outcome};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,6 +61,7 @@ pub(crate) struct Streams {
     shared: Arc<Shared>,
     loader: Option<Arc<dyn ImageLoader>>,
     access: Arc<MachineAccess>,
+    invocations: Arc<Invocations>,
     isolation: Isolation,
     /// Directory for incoming image archives.
     spool: PathBuf,
@@ -74,7 +77,9 @@ impl Streams {
         config: &AgentConfig,
         cleaner: &Arc<GarbageCollector>,
         session: &Arc<Mutex<SessionView>>,
+        ssm_commands: BTreeMap<String, Timestamp>,
     ) -> Self {
+        let tasks = TaskTracker::new();
         let access = MachineAccess::new(config, Arc::clone(cleaner), Arc::clone(session));
         let [permits, log_permits, port_permits] =
             [STREAMS_MAX, LOGS_MAX, PORTS_MAX].map(|max| Arc::new(Semaphore::new(max)));
@@ -82,12 +87,13 @@ impl Streams {
             shared: Arc::clone(shared),
             loader: config.image_loader.clone(),
             access: Arc::new(access),
+            invocations: Arc::new(Invocations::new(shared, tasks.clone(), ssm_commands)),
             isolation: config.security.isolation().clone(),
             spool: spool_dir(config),
             permits,
             log_permits,
             port_permits,
-            tasks: TaskTracker::new(),
+            tasks,
         }
     }
 
@@ -175,6 +181,9 @@ impl Streams {
             }
             Some(StreamRequest::MachineCommand(request)) => {
                 machine::serve(&self.shared, &self.access, request, input, caller).await
+            }
+            Some(StreamRequest::Invocation(request)) => {
+                self.invocations.serve(&self.access, request, caller).await
             }
             Some(StreamRequest::AgentUpdate(request)) => {
                 machine::update(&self.access, request, input, caller, update).await

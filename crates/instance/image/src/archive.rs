@@ -3,6 +3,8 @@
 //! Entries are extracted to numbered files in a staging directory, so names from the archive are never used
 //! as paths.
 
+pub(crate) mod export;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -22,9 +22,9 @@
 //! **Not here**: mounting layers (`oci`), deciding when to pull (`barque-agent`).
 //!
 //! Modules: `reference` parses image references; `config` parses image configurations; `layer` unpacks
-//! layers; `archive` loads `docker save` and OCI archives; `registry` and `pull` access registries; `build`
-//! builds images locally; `platform` selects a manifest from an index; `store` manages the files; `copy`
-//! populates volumes; `metadata` sets owners, permissions, timestamps and extended attributes.
+//! layers; `archive` loads `docker save` and OCI archives and prepares them for a push; `registry` and `pull`
+//! access registries; `build` builds images locally; `platform` selects a manifest from an index; `store` manages
+//! the files; `copy` populates volumes; `metadata` sets owners, permissions, timestamps and extended attributes.
 
 mod archive;
 mod build;
@@ -40,6 +40,7 @@ pub mod reference;
 mod registry;
 mod store;
 
+pub use archive::export::{Export, ExportedManifest};
 pub use build::{ImageFile, ImageRecipe};
 pub use config::{ImageConfig, ProcessDefaults, RootFs};
 pub use copy::copy_directory;

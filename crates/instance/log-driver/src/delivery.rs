@@ -3,7 +3,7 @@
 use crate::awslogs::{Awslogs, CloudWatch};
 use crate::buffer::Buffer;
 use crate::destination::{Destination, Message};
-use crate::error::LogDriverError;
+use crate::error::{LogDriverError, redact};
 use crate::fluentd::Fluentd;
 use crate::gelf::Gelf;
 use crate::joiner::Joiner;
@@ -40,6 +40,7 @@ pub struct Delivery {
     destination: Box<dyn Destination>,
     buffering: Buffering,
     multiline_start: Option<Regex>,
+    secrets: Vec<String>,
 }
 
 impl Delivery {
@@ -71,7 +72,13 @@ impl Delivery {
             other => return Err(LogDriverError::Options(format!("unsupported log driver {other}"))),
         };
         options.finish()?;
-        Ok(Self { destination, buffering, multiline_start })
+        Ok(Self { destination, buffering, multiline_start, secrets: Vec::new() })
+    }
+
+    /// Sets the values of secret options, which [`Delivery::run`] removes from the errors that it reports.
+    #[must_use]
+    pub fn with_secrets(self, secrets: Vec<String>) -> Self {
+        Self { secrets, ..self }
     }
 
     /// Verifies that the destination is reachable and accepts logs.
@@ -95,7 +102,10 @@ impl Delivery {
     pub async fn run(self, lines: mpsc::Receiver<LogLine>, progress: &watch::Sender<Progress>) {
         let buffer = Buffer::new(self.buffering);
         let joiner = Joiner::new(self.multiline_start, self.destination.limits().text_bytes_max);
-        tokio::join!(collect(lines, joiner, &buffer), ship(self.destination, &buffer, progress));
+        tokio::join!(
+            collect(lines, joiner, &buffer),
+            ship(self.destination, &buffer, progress, &self.secrets)
+        );
     }
 }
 
@@ -131,7 +141,12 @@ async fn sleep_until(deadline: Option<tokio::time::Instant>) {
     }
 }
 
-async fn ship(mut destination: Box<dyn Destination>, buffer: &Buffer, progress: &watch::Sender<Progress>) {
+async fn ship(
+    mut destination: Box<dyn Destination>,
+    buffer: &Buffer,
+    progress: &watch::Sender<Progress>,
+    secrets: &[String],
+) {
     let limits = destination.limits();
     let mut rejected_lines = 0;
     // Prepare up front so that a container without output still gets an empty log stream. A failure here is
@@ -139,12 +154,12 @@ async fn ship(mut destination: Box<dyn Destination>, buffer: &Buffer, progress: 
     if progress.borrow().delivered == LogPosition::default()
         && let Err(error) = prepare(destination.as_mut()).await
     {
-        progress.send_modify(|progress| progress.error = error.to_string());
+        progress.send_modify(|progress| progress.error = redact(error.to_string(), secrets));
     }
     loop {
         let batch = buffer.take(&limits).await;
         let Some(last) = batch.last() else { return };
-        rejected_lines += send(destination.as_mut(), &batch, |error| {
+        rejected_lines += send(destination.as_mut(), &batch, secrets, |error| {
             let dropped_lines = buffer.dropped_lines() + rejected_lines;
             progress.send_modify(|progress| *progress = Progress { dropped_lines, error, ..*progress });
         })
@@ -156,7 +171,12 @@ async fn ship(mut destination: Box<dyn Destination>, buffer: &Buffer, progress: 
 }
 
 /// Sends a batch until it is accepted or permanently rejected, and returns the number of lines lost.
-async fn send(destination: &mut dyn Destination, batch: &[Message], on_error: impl Fn(String)) -> u64 {
+async fn send(
+    destination: &mut dyn Destination,
+    batch: &[Message],
+    secrets: &[String],
+    on_error: impl Fn(String),
+) -> u64 {
     let mut backoff = RETRY_BACKOFF_INITIAL;
     loop {
         let sent = tokio::time::timeout(SEND_TIMEOUT, destination.send(batch)).await;
@@ -167,10 +187,13 @@ async fn send(destination: &mut dyn Destination, batch: &[Message], on_error: im
                 return rejected;
             }
             Err(LogDriverError::Rejected(reason)) => {
+                let reason = redact(reason, secrets);
                 tracing::warn!(reason, messages = batch.len(), "the log destination rejected a batch");
                 return batch.iter().map(|message| message.lines).sum();
             }
-            Err(LogDriverError::Unavailable(reason) | LogDriverError::Options(reason)) => reason,
+            Err(LogDriverError::Unavailable(reason) | LogDriverError::Options(reason)) => {
+                redact(reason, secrets)
+            }
         };
         if backoff == RETRY_BACKOFF_INITIAL {
             tracing::warn!(reason, "failed to deliver logs; retrying");

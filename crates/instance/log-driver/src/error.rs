@@ -15,3 +15,14 @@ pub enum LogDriverError {
     #[error("{0}")]
     Rejected(String),
 }
+
+/// Replaces every occurrence of the values of secret options in an error message.
+#[must_use]
+pub fn redact(message: String, secrets: &[String]) -> String {
+    // Errors quote addresses without their scheme.
+    let secrets =
+        secrets.iter().map(|secret| secret.split_once("://").map_or(secret.as_str(), |(_, rest)| rest));
+    secrets
+        .filter(|secret| !secret.is_empty())
+        .fold(message, |message, secret| message.replace(secret, "[secret]"))
+}

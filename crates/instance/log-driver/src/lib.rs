@@ -30,7 +30,7 @@ mod syslog;
 
 pub use awslogs::CloudWatch;
 pub use delivery::{Delivery, Progress};
-pub use error::LogDriverError;
+pub use error::{LogDriverError, redact};
 pub use options::{Container, is_blocking};
 
 /// The supported drivers, by their Docker and ECS names.

@@ -27,7 +27,11 @@ pub(super) async fn pull(
     behavior: PullBehavior,
     credentials: Option<&RegistryCredentials>,
 ) -> Result<ImageInfo, RuntimeError> {
-    let local = find(engine, reference).await?;
+    // The Docker Engine also resolves prefixes of image IDs, which would bypass a registry's access control.
+    let is_id_of = |image: &ImageInfo| {
+        image.image_id.trim_start_matches("sha256:").starts_with(reference.trim_start_matches("sha256:"))
+    };
+    let local = find(engine, reference).await?.filter(|image| image.digest.is_empty() || !is_id_of(image));
     match (behavior, local) {
         (PullBehavior::PreferCached, Some(image)) => Ok(image),
         // A pulled image has a repository digest; a loaded image has none.
@@ -159,8 +163,10 @@ pub(super) async fn find(engine: &Engine, reference: &str) -> Result<Option<Imag
         Err(error) => return Err(failure(KIND, &error)),
     };
     let digests = image.repo_digests.unwrap_or_default();
-    let digest =
-        digests.iter().find_map(|digest| digest.split_once('@')).map(|(_, digest)| digest.to_owned());
+    // An image can have a different manifest in each repository.
+    let mut digests = digests.iter().filter_map(|digest| digest.split_once('@'));
+    let own = digests.clone().find(|(repository, _)| *repository == split_reference(reference).0);
+    let digest = own.or_else(|| digests.next()).map(|(_, digest)| digest.to_owned());
     Ok(Some(ImageInfo {
         reference: reference.to_owned(),
         image_id: image.id.unwrap_or_default(),

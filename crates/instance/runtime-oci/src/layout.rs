@@ -8,7 +8,7 @@
 //!                     volumes/<volume>/   task-scoped volumes
 //!                     mounts/             staging mounts used while a container is created
 //!                     containers/<container>/record.json   container record; the container exists if this does
-//!                                            request.json  full create request, used to restart it
+//!                                            request.json  create request without secrets, used to restart it
 //!                                            init.json     its init process, once there is one
 //!                                            started.json  start time and published ports
 //!                                            exit.json     exit status; written once, through the preallocated exit.room

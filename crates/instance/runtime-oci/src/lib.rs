@@ -12,6 +12,8 @@
 //! - A shim does not outlive its task: it exits once its containers have exited and no agent is connected,
 //!   and the agent disconnects when the task stops. Logs and exit codes are then read from the task's
 //!   directory.
+//! - The values of secrets are only in the memory of the shim and in the container's environment. To restart a
+//!   container, a new shim needs them from the agent again.
 //! - Records are written atomically, and identify a process by PID *and* start time.
 //! - A container's exit is recorded, then sent to every connected agent, then synced to disk.
 //! - A container whose shim has died is killed and recorded with exit code -1, because its output and exit

@@ -59,6 +59,7 @@ pub(super) fn create_request(
         layers: image.layers.clone(),
         args,
         env: environment(spec, defaults, &gpu_edits.env, &hostname),
+        secret_names: spec.secret_names.clone(),
         cwd: absolute(&first_set(&spec.working_directory, &defaults.working_dir, "/")),
         user: first_set(&spec.user, &defaults.user, ""),
         hostname,

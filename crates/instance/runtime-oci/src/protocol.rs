@@ -7,6 +7,7 @@
 //! Shims outlive agents, so a shim may be older than its agent. Fields may only be added, and must have a
 //! default.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -134,6 +135,9 @@ pub(crate) enum Request {
     /// Resets an exited container to the created state, keeping its files.
     Renew {
         name: String,
+        /// The values of the container's secrets, for a shim that did not create it.
+        #[serde(default)]
+        secrets: BTreeMap<String, String>,
     },
     Signal {
         name: String,
@@ -160,6 +164,9 @@ pub(crate) struct CreateContainer {
     pub(crate) args: Vec<String>,
     /// Environment variables as `NAME=value`.
     pub(crate) env: Vec<String>,
+    /// Names of the variables in `env` that must not be written to disk.
+    #[serde(default)]
+    pub(crate) secret_names: Vec<String>,
     /// The absolute working directory.
     pub(crate) cwd: String,
     /// The user, as in a task definition. Names are resolved in the image.
@@ -167,7 +174,7 @@ pub(crate) struct CreateContainer {
     pub(crate) hostname: String,
     pub(crate) readonly_root: bool,
     pub(crate) privileged: bool,
-    pub(crate) labels: std::collections::BTreeMap<String, String>,
+    pub(crate) labels: BTreeMap<String, String>,
     pub(crate) limits: Limits,
     pub(crate) ports: Vec<Port>,
     /// Inclusive range of dynamic host ports.
@@ -200,6 +207,29 @@ pub(crate) struct CreateContainer {
     pub(crate) interactive: bool,
     #[serde(default)]
     pub(crate) pseudo_terminal: bool,
+}
+
+impl CreateContainer {
+    /// Returns a copy that can be stored.
+    pub(crate) fn without_secrets(&self) -> Self {
+        let is_secret = |variable: &str| {
+            let has_name =
+                |name: &String| variable.strip_prefix(name).is_some_and(|rest| rest.starts_with('='));
+            self.secret_names.iter().any(has_name)
+        };
+        let env = self.env.iter().filter(|variable| !is_secret(variable)).cloned().collect();
+        Self { env, ..self.clone() }
+    }
+
+    /// Reverses [`Self::without_secrets`].
+    pub(crate) fn with_secrets(mut self, secrets: &BTreeMap<String, String>) -> Result<Self, Failure> {
+        for name in &self.secret_names {
+            let missing =
+                || Failure::new(FailureKind::SecretsRequired, format!("the secret {name} is missing"));
+            self.env.push(format!("{name}={}", secrets.get(name).ok_or_else(missing)?));
+        }
+        Ok(self)
+    }
 }
 
 /// A command to run.
@@ -246,6 +276,7 @@ pub(crate) enum FailureKind {
     Create,
     Start,
     Stop,
+    SecretsRequired,
     NotFound,
     Unavailable,
 }
@@ -266,6 +297,7 @@ impl From<Failure> for RuntimeError {
             FailureKind::Create => RuntimeErrorKind::CannotCreateContainer,
             FailureKind::Start => RuntimeErrorKind::CannotStartContainer,
             FailureKind::Stop => RuntimeErrorKind::CannotStopContainer,
+            FailureKind::SecretsRequired => RuntimeErrorKind::SecretsRequired,
             FailureKind::NotFound => RuntimeErrorKind::NotFound,
             FailureKind::Unavailable => RuntimeErrorKind::Unavailable,
         };

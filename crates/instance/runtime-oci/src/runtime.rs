@@ -318,6 +318,14 @@ impl Runtime for OciRuntime {
     }
 
     async fn restart_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError> {
+        self.restart_with_secrets(id, &BTreeMap::new()).await
+    }
+
+    async fn restart_with_secrets(
+        &self,
+        id: &ContainerId,
+        secrets: &BTreeMap<String, String>,
+    ) -> Result<StartedContainer, RuntimeError> {
         let host = &self.host;
         {
             let lock = host.lock(&id.task);
@@ -325,7 +333,7 @@ impl Runtime for OciRuntime {
             host.container_record(id).ok_or_else(|| not_found(id))?;
             if host.container_dir(id).exit().exists() {
                 let renew = async || {
-                    let request = Request::Renew { name: id.name.clone() };
+                    let request = Request::Renew { name: id.name.clone(), secrets: secrets.clone() };
                     host.shim_or_spawn(id).await?.call(request, host.config.shim_timeout).await
                 };
                 match renew().await {

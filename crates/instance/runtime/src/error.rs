@@ -13,6 +13,8 @@ pub enum RuntimeErrorKind {
     CannotStartContainer,
     /// The container could not be stopped.
     CannotStopContainer,
+    /// The container cannot be restarted without its secrets, which the runtime no longer has in memory.
+    SecretsRequired,
     /// The runtime call timed out.
     Timeout,
     /// The container does not exist.
@@ -28,7 +30,7 @@ impl RuntimeErrorKind {
         match self {
             Self::CannotPullContainer => "CannotPullContainerError",
             Self::CannotCreateContainer => "CannotCreateContainerError",
-            Self::CannotStartContainer => "CannotStartContainerError",
+            Self::CannotStartContainer | Self::SecretsRequired => "CannotStartContainerError",
             Self::CannotStopContainer => "CannotStopContainerError",
             Self::Timeout => "DockerTimeoutError",
             Self::NotFound => "CannotInspectContainerError",

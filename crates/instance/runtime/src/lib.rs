@@ -99,6 +99,16 @@ pub trait Runtime: Send + Sync + 'static {
     /// [`Runtime::start_container`]. A running container is left unchanged.
     async fn restart_container(&self, id: &ContainerId) -> Result<StartedContainer, RuntimeError>;
 
+    /// Restarts a container for which [`Runtime::restart_container`] returned
+    /// [`RuntimeErrorKind::SecretsRequired`]. `secrets` has the values of [`ContainerSpec::secret_names`].
+    async fn restart_with_secrets(
+        &self,
+        id: &ContainerId,
+        _secrets: &std::collections::BTreeMap<String, String>,
+    ) -> Result<StartedContainer, RuntimeError> {
+        self.restart_container(id).await
+    }
+
     /// Sends a Linux signal to the container's init process. Succeeds if the container has already exited.
     async fn signal_container(&self, id: &ContainerId, signal: i32) -> Result<(), RuntimeError>;
 

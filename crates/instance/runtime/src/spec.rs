@@ -189,6 +189,9 @@ pub struct ContainerSpec {
     pub command: Vec<String>,
     /// Environment variables, which override the image's.
     pub environment: BTreeMap<String, String>,
+    /// Names of the variables in `environment` that hold secrets. The `oci` runtime never writes their values to
+    /// disk.
+    pub secret_names: Vec<String>,
     /// Working directory; empty means the image's.
     pub working_directory: String,
     /// `user`, `uid`, `user:group`, `uid:gid`; empty means the image's.

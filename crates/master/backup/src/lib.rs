@@ -30,5 +30,5 @@ mod store;
 pub use error::BackupError;
 pub use file::Backup;
 pub use name::StoredBackup;
-pub use scheduler::{BackupPolicy, BackupScheduler, Backups, Origin};
+pub use scheduler::{Attachments, BackupPolicy, BackupScheduler, Backups, Origin};
 pub use store::{S3, Store};

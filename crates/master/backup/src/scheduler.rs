@@ -8,6 +8,7 @@ use crate::store::Store;
 use barque_proto::backup::v1::BackupHeader;
 use barque_replica::{Replica, StateCopy, wall_clock};
 use barque_telemetry::metrics::{self, Timer};
+use futures::future::BoxFuture;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,15 @@ pub struct BackupPolicy {
     pub secret: Vec<u8>,
 }
 
+/// Data outside the replicated state that is stored next to each backup.
+pub trait Attachments: Send + Sync {
+    /// Stores the data for the backup `name`, whose state has just been copied.
+    fn save<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), BackupError>>;
+
+    /// Deletes the data that only backups older than `oldest` need.
+    fn prune<'a>(&'a self, oldest: &'a str) -> BoxFuture<'a, Result<(), BackupError>>;
+}
+
 /// The master that creates the backups.
 #[derive(Clone, Default)]
 pub struct Origin {
@@ -51,6 +61,8 @@ pub struct Origin {
     /// Returns the contents of the CA file, or is `None` if the installation has no CA. It is called for each
     /// backup, because the CA may have been rotated.
     pub ca_pem: Option<Arc<dyn Fn() -> String + Send + Sync>>,
+    /// The master's data outside the replicated state.
+    pub attachments: Option<Arc<dyn Attachments>>,
 }
 
 type Reply = oneshot::Sender<Result<StoredBackup, BackupError>>;
@@ -300,6 +312,9 @@ impl Creator {
             version: self.origin.version.clone(),
             authority_pem: self.origin.ca_pem.as_ref().map(|read_pem| read_pem()).unwrap_or_default(),
         };
+        if let Some(attachments) = &self.origin.attachments {
+            attachments.save(&name).await?;
+        }
         let bytes = self.encrypt(header, state.clone()).await?;
         let size_bytes = bytes.len() as u64;
         // An unverified file must never look like a backup, even if the process or the connection fails now.
@@ -343,6 +358,11 @@ impl Creator {
         for old in outdated(&stored, wall_clock(), self.policy.count_max, self.policy.retention) {
             self.store.delete(&old.name).await?;
             tracing::info!(name = old.name, "deleted an old backup");
+        }
+        if let Some(attachments) = &self.origin.attachments
+            && let Some(oldest) = self.store.list(&self.prefix()).await?.last()
+        {
+            attachments.prune(&oldest.name).await?;
         }
         Ok(())
     }

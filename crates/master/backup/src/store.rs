@@ -2,7 +2,6 @@
 
 use crate::error::BackupError;
 use crate::name::{self, StoredBackup};
-use futures::TryStreamExt;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -80,10 +79,16 @@ impl Store {
         &self.location
     }
 
+    /// Returns the directory or bucket. Backups are at its top level.
+    #[must_use]
+    pub fn objects(&self) -> Arc<dyn ObjectStore> {
+        Arc::clone(&self.objects)
+    }
+
     /// Lists the backups whose names start with `prefix`, newest first.
     pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<StoredBackup>, BackupError> {
-        let listed: Result<Vec<_>, _> = self.objects.list(None).try_collect().await;
-        let listed = listed.map_err(|error| self.failed(&error))?;
+        let listed = self.objects.list_with_delimiter(None).await;
+        let listed = listed.map_err(|error| self.failed(&error))?.objects;
         let read = |object: &ObjectMeta| name::parse(object.location.filename()?, object.size);
         let mut stored: Vec<StoredBackup> = listed.iter().filter_map(read).collect();
         stored.retain(|stored| stored.name.starts_with(prefix));

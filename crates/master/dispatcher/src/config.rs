@@ -13,6 +13,9 @@ pub struct DispatcherConfig {
     pub cluster_id: String,
     /// Region and account, which agents use to build ARNs.
     pub scope: Scope,
+    /// The address in the URIs of the built-in registry, by which agents recognize its images. Empty if there is
+    /// no registry.
+    pub registry_address: String,
     /// Transport security for connections to other masters.
     pub security: Security,
     /// Interval of agent heartbeats and of masters' liveness reports.
@@ -34,6 +37,7 @@ impl DispatcherConfig {
             node_id,
             cluster_id,
             scope,
+            registry_address: String::new(),
             security: Security::plain(),
             heartbeat_interval: DEFAULT_HEARTBEAT_TIMEOUT / HEARTBEATS_PER_TIMEOUT,
             heartbeat_timeout: DEFAULT_HEARTBEAT_TIMEOUT,

@@ -415,6 +415,7 @@ fn welcome(inner: &Inner, instance: InstanceId, cluster: &ClusterName) -> Welcom
         region: inner.config.scope.region.clone(),
         account: inner.config.scope.account.clone(),
         former_cluster_ids: inner.replica.consensus().former_cluster_ids(),
+        registry_address: inner.config.registry_address.clone(),
     }
 }
 

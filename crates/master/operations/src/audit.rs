@@ -120,7 +120,7 @@ fn record(principal: String, source: Option<IpAddr>, action: &str, resources: St
 impl Operations {
     /// Builds the audit record for a call that has not been executed yet.
     pub(crate) fn audit_record(&self, requester: &Requester, action: &str, arns: Vec<String>) -> AuditRecord {
-        let record = record(requester.principal.arn(self.scope()), requester.source, action, join_arns(arns));
+        let record = record(self.identify(&requester.principal).0, requester.source, action, join_arns(arns));
         AuditRecord { master: self.own_name(), ..record }
     }
 

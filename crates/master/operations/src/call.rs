@@ -97,8 +97,8 @@ impl Call {
         Ok(())
     }
 
-    /// Returns the policies of a restricted caller, or `None` for an unrestricted one. This replaces
-    /// [`Call::admit`] for a surface that derives its own access requests.
+    /// Returns the authorizer of the call. This replaces [`Call::admit`] for a surface that derives its own access
+    /// requests.
     ///
     /// # Errors
     ///
@@ -107,9 +107,9 @@ impl Call {
     pub async fn authorizer<'a>(
         &'a self,
         requester: &'a Requester,
-    ) -> Result<Option<Authorizer<'a>>, OperationError> {
+    ) -> Result<Authorizer<'a>, OperationError> {
         let authorizer = Authorizer::load(&self.operations, requester).await?;
-        if let Some(Authorizer { facts, .. }) = &authorizer {
+        if let Some((_, facts)) = &authorizer.restriction {
             // A second admission would store the same value.
             let _ = self
                 .context
@@ -148,6 +148,10 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
+        // Anyone can send unsigned calls, so their failures are subject to the budget for rejected calls.
+        if self.outcome != OK && self.context.records.iter().any(|record| record.principal.is_empty()) {
+            self.context.is_admitted.store(false, Ordering::Relaxed);
+        }
         self.log();
         // A call that failed after changing the state gets two records: one with the change and one for the
         // failure.

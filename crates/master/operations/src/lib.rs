@@ -22,6 +22,8 @@ pub mod alarm;
 pub mod attribute;
 pub mod audit;
 pub mod backup;
+pub mod bearer_token;
+pub mod blobs;
 pub mod call;
 pub mod capacity_provider;
 pub mod cluster;
@@ -31,6 +33,7 @@ pub mod exec;
 pub mod foreign_agent;
 pub mod history;
 pub mod instance;
+pub mod instance_profile;
 pub mod machine;
 pub mod master;
 pub mod network;
@@ -49,10 +52,12 @@ pub mod tag;
 pub mod task;
 pub mod task_definition;
 pub mod task_protection;
+pub mod task_role;
 pub mod task_set;
 pub mod upgrade;
 pub mod usage;
 pub mod user;
+pub mod user_store;
 pub mod watch;
 
 mod failure;
@@ -108,6 +113,11 @@ pub struct Operations {
     /// Default for new services: seconds after which a task without a health check counts as healthy.
     healthy_after_s: Option<u32>,
     backups: Option<Backups>,
+    blobs: Option<Arc<dyn object_store::ObjectStore>>,
+    blob_setting: blobs::BlobSetting,
+    registry_address: Arc<str>,
+    removal_guard: Option<Arc<dyn blobs::RemovalGuard>>,
+    user_store: Option<Arc<dyn user_store::UserStore>>,
     /// This master's binary, if the master runs as a standalone executable.
     binary: Option<Arc<dyn upgrade::MasterBinary>>,
     /// Serializes binary updates.
@@ -134,6 +144,11 @@ impl Operations {
             rates: Arc::default(),
             healthy_after_s: Some(HEALTHY_AFTER_S),
             backups: None,
+            blobs: None,
+            blob_setting: blobs::BlobSetting::default(),
+            registry_address: blobs::DEFAULT_REGISTRY_ADDRESS.into(),
+            removal_guard: None,
+            user_store: None,
             binary: None,
             update_permit: Arc::new(Semaphore::new(1)),
         }
@@ -142,7 +157,7 @@ impl Operations {
     /// Sets the sealer that encrypts secret access keys. Access keys cannot be created without one.
     #[must_use]
     pub fn with_sealer(self, sealer: Sealer) -> Self {
-        Self { access: Arc::new(Access::new(sealer)), ..self }
+        Self { access: Arc::new(self.access.with_sealer(sealer)), ..self }
     }
 
     /// Sets the number of seconds after which a task without a health check counts as healthy, replacing
@@ -177,7 +192,7 @@ impl Operations {
     ///
     /// Returns an error if this master has none.
     pub fn sealer(&self) -> Result<&Sealer, OperationError> {
-        self.access.sealer.as_ref().ok_or_else(|| {
+        self.access.sealer.as_deref().ok_or_else(|| {
             OperationError::new(
                 ErrorKind::UnsupportedFeature,
                 "This master has no key for encrypting secrets.",

@@ -157,9 +157,11 @@ impl Operations {
     /// # Errors
     ///
     /// Returns `ResourceNotFoundException` if no master has this name, `InvalidParameterException` if the
-    /// membership change is rejected, or an unavailable error if no leader completes it in time.
+    /// membership change is rejected or would lose blobs, or an unavailable error if no leader completes it in
+    /// time.
     pub async fn remove_master(&self, name: &str) -> Result<(), OperationError> {
         let id = self.master_id(name)?;
+        self.prepare_removal(id).await?;
         self.replica().consensus().remove(id).await?;
         self.emit_membership_event(name, "was removed").await;
         Ok(())
@@ -173,6 +175,7 @@ impl Operations {
     pub async fn replace_master(&self, old: &str, id: u64, node: &Node) -> Result<(), OperationError> {
         let old_id = self.master_id(old)?;
         self.validate_new_member(id, node, Some(old_id))?;
+        self.prepare_removal(old_id).await?;
         self.replica().consensus().replace(old_id, id, node).await?;
         self.emit_membership_event(&node.name, &format!("has replaced master {old}, which was removed"))
             .await;

@@ -6,7 +6,7 @@ use crate::{Caller, Consistency, Operations};
 use barque_model::{Policy, PolicyName, UserName};
 use barque_policy::Document;
 use barque_state::command::{DeletePolicy, PutPolicy};
-use barque_state::store::STORE_LEVEL;
+use barque_state::store::{IAM_LEVEL, STORE_LEVEL};
 use barque_state::{AccessRejection, Command, Rejection, State};
 use std::sync::Arc;
 
@@ -27,30 +27,31 @@ impl Operations {
         let name = PolicyName::new(name)?;
         let parsed =
             Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
-        // A master of an earlier release cannot parse these keys, and would deny every request of the policy's users.
-        let new_key = parsed.condition_keys().find(|key| key.to_ascii_lowercase().starts_with("ssm:"));
-        if let Some(key) = new_key {
+        // A master of an earlier release cannot parse these elements, and would deny every request of the policy's users.
+        let ssm_key = parsed.condition_keys().find(|key| key.to_ascii_lowercase().starts_with("ssm:"));
+        let newest = parsed.element_of_iam_level().map(|element| (element, IAM_LEVEL));
+        if let Some((element, level)) =
+            newest.or_else(|| Some((format!("The condition key {}", ssm_key?), STORE_LEVEL)))
+        {
             self.ready(Consistency::Linearizable).await?;
-            if self.replica().with_state(State::feature_level) < STORE_LEVEL {
-                let message =
-                    format!("The condition key {key} can be used only after `barque upgrade --finalize`.");
+            if self.replica().with_state(State::feature_level) < level {
+                let message = format!("{element} can be used only after `barque upgrade --finalize`.");
                 return Err(OperationError::invalid(message));
             }
         }
         let command = PutPolicy { name: name.clone(), document: document.to_owned() };
-        self.propose(caller, Command::PutPolicy(command)).await?;
+        self.change_access(caller, Command::PutPolicy(command)).await?;
         self.local_policy(&name)
     }
 
-    /// Deletes a policy that is not attached to any user.
+    /// Deletes a policy that is not attached to any user, group or role.
     ///
     /// # Errors
     ///
     /// Returns `ResourceNotFoundException` or `ResourceInUseException`.
     pub async fn delete_policy(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
         let name = PolicyName::new(name)?;
-        self.propose(caller, Command::DeletePolicy(DeletePolicy { name })).await?;
-        Ok(())
+        self.change_access(caller, Command::DeletePolicy(DeletePolicy { name })).await
     }
 
     /// Returns a policy by name.
@@ -71,10 +72,7 @@ impl Operations {
     /// Returns the users that a policy is attached to, ordered by name, from the local state.
     #[must_use]
     pub fn users_with_policy(&self, policy: &PolicyName) -> Vec<UserName> {
-        self.replica().with_state(|state| {
-            let attached = state.users().filter(|user| user.policies.contains(policy));
-            attached.map(|user| user.name.clone()).collect()
-        })
+        self.replica().with_state(|state| self.user_names(state, Some(policy)))
     }
 
     /// Lists all policies, ordered by name.
@@ -89,15 +87,33 @@ impl Operations {
     ) -> Result<Paged<Arc<Policy>>, OperationError> {
         let after = page.after(|name| PolicyName::new(name).ok())?;
         self.read(consistency, |state| {
-            let rest =
-                state.policies().filter(|policy| after.as_ref().is_none_or(|after| policy.name > *after));
-            Ok(Paged::take_page(rest.cloned(), page, |policy| policy.name.to_string()))
+            let rest = self.policy_names(state).into_iter().filter(|name| Some(name) > after.as_ref());
+            let Paged { items, next } = Paged::take_page(rest, page, ToString::to_string);
+            Ok(Paged {
+                items: items.iter().map(|name| self.find_policy(state, name)).collect::<Result<_, _>>()?,
+                next,
+            })
         })
         .await
     }
 
     fn local_policy(&self, name: &PolicyName) -> Result<Arc<Policy>, OperationError> {
-        let policy = self.replica().with_state(|state| state.policy(name).cloned());
+        self.replica().with_state(|state| self.find_policy(state, name))
+    }
+
+    /// Returns the sorted names of all policies.
+    pub(crate) fn policy_names(&self, state: &State) -> Vec<PolicyName> {
+        match self.user_store(state) {
+            Some(store) => store.policy_names(state),
+            None => state.policies().map(|policy| policy.name.clone()).collect(),
+        }
+    }
+
+    fn find_policy(&self, state: &State, name: &PolicyName) -> Result<Arc<Policy>, OperationError> {
+        let policy = match self.user_store(state) {
+            Some(store) => store.policy(state, self.scope(), name)?.map(Arc::new),
+            None => state.policy(name).cloned(),
+        };
         policy.ok_or_else(|| Rejection::from(AccessRejection::PolicyNotFound(name.clone())).into())
     }
 }

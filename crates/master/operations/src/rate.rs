@@ -1,13 +1,16 @@
 //! Per-caller rate limiting, using the token buckets that ECS documents for its API.
 //!
 //! Actions in the same ECS category share a bucket with a fixed burst size and refill rate. On AWS, buckets
-//! are per account. Here each user, role (with all its tasks) and operator has its own set on each master.
+//! are per account. Here each user, role (with all its sessions), operator and source of unsigned requests has
+//! its own set on each master.
 
 use crate::Operations;
 use crate::access::Principal;
 use crate::error::{ErrorKind, OperationError};
+use barque_model::Timestamp;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
 /// Rate limits as multiples of ECS's rates. 0 means unlimited.
@@ -146,12 +149,19 @@ impl RateLimiter {
     }
 }
 
-/// Returns the principal that owns the buckets. Tasks share their role's buckets, so running more tasks does
-/// not raise the limit.
+/// Returns the principal that owns the buckets. Sessions share their role's buckets, so running more tasks
+/// does not raise the limit. Neither does using more addresses of one IPv6 /64 network.
 fn bucket_owner(principal: &Principal) -> Principal {
     match principal {
-        Principal::Role { name, .. } => Principal::Role { name: name.clone(), session: String::new() },
-        Principal::Root | Principal::User(_) | Principal::Operator(_) => principal.clone(),
+        Principal::Role(session) => Principal::Role(session.role_only().into()),
+        Principal::Anonymous(source) => {
+            Principal::Anonymous(source.map(|source| match source.to_canonical() {
+                IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+                address @ IpAddr::V4(_) => address,
+            }))
+        }
+        Principal::Operator(name, _) => Principal::Operator(name.clone(), Timestamp::default()),
+        Principal::Root | Principal::User(_) => principal.clone(),
     }
 }
 
@@ -187,7 +197,8 @@ mod tests {
     }
 
     fn task(session: &str) -> Principal {
-        Principal::Role { name: UserName::new("worker").unwrap(), session: session.into() }
+        let claims = serde_json::json!({"role": "arn:aws:iam::000000000000:role/worker", "session": session});
+        Principal::Role(std::sync::Arc::new(serde_json::from_value(claims).unwrap()))
     }
 
     fn aws_rates() -> RateLimiter {

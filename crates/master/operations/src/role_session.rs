@@ -1,143 +1,218 @@
-//! Temporary credentials for task roles. The session token is encrypted and self-contained, so any master can
-//! verify it and none has to store it. Credentials become invalid when the task stops or its agent's
-//! certificate is revoked.
+//! Sessions of IAM roles, and their temporary credentials. The session token is encrypted and self-contained, so
+//! any master can verify it and none has to store it.
+//!
+//! **Invariants**
+//! - A session has the current policies of its role, and ends when the role is deleted, even if a role of the same
+//!   name is created.
+//! - A task's session ends when the task stops.
+//! - A session ends when the certificate from which it derives is revoked: that of the operator who assumed the
+//!   role, or of the task's agent. Role chaining preserves this.
 
-use crate::access::Principal;
+mod assume;
+mod service;
+mod token;
+
+pub use assume::{SessionRequest, WebIdentity};
+pub use service::{ServiceRole, check_service_trust};
+pub use token::SessionCredentials;
+
+use crate::Operations;
+use crate::access::directory::{Directory, Lookup, Role, Snapshot};
 use crate::access::role::role_name;
-use crate::user::{ID_ALPHABET, ID_LENGTH, SECRET_ALPHABET, SECRET_LENGTH, random_string};
-use crate::{ErrorKind, OperationError, Operations};
-use barque_identity::{Role, Sealer};
-use barque_model::{Task, Timestamp, UserName};
-use barque_replica::wall_clock;
+use barque_model::{Scope, Task, Timestamp};
+use barque_policy::{ConditionValue, RequestContext};
 use barque_state::State;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Lifetime of the credentials. Clients refresh them a few minutes before expiry.
-const LIFETIME_MS: u64 = 60 * 60 * 1000;
+/// The duration of a task's session, the default for other sessions, and the maximum for role chaining.
+const DEFAULT_DURATION_S: u32 = 3600;
 
-/// The credentials with which a task signs requests as its role.
-#[derive(Clone, PartialEq, Eq)]
-pub struct SessionCredentials {
-    /// ARN of the role.
-    pub role_arn: String,
-    /// `ASIA` and 16 more characters.
-    pub access_key_id: String,
-    /// 40 characters.
-    pub secret_access_key: String,
-    /// The token that must accompany every request.
-    pub session_token: String,
-    /// The expiry time.
-    pub expires_at: Timestamp,
+/// A session of a role. Its serialized form is part of session tokens; releases before feature level 6 read and
+/// write only `role`, `session` and `until`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoleSession {
+    #[serde(rename = "role")]
+    pub(crate) role_arn: String,
+    #[serde(rename = "session")]
+    pub(crate) name: String,
+    #[serde(rename = "until")]
+    expires_at_ms: u64,
+    /// Absent in the tokens of earlier releases.
+    #[serde(rename = "issued")]
+    issued_at_ms: Option<u64>,
+    /// The index of the last log entry that the issuer had applied.
+    #[serde(rename = "index")]
+    issued_at_index: Option<u64>,
+    /// Empty if the session began before the migration to IAM.
+    #[serde(rename = "id")]
+    role_id: String,
+    /// Whether the session outlives the task whose ID is its name, if there is one.
+    #[serde(rename = "detached")]
+    is_detached: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certificate: Option<Certificate>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) policy: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) policy_arns: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) tags: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    transitive_tag_keys: BTreeSet<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    source_identity: Option<String>,
+    /// The condition keys that describe a web identity.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    keys: BTreeMap<String, Vec<String>>,
 }
 
-impl std::fmt::Debug for SessionCredentials {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SessionCredentials")
-            .field("access_key_id", &self.access_key_id)
-            .finish_non_exhaustive()
+/// The certificate from which a token derives.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Certificate {
+    /// `operator/NAME` or `agent/INSTANCE_ID`.
+    identity: String,
+    /// Revocations before this time do not apply. It is 0 for an agent, whose name is never reused.
+    issued_at_ms: u64,
+}
+
+impl Certificate {
+    /// Describes the certificate with which an operator is connected.
+    pub(crate) fn of_operator(name: &str, issued_at: Timestamp) -> Self {
+        let identity = format!("{}/{name}", barque_identity::Role::Operator.as_str());
+        Self { identity, issued_at_ms: issued_at.0 }
     }
+
+    fn of_agent(task: &Task) -> Option<Self> {
+        let identity = format!("{}/{}", barque_identity::Role::Agent.as_str(), task.instance?);
+        Some(Self { identity, issued_at_ms: 0 })
+    }
+
+    pub(crate) fn is_revoked(&self, state: &State) -> bool {
+        state
+            .revocations()
+            .get(&self.identity)
+            .is_some_and(|revocation| revocation.revoked_at.0 >= self.issued_at_ms)
+    }
+}
+
+impl RoleSession {
+    fn new(state: &State, role: &Role, name: String, now: Timestamp, duration_s: u32) -> Self {
+        Self {
+            role_arn: role.identity.arn.clone(),
+            name,
+            expires_at_ms: now.plus_ms(u64::from(duration_s) * 1000).0,
+            issued_at_ms: Some(now.0),
+            issued_at_index: Some(state.last_applied()),
+            role_id: role.identity.id.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the value that all sessions of this session's role have in common.
+    pub(crate) fn role_only(&self) -> Self {
+        Self { role_arn: self.role_name().to_owned(), ..Self::default() }
+    }
+
+    /// Returns `arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION`.
+    #[must_use]
+    pub fn arn(&self, scope: &Scope) -> String {
+        format!("arn:aws:sts::{}:assumed-role/{}/{}", scope.account, self.role_name(), self.name)
+    }
+
+    /// Returns `ROLE_ID:SESSION`, with the role's name if it has no ID.
+    #[must_use]
+    pub fn user_id(&self) -> String {
+        format!("{}:{}", if self.role_id.is_empty() { self.role_name() } else { &self.role_id }, self.name)
+    }
+
+    /// Returns the expiry time.
+    #[must_use]
+    pub const fn expires_at(&self) -> Timestamp {
+        Timestamp(self.expires_at_ms)
+    }
+
+    /// Returns the source identity, which role chaining preserves.
+    #[must_use]
+    pub fn source_identity(&self) -> Option<&str> {
+        self.source_identity.as_deref()
+    }
+
+    pub(crate) fn role_name(&self) -> &str {
+        self.role_arn.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// Adds the condition keys that describe the session.
+    pub(crate) fn add_facts(&self, facts: &mut RequestContext) {
+        let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
+        let earliest_ms = self.expires_at_ms.saturating_sub(u64::from(DEFAULT_DURATION_S) * 1000);
+        let issued_at_ms = i64::try_from(self.issued_at_ms.unwrap_or(earliest_ms)).unwrap_or_default();
+        insert(
+            "aws:TokenIssueTime",
+            jiff::Timestamp::from_millisecond(issued_at_ms).unwrap_or_default().to_string(),
+        );
+        if !self.role_id.is_empty() {
+            insert("aws:MultiFactorAuthPresent", false.to_string());
+        }
+        if let Some(source_identity) = &self.source_identity {
+            insert("aws:SourceIdentity", source_identity.clone());
+        }
+        facts.extend(self.keys.iter().map(|(key, values)| (key.clone(), condition_value(values))));
+    }
+
+    fn task<'s>(&self, state: &'s State) -> Option<&'s Task> {
+        state.task(self.name.parse().ok().filter(|_| !self.is_detached)?).map(|task| &**task)
+    }
+
+    fn certificate(&self, state: &State) -> Option<Certificate> {
+        self.certificate.clone().or_else(|| Certificate::of_agent(self.task(state)?))
+    }
+}
+
+fn condition_value(values: &[String]) -> ConditionValue {
+    if let [value] = values {
+        ConditionValue::One(value.clone())
+    } else {
+        ConditionValue::Many(values.to_vec())
+    }
+}
+
+/// The path must match, because `iam:PassRole` is checked on the reference: permission to pass `web/*` must not
+/// reach other roles.
+fn find_role(directory: &dyn Directory, snapshot: Snapshot<'_>, reference: &str) -> Lookup<Role> {
+    let path = role_name(reference);
+    let role = directory.role(snapshot, path.rsplit('/').next().unwrap_or_default())?;
+    Ok(role.filter(|role| role_name(&role.identity.arn) == path))
 }
 
 impl Operations {
-    /// Issues credentials for a task's role.
+    /// Returns the role for a name, or for an ARN of any account. The reference must include the role's path.
     ///
     /// # Errors
     ///
-    /// Returns `ResourceNotFoundException` if the task has no role or has stopped.
-    pub fn role_credentials(&self, task: &Task) -> Result<SessionCredentials, OperationError> {
-        if task.is_stopped() {
-            return Err(OperationError::new(ErrorKind::ResourceNotFound, "The task has stopped."));
+    /// Returns the error of the directory.
+    pub fn find_role(&self, state: &State, reference: &str) -> Lookup<Role> {
+        find_role(self.directory(), self.snapshot(state), reference)
+    }
+
+    /// Returns the role of a session, or `None` if the session has ended for a reason other than expiry.
+    pub(crate) fn role_of(&self, state: &State, session: &RoleSession) -> Option<Role> {
+        let is_live = session.is_detached || session.task(state).is_some_and(|task| !task.is_stopped());
+        if !is_live || session.certificate(state).is_some_and(|certificate| certificate.is_revoked(state)) {
+            return None;
         }
-        let role_arn = self.replica().with_state(|state| {
-            let definition = state.task_definition(&task.definition)?;
-            Some(task.overrides.task_role(&definition.spec).to_owned()).filter(|role| !role.is_empty())
-        });
-        let role_arn = role_arn
-            .ok_or_else(|| OperationError::new(ErrorKind::ResourceNotFound, "The task has no role."))?;
-        issue(self.sealer()?, role_arn, &task.id.to_string(), wall_clock().plus_ms(LIFETIME_MS))
+        let role = self.find_role(state, &session.role_arn).ok()??;
+        (session.role_id.is_empty() || session.role_id == role.identity.id).then_some(role)
     }
 
-    /// Returns the principal and secret key in a session token. Returns `None` if the token was not issued
-    /// for this access key, or has ended according to the local state. If the task is not known locally yet,
-    /// authorization checks it later ([`crate::access`]).
-    #[must_use]
-    pub fn role_session(&self, access_key_id: &str, session_token: &str) -> Option<(Principal, String)> {
-        let found = open(self.sealer().ok()?, access_key_id, session_token, wall_clock())?;
-        let has_ended =
-            |session: &str| self.replica().with_state(|state| is_active(state, session)) == Some(false);
-        let is_valid = !matches!(&found.0, Principal::Role { session, .. } if has_ended(session));
-        is_valid.then_some(found)
-    }
-}
-
-/// Returns whether a session is active: its task has not stopped and its agent's certificate is not revoked.
-/// Returns `None` if the task is not in the state.
-pub(crate) fn is_active(state: &State, session: &str) -> Option<bool> {
-    let task = state.task(session.parse().ok()?)?;
-    let agent = task.instance.map(|instance| format!("{}/{instance}", Role::Agent.as_str()));
-    let is_revoked = agent.is_some_and(|agent| state.revocations().contains_key(&agent));
-    Some(!task.is_stopped() && !is_revoked)
-}
-
-fn issue(
-    sealer: &Sealer,
-    role_arn: String,
-    session: &str,
-    expires_at: Timestamp,
-) -> Result<SessionCredentials, OperationError> {
-    let access_key_id = format!("ASIA{}", random_string(ID_ALPHABET, ID_LENGTH));
-    let secret_access_key = random_string(SECRET_ALPHABET, SECRET_LENGTH);
-    let claims =
-        json!({ "role": role_arn, "session": session, "secret": secret_access_key, "until": expires_at.0 });
-    let sealed = sealer.seal(&access_key_id, claims.to_string().as_bytes());
-    let sealed = sealed.map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?;
-    let session_token = hex::encode(sealed);
-    Ok(SessionCredentials { role_arn, access_key_id, secret_access_key, session_token, expires_at })
-}
-
-fn open(
-    sealer: &Sealer,
-    access_key_id: &str,
-    session_token: &str,
-    now: Timestamp,
-) -> Option<(Principal, String)> {
-    let claims = sealer.open(access_key_id, &hex::decode(session_token).ok()?)?;
-    let claims: Value = serde_json::from_slice(&claims).ok()?;
-    let text = |name: &str| claims.get(name)?.as_str().map(str::to_owned);
-    let expires_at = Timestamp(claims.get("until")?.as_u64()?);
-    let principal = Principal::Role { name: user_for_role(&text("role")?)?, session: text("session")? };
-    text("secret").filter(|_| now < expires_at).map(|secret| (principal, secret))
-}
-
-/// Returns the user name for a role ARN. A role with a path maps to no user; otherwise permission to pass
-/// `web/*` would allow passing any user's permissions.
-fn user_for_role(role_arn: &str) -> Option<UserName> {
-    UserName::new(role_name(role_arn)).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn role_with_path_maps_to_no_user() {
-        let has_name = |arn: &str| user_for_role(arn).is_some();
-        assert!(has_name("arn:aws:iam::000000000000:role/admin"));
-        assert!(!has_name("arn:aws:iam::000000000000:role/web/admin"));
-    }
-
-    #[test]
-    fn token_is_bound_to_key_sealer_and_expiry() {
-        let sealer = Sealer::from_secret(b"what all masters know").unwrap();
-        let role = "arn:aws:iam::000000000000:role/web".to_owned();
-        let issued = issue(&sealer, role, "0a", Timestamp(1000)).unwrap();
-        let opened = |id: &str, now| open(&sealer, id, &issued.session_token, Timestamp(now));
-        let principal = Principal::Role { name: UserName::new("web").unwrap(), session: "0a".to_owned() };
-        assert_eq!(opened(&issued.access_key_id, 999), Some((principal, issued.secret_access_key.clone())));
-        assert_eq!(opened(&issued.access_key_id, 1000), None);
-        assert_eq!(opened("ASIAAAAAAAAAAAAAAAAA", 999), None);
-        let other_sealer = Sealer::from_secret(b"what others know").unwrap();
-        assert_eq!(open(&other_sealer, &issued.access_key_id, &issued.session_token, Timestamp(1)), None);
-        assert_eq!(open(&sealer, &issued.access_key_id, "no token", Timestamp(1)), None);
+    /// Returns whether the local state proves that a session has ended. A master that lags behind the issuer may
+    /// not know the role or task yet, and leaves the check to authorization, which follows a read barrier.
+    pub(crate) fn has_ended(&self, state: &State, session: &RoleSession) -> bool {
+        let is_current = match session.issued_at_index {
+            Some(index) => state.last_applied() >= index,
+            None => session.task(state).is_some(),
+        };
+        is_current && self.role_of(state, session).is_none()
     }
 }

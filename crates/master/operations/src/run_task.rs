@@ -287,6 +287,9 @@ impl Operations {
             return Err(Rejection::TaskDefinitionInactive(definition.id.clone()).into());
         }
         validate_overrides(&definition.spec, &launch.overrides)?;
+        // The tasks have no IDs yet. Their agents have the check repeated with the real ARNs.
+        let task_arn = self.scope().task(&cluster, TaskId(0));
+        self.check_task_roles(state, &definition.spec, &launch.overrides, &task_arn)?;
         network::check(state, &definition, launch.launch_type, launch.network.as_ref())?;
         let group = launch.group.clone().unwrap_or_else(|| format!("family:{}", definition.id.family));
         launch.tags = task_tags(&cluster, &definition, &launch)?;

@@ -2,15 +2,15 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
+use crate::user_store::UserDetails;
 use crate::{Caller, Consistency, Operations};
 use barque_model::user::validate_tags;
-use barque_model::{PolicyName, Tag, User, UserName};
+use barque_model::{PolicyName, Tag, UserName};
 use barque_state::command::{
     ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
 };
-use barque_state::{AccessRejection, Command, Rejection};
+use barque_state::{AccessRejection, Command, Rejection, State};
 use rand::Rng;
-use std::sync::Arc;
 
 /// The alphabet of AWS access key and user IDs.
 pub(crate) const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -38,6 +38,14 @@ pub struct NewAccessKey {
     pub secret: String,
 }
 
+impl NewAccessKey {
+    /// Generates an access key ID and a secret. `random` returns a secure random string of the given alphabet and
+    /// length.
+    pub fn generate(mut random: impl FnMut(&[u8], usize) -> String) -> (String, String) {
+        (format!("AKIA{}", random(ID_ALPHABET, ID_LENGTH)), random(SECRET_ALPHABET, SECRET_LENGTH))
+    }
+}
+
 impl std::fmt::Debug for NewAccessKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("NewAccessKey").field("user", &self.user).field("id", &self.id).finish_non_exhaustive()
@@ -56,11 +64,11 @@ impl Operations {
         caller: &Caller,
         name: &str,
         tags: Vec<Tag>,
-    ) -> Result<Arc<User>, OperationError> {
+    ) -> Result<UserDetails, OperationError> {
         let name = UserName::new(name)?;
         validate_tags(&tags)?;
         let id = format!("AIDA{}", random_string(ID_ALPHABET, ID_LENGTH));
-        self.propose(caller, Command::CreateUser(CreateUser { name: name.clone(), id, tags })).await?;
+        self.change_access(caller, Command::CreateUser(CreateUser { name: name.clone(), id, tags })).await?;
         self.local_user(&name)
     }
 
@@ -74,7 +82,7 @@ impl Operations {
         let is_new = self.read(Consistency::Linearizable, |state| {
             // An agent may already have created the default cluster.
             let has_cluster = state.clusters().any(|cluster| cluster.name.as_str() != "default");
-            Ok(!has_cluster && state.users().next().is_none() && state.policies().next().is_none())
+            Ok(!has_cluster && self.user_names(state, None).is_empty() && self.policy_names(state).is_empty())
         });
         if !is_new.await? {
             return Ok(false);
@@ -98,8 +106,7 @@ impl Operations {
     /// Returns `ResourceNotFoundException` if the user does not exist.
     pub async fn delete_user(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
         let name = UserName::new(name)?;
-        self.propose(caller, Command::DeleteUser(DeleteUser { name })).await?;
-        Ok(())
+        self.change_access(caller, Command::DeleteUser(DeleteUser { name })).await
     }
 
     /// Returns a user by name.
@@ -107,7 +114,11 @@ impl Operations {
     /// # Errors
     ///
     /// Same as [`Operations::delete_user`].
-    pub async fn get_user(&self, name: &str, consistency: Consistency) -> Result<Arc<User>, OperationError> {
+    pub async fn get_user(
+        &self,
+        name: &str,
+        consistency: Consistency,
+    ) -> Result<UserDetails, OperationError> {
         let name = UserName::new(name)?;
         self.ready(consistency).await?;
         self.local_user(&name)
@@ -122,11 +133,15 @@ impl Operations {
         &self,
         page: &Page,
         consistency: Consistency,
-    ) -> Result<Paged<Arc<User>>, OperationError> {
+    ) -> Result<Paged<UserDetails>, OperationError> {
         let after = page.after(|name| UserName::new(name).ok())?;
         self.read(consistency, |state| {
-            let rest = state.users().filter(|user| after.as_ref().is_none_or(|after| user.name > *after));
-            Ok(Paged::take_page(rest.cloned(), page, |user| user.name.to_string()))
+            let rest = self.user_names(state, None).into_iter().filter(|name| Some(name) > after.as_ref());
+            let Paged { items, next } = Paged::take_page(rest, page, ToString::to_string);
+            Ok(Paged {
+                items: items.iter().map(|name| self.find_user(state, name)).collect::<Result<_, _>>()?,
+                next,
+            })
         })
         .await
     }
@@ -143,13 +158,13 @@ impl Operations {
         user: &str,
         attached: &[String],
         detached: &[String],
-    ) -> Result<Arc<User>, OperationError> {
+    ) -> Result<UserDetails, OperationError> {
         let names =
             |names: &[String]| names.iter().map(|name| PolicyName::new(name)).collect::<Result<Vec<_>, _>>();
         let user = UserName::new(user)?;
         let command =
             ChangeUserPolicies { user: user.clone(), attached: names(attached)?, detached: names(detached)? };
-        self.propose(caller, Command::ChangeUserPolicies(command)).await?;
+        self.change_access(caller, Command::ChangeUserPolicies(command)).await?;
         self.local_user(&user)
     }
 
@@ -165,13 +180,12 @@ impl Operations {
         user: &str,
     ) -> Result<NewAccessKey, OperationError> {
         let user = UserName::new(user)?;
-        let id = format!("AKIA{}", random_string(ID_ALPHABET, ID_LENGTH));
-        let secret = random_string(SECRET_ALPHABET, SECRET_LENGTH);
+        let (id, secret) = NewAccessKey::generate(random_string);
         let sealed_secret = self.sealer()?.seal(&id, secret.as_bytes());
         let sealed_secret =
             sealed_secret.map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?;
         let command = CreateAccessKey { user: user.clone(), id: id.clone(), sealed_secret };
-        self.propose(caller, Command::CreateAccessKey(command)).await?;
+        self.change_access(caller, Command::CreateAccessKey(command)).await?;
         Ok(NewAccessKey { user, id, secret })
     }
 
@@ -187,8 +201,7 @@ impl Operations {
         is_active: bool,
     ) -> Result<(), OperationError> {
         let command = SetAccessKeyStatus { id: id.to_owned(), is_active };
-        self.propose(caller, Command::SetAccessKeyStatus(command)).await?;
-        Ok(())
+        self.change_access(caller, Command::SetAccessKeyStatus(command)).await
     }
 
     /// Deletes an access key.
@@ -197,26 +210,27 @@ impl Operations {
     ///
     /// Same as [`Operations::set_access_key_status`].
     pub async fn delete_access_key(&self, caller: &Caller, id: &str) -> Result<(), OperationError> {
-        self.propose(caller, Command::DeleteAccessKey(DeleteAccessKey { id: id.to_owned() })).await?;
-        Ok(())
+        self.change_access(caller, Command::DeleteAccessKey(DeleteAccessKey { id: id.to_owned() })).await
     }
 
-    /// Returns the user and secret of an active access key, from the local state.
-    #[must_use]
-    pub fn access_key_secret(&self, id: &str) -> Option<(Arc<User>, String)> {
-        let (user, sealed) = self.replica().with_state(|state| {
-            let (user, key) = state.access_key(id).filter(|(_, key)| key.is_active)?;
-            Some((Arc::clone(user), key.sealed_secret.clone()))
-        })?;
-        let secret = self.sealer().ok()?.open(id, &sealed);
-        if secret.is_none() {
-            tracing::warn!(id, user = %user.name, "failed to decrypt an access key that was created under a different CA; create a new key");
+    fn local_user(&self, name: &UserName) -> Result<UserDetails, OperationError> {
+        self.replica().with_state(|state| self.find_user(state, name))
+    }
+
+    /// Returns the sorted names of all users, or of those to which `policy` is attached.
+    pub(crate) fn user_names(&self, state: &State, policy: Option<&PolicyName>) -> Vec<UserName> {
+        if let Some(store) = self.user_store(state) {
+            return store.user_names(state, self.scope(), policy);
         }
-        Some((user, String::from_utf8(secret?).ok()?))
+        let users = state.users().filter(|user| policy.is_none_or(|policy| user.policies.contains(policy)));
+        users.map(|user| user.name.clone()).collect()
     }
 
-    fn local_user(&self, name: &UserName) -> Result<Arc<User>, OperationError> {
-        let user = self.replica().with_state(|state| state.user(name).cloned());
+    pub(crate) fn find_user(&self, state: &State, name: &UserName) -> Result<UserDetails, OperationError> {
+        let user = match self.user_store(state) {
+            Some(store) => store.user(state, self.scope(), name)?,
+            None => state.user(name).map(|user| UserDetails::from_table(self.scope(), user)),
+        };
         user.ok_or_else(|| Rejection::from(AccessRejection::UserNotFound(name.clone())).into())
     }
 }

@@ -23,6 +23,8 @@ pub enum AlarmKind {
     MasterLagging,
     /// A master's disk is nearly full.
     DiskFull,
+    /// Blobs have too few intact copies, or this master cannot use the blob store.
+    BlobsDegraded,
     /// The latest backup attempt failed.
     BackupFailed,
     /// A scheduled backup is long past due.
@@ -41,11 +43,12 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// All kinds.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::NoQuorum,
         Self::MasterUnreachable,
         Self::MasterLagging,
         Self::DiskFull,
+        Self::BlobsDegraded,
         Self::BackupFailed,
         Self::BackupOverdue,
         Self::CaExpiring,
@@ -63,6 +66,7 @@ impl AlarmKind {
             Self::MasterUnreachable => "master_unreachable",
             Self::MasterLagging => "master_lagging",
             Self::DiskFull => "disk_full",
+            Self::BlobsDegraded => "blobs_degraded",
             Self::BackupFailed => "backup_failed",
             Self::BackupOverdue => "backup_overdue",
             Self::CaExpiring => "ca_expiring",

@@ -3,8 +3,8 @@
 //! reports and the reconciliation of running services continue.
 
 use barque_state::command::{ServiceChanges, UpdateService};
-use barque_state::store::{Commit, Write};
-use barque_state::{Command, State};
+use barque_state::store::Write;
+use barque_state::{Command, State, iam};
 use barque_storage::{Reserve, Space};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -155,11 +155,17 @@ pub(crate) fn is_allowed_when_disk_full(state: &State, principal: &str, command:
                 | Command::RevokeIdentity(_)
         )
         || matches!(command, Command::UpdateService(update) if scales_in(state, update))
-        || matches!(command, Command::Commit(commit) if only_deletes(commit))
+        || matches!(command, Command::Commit(commit) if commit.writes.iter().all(|write| removes(state, write)))
 }
 
-fn only_deletes(commit: &Commit) -> bool {
-    commit.writes.iter().all(|write| matches!(write, Write::Delete(_)))
+/// Updates of IAM's rows count as removals, because they are how a key is deactivated or a policy detached.
+fn removes(state: &State, write: &Write) -> bool {
+    match write {
+        Write::Delete(_) => true,
+        Write::Put { row, .. } => {
+            row.key.kind.starts_with(iam::KIND_PREFIX) && state.store().get(&row.key).is_some()
+        }
+    }
 }
 
 fn scales_in(state: &State, UpdateService { key, changes, .. }: &UpdateService) -> bool {

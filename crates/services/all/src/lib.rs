@@ -7,12 +7,45 @@
 //! # Not here
 //! ECS, and the few operations of other services that the gateway implements itself (`barque-gateway`).
 
-use barque_service_kit::{Catalog, Service};
+use barque_operations::Operations;
+use barque_service_kit::{Catalog, Service, Services};
+use std::convert::Infallible;
+use std::sync::LazyLock;
 
 /// Returns all services.
 #[must_use]
 pub fn all() -> Vec<Service> {
-    vec![barque_ssm::service()]
+    vec![
+        barque_iam::service(),
+        barque_ssm::service(),
+        barque_sts::service(),
+        barque_run_command::service(),
+        barque_secrets_manager::service(),
+        barque_ecr::service(shared),
+    ]
+}
+
+/// Returns all services, for callers that name an operation at run time.
+#[must_use]
+pub fn shared() -> Services {
+    static SERVICES: LazyLock<Services> = LazyLock::new(|| Services::new(all()));
+    SERVICES.clone()
+}
+
+/// Returns the routes of the protocols that services speak besides their AWS API.
+pub fn routes(operations: &Operations) -> axum::Router {
+    barque_ecr::registry::router(operations.clone(), shared())
+}
+
+/// Connects `operations` to the services that it depends on: IAM provides its users, roles and policies.
+#[must_use]
+pub fn install(operations: Operations) -> Operations {
+    barque_iam::install(operations)
+}
+
+/// Runs the background loops of all services until the future is dropped.
+pub async fn run_workers(operations: &Operations) -> Infallible {
+    shared().run_workers(operations).await
 }
 
 /// Returns the resource kinds of all services.
@@ -22,5 +55,5 @@ pub fn all() -> Vec<Service> {
 /// Panics if a kind is malformed or defined twice, which is a build defect that a test detects.
 #[must_use]
 pub fn catalog() -> Catalog {
-    Catalog::new(all().iter().flat_map(Service::kinds).copied()).expect("the list of kinds is valid")
+    shared().catalog().expect("the list of kinds is valid")
 }

@@ -20,8 +20,13 @@ pub enum UnsupportedField {
     #[error("The field '{0}' is not supported by this server yet. Omit it.")]
     Field(String),
     /// The field is supported only with the `accepted` values.
-    #[error("The field '{path}' does not support the value {value}. Specify {}.", .accepted.join(" or "))]
+    #[error("The field '{path}' does not support the value {value}. Specify {}.", alternatives(.accepted))]
     Value { path: String, value: String, accepted: Vec<String> },
+}
+
+fn alternatives(values: &[String]) -> String {
+    let names = values.iter().map(|value| if value.is_empty() { "an empty string" } else { value });
+    names.collect::<Vec<_>>().join(" or ")
 }
 
 /// Checks the input `document` against the paths in `supported`.

@@ -1,5 +1,9 @@
 //! `barque image`.
 
+mod certificate;
+mod push;
+mod registry;
+
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{print, short, table};
@@ -14,9 +18,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use tonic::transport::Channel;
 
-/// Manage images on instances.
+/// Manage images in the registry and on instances.
 #[derive(Debug, Subcommand)]
 pub enum Image {
+    /// Push an image to the installation's registry, creating its repository if necessary, and print its name
+    Push(push::Push),
+    /// Print the CA certificate that clients such as Docker need to trust the registry
+    Certificate(certificate::Certificate),
     /// Load an image archive (`docker save` or OCI layout) onto instances, without a registry
     Load {
         /// Tar archive, optionally compressed
@@ -48,6 +56,8 @@ impl Image {
     /// Runs the command. The exit code is 0 if it succeeded on all instances.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
         match self {
+            Self::Push(push) => push.run().await.map(|()| ExitCode::SUCCESS),
+            Self::Certificate(certificate) => certificate.run().await.map(|()| ExitCode::SUCCESS),
             Self::Load { file, instance, cluster, target } => {
                 let channel = target.connect().await?;
                 let instances = match instance {

@@ -12,8 +12,9 @@ use crate::error::Error;
 use crate::output::{Output, key_values, short, table, time};
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::{
-    ChangeAttributesRequest, DeregisterInstanceRequest, GetInstanceRequest, InstanceView,
-    ListInstancesRequest, ListInstancesResponse, SetInstanceStatusRequest,
+    ChangeAttributesRequest, DeregisterInstanceRequest, GetInstanceProfileRequest, GetInstanceRequest,
+    InstanceView, ListInstancesRequest, ListInstancesResponse, SetInstanceProfileRequest,
+    SetInstanceStatusRequest,
 };
 use barque_proto::types::v1::Attribute;
 use clap::{Args, Subcommand};
@@ -50,6 +51,18 @@ pub enum Instance {
         /// Remove an attribute; may be repeated
         #[arg(long, value_name = "NAME")]
         remove: Vec<String>,
+    },
+    /// Show, set or remove an instance's IAM instance profile, whose role pulls images for tasks without an
+    /// execution role
+    Profile {
+        #[command(flatten)]
+        one: InstanceArgs,
+        /// Assign the instance profile with this name
+        #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        set: Option<String>,
+        /// Remove the instance profile
+        #[arg(long, conflicts_with = "set")]
+        remove: bool,
     },
     /// Remove an instance from its cluster
     Deregister {
@@ -100,6 +113,9 @@ impl Instance {
             Self::Drain(one) => set_status(one, "DRAINING").await,
             Self::Activate(one) => set_status(one, "ACTIVE").await,
             Self::Attributes { one, set, remove } => attributes(one, set, remove).await,
+            Self::Profile { one, set, remove } => {
+                profile(one, set.or_else(|| remove.then(String::new))).await
+            }
             Self::Deregister { one: InstanceArgs { instance, scope }, force } => {
                 let request = DeregisterInstanceRequest { cluster: scope.cluster, instance, force };
                 let mut client = InstancesClient::new(scope.target.connect().await?);
@@ -159,6 +175,25 @@ async fn attributes(
             vec![attribute.name.clone(), attribute.value.clone().unwrap_or_else(|| "-".into())]
         };
         table(&["attribute", "value"], attributes.map(row))
+    })
+}
+
+/// Shows the instance profile after setting it to `new`, where an empty name removes it.
+async fn profile(InstanceArgs { instance, scope }: InstanceArgs, new: Option<String>) -> Result<(), Error> {
+    let (mut client, cluster) = (InstancesClient::new(scope.target.connect().await?), scope.cluster);
+    if let Some(instance_profile) = new {
+        let request = SetInstanceProfileRequest {
+            cluster: cluster.clone(),
+            instance: instance.clone(),
+            instance_profile,
+        };
+        client.set_instance_profile(request).await?;
+    }
+    let found =
+        client.get_instance_profile(GetInstanceProfileRequest { cluster, instance, stale: false }).await?;
+    let or_none = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
+    scope.output.print(found.get_ref(), |found| {
+        key_values(&[("profile", or_none(&found.instance_profile)), ("role", or_none(&found.role_arn))])
     })
 }
 

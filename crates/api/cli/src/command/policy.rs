@@ -57,7 +57,7 @@ pub enum Policy {
         #[command(flatten)]
         scope: CommonArgs,
     },
-    /// Delete a policy that is not attached to any user
+    /// Delete a policy that is not attached to any user, group or role
     #[command(visible_alias = "rm")]
     Delete {
         /// Policy name

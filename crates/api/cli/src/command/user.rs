@@ -98,7 +98,13 @@ pub(super) fn render_table(users: &[UserView]) -> String {
 }
 
 fn policy_list(user: &UserView) -> String {
-    if user.policies.is_empty() { "none".into() } else { user.policies.join(", ") }
+    let managed = user.policies.iter().chain(&user.aws_managed_policies).cloned();
+    let inline = user.inline_policies.iter().map(|name| format!("{name} (inline)"));
+    let groups = user.groups.iter().map(|name| format!("{name} (group)"));
+    let boundary = Some(&user.permissions_boundary).filter(|arn| !arn.is_empty());
+    let boundary = boundary.map(|arn| format!("{arn} (boundary)"));
+    let all: Vec<String> = managed.chain(inline).chain(groups).chain(boundary).collect();
+    if all.is_empty() { "none".into() } else { all.join(", ") }
 }
 
 fn render_details(user: &UserView) -> String {

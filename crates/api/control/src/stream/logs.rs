@@ -46,6 +46,7 @@ async fn next(state: State) -> Option<(Result<LogsResponse, Status>, State)> {
             | Frame::Output(_)
             | Frame::OutputEnd(_)
             | Frame::ImageLoaded(_)
+            | Frame::Invocation(_)
             | Frame::File(_)
             | Frame::Connected(_),
         )

@@ -49,7 +49,12 @@ impl TlsListener {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let node = NodeIdentity { cluster_id: "test".into(), version: "1.2.3".into() };
-        let routes = barque_control::routes(world.operations.clone(), node, crate::resources::catalog());
+        let routes = barque_control::routes(
+            world.operations.clone(),
+            node,
+            crate::resources::catalog(),
+            Default::default(),
+        );
         let incoming = security.incoming(listener, Clients::Any).unwrap();
         let server = Server::builder()
             .layer(AuthorizationLayer::default())

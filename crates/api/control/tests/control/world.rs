@@ -69,7 +69,8 @@ impl World {
         let node = NodeIdentity { cluster_id: "test".into(), version: "1.2.3".into() };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
-        let routes = barque_control::routes(operations.clone(), node, crate::resources::catalog());
+        let routes =
+            barque_control::routes(operations.clone(), node, crate::resources::catalog(), Default::default());
         let server = tokio::spawn(async move {
             let incoming = Security::plain().incoming(listener, Clients::Any).unwrap();
             Server::builder().add_routes(routes).serve_with_incoming(incoming).await.unwrap();

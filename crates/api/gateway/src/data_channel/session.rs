@@ -149,7 +149,7 @@ async fn run_authorized<S: AsyncRead + AsyncWrite + Unpin>(
     if let Err(denial) = admit(operations, &attempts).await {
         return Ok(End::with_message(denial.0.message));
     }
-    let caller = Caller { principal: requester.principal.arn(operations.scope()) };
+    let caller = Caller { principal: operations.identify(&requester.principal).0 };
     tokio::select! {
         ended = run_session(client, ticket, &caller, sessions, end) => ended,
         denial = operations.until_denied(&attempts) => Ok(End::with_message(denial.message)),
@@ -282,6 +282,7 @@ async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                         | AgentFrame::Signal(_)
                         | AgentFrame::LogLine(_)
                         | AgentFrame::ImageLoaded(_)
+                        | AgentFrame::Invocation(_)
                         | AgentFrame::File(_)
                         | AgentFrame::Connected(_)
                         | AgentFrame::OutputEnd(_),

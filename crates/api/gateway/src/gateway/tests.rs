@@ -1,6 +1,7 @@
 //! Tests of the endpoint with requests signed by botocore, and with malformed requests.
 
 mod routing;
+mod signatures;
 
 use std::time::Duration;
 

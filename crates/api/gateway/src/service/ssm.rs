@@ -6,7 +6,7 @@
 #[rustfmt::skip]
 mod shapes;
 
-use barque_service_kit::{Action, Caller, Error, Service};
+use barque_service_kit::{Action, Caller, Context, Error, Service};
 
 use shapes::{
     ResumeSessionRequest, ResumeSessionResponse, TerminateSessionRequest, TerminateSessionResponse, code, op,
@@ -23,7 +23,7 @@ impl Action<op::ResumeSession> for Resume {
     const IS_AUDITED: bool = false;
     const REQUIRES_PERMISSION: bool = false;
 
-    async fn run(&self, _: &Caller, input: &ResumeSessionRequest) -> Result<ResumeSessionResponse, Error> {
+    async fn run(&self, _: &Context, input: &ResumeSessionRequest) -> Result<ResumeSessionResponse, Error> {
         // A response without a token indicates that there is nothing to resume.
         Ok(ResumeSessionResponse { session_id: Some(input.session_id.clone()), ..Default::default() })
     }
@@ -38,11 +38,11 @@ impl<F: Fn(&str, &Caller) -> bool + Send + Sync + 'static> Action<op::TerminateS
 
     async fn run(
         &self,
-        caller: &Caller,
+        context: &Context,
         input: &TerminateSessionRequest,
     ) -> Result<TerminateSessionResponse, Error> {
         let session = &input.session_id;
-        if !(self.0)(session, caller) {
+        if !(self.0)(session, &context.caller) {
             return Err(Error::new(
                 code::DOES_NOT_EXIST,
                 format!("Session '{session}' does not exist on this master."),

@@ -96,6 +96,7 @@ impl MasterService {
         let mut table = self.table;
         // These settings would lead the master to the abandoned cluster if it later lost its disk.
         table.retain(|key, _| !["masters", "join", "join_token", "non_voter"].contains(&key));
+        table.entry("registry_address").or_insert(self.config.registry_address().into());
         table.insert("cluster_id".into(), cluster_id.into());
         let config = parse(&table)?;
         let ca = authority::read(config.authority.as_deref().unwrap_or(Path::new(layout::CA_FILE)))?;

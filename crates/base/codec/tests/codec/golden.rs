@@ -112,6 +112,7 @@ fn every_golden_file_has_sample() {
     expected.insert((4, "snapshot-deleted-provider.bin".to_owned()));
     expected
         .extend(["snapshot-store.bin", "recorded.bin", "recorded.digest"].map(|name| (5, name.to_owned())));
+    expected.extend(["recorded.bin", "recorded.digest"].map(|name| (6, name.to_owned())));
     let files = |level| std::fs::read_dir(golden_dir(level)).unwrap().map(move |file| (level, file.unwrap()));
     let found: BTreeSet<(u32, String)> = FEATURE_LEVEL
         .flat_map(files)

@@ -19,8 +19,8 @@ use barque_state::{Command, RequestId, State};
 use crate::golden::golden_bytes_at;
 
 /// Returns each recorded log with the feature level that added it.
-fn recordings() -> [(u32, Vec<u8>); 2] {
-    [(1, script()), (5, crate::store::script())]
+fn recordings() -> [(u32, Vec<u8>); 3] {
+    [(1, script()), (5, crate::store::script()), (6, crate::iam::script())]
         .map(|(level, script)| (level, golden_bytes_at(level, "recorded.bin", || entries(script).concat())))
 }
 

@@ -103,6 +103,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.agent.v1.RegistrationService: without certificate, agent, expired, operator, agent, master
         barque.agent.v1.NameService: agent
         barque.agent.v1.TaskService: agent
+        barque.blobs.v1.BlobService: master
         barque.control.v1.Users: operator
         barque.control.v1.Policies: operator
         barque.control.v1.Identities: operator
@@ -133,4 +134,14 @@ async fn every_rpc_allows_only_its_intended_callers() {
     for (caller, channel) in channels {
         assert!(!is_authorized(channel, "/barque.unknown.v1.Service/Call").await, "{caller}");
     }
+}
+
+#[test]
+fn operators_reach_only_the_registry_of_the_aws_endpoint() {
+    let allowed = |path| {
+        let caller = |role| crate::Caller::Authenticated(Identity::new(role, "a").unwrap());
+        [Role::Operator, Role::Agent, Role::Master].map(|role| super::authorize(&caller(role), path).is_ok())
+    };
+    assert_eq!(allowed("/aws/v2/web/manifests/1"), [true, true, false]);
+    assert_eq!(allowed("/aws/"), [false, true, false]);
 }

@@ -134,3 +134,26 @@ proptest! {
         let _ = barque_policy::Document::parse(&text);
     }
 }
+
+#[test]
+fn asterisk_in_a_request_does_not_evade_a_deny() {
+    let allow = r#""Effect": "Allow", "Action": "*", "Resource": "*""#;
+    let deny = format!(r#""Effect": "Deny", "Action": "*", "Resource": "{}""#, arn("service/*"));
+    assert_eq!(decide(&[allow, &deny], "ecs:CreateService", "service/*/web", &[]), Denied);
+    for (operator, pattern, value, expected) in [
+        ("StringLike", "prod*", "prod*x", Denied),
+        ("StringEquals", "prod*", "prod*", Denied),
+        ("StringEquals", "prod*", "prod*x", Allowed),
+    ] {
+        let deny = format!(
+            r#""Effect": "Deny", "Action": "*", "Resource": "*",
+            "Condition": {{"{operator}": {{"aws:RequestTag/stage": "{pattern}"}}}}"#
+        );
+        let keys = [("aws:RequestTag/stage", value)];
+        assert_eq!(
+            decide(&[allow, &deny], "ecs:CreateService", "service/web", &keys),
+            expected,
+            "{operator} {value}"
+        );
+    }
+}

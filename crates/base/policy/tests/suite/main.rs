@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod evaluation;
+mod policy_types;
 mod validation;
 mod variables;
 
@@ -10,6 +11,7 @@ use barque_policy::{ConditionValue, Decision, Document, Permissions, Principal, 
 /// Returns the user `ann` of team `sea`.
 fn ann() -> Principal {
     Principal {
+        kind: barque_policy::PrincipalKind::User,
         arn: "arn:aws:iam::000000000000:user/ann".into(),
         account: "000000000000".into(),
         name: "ann".into(),
@@ -25,7 +27,7 @@ fn statement(text: &str) -> String {
 
 fn permissions(documents: &[&str]) -> Permissions {
     let documents: Vec<Document> = documents.iter().map(|text| Document::parse(text).unwrap()).collect();
-    Permissions::new(&ann(), &documents).unwrap()
+    Permissions::new(ann(), documents)
 }
 
 fn context(keys: &[(&str, &str)]) -> RequestContext {

@@ -24,7 +24,7 @@ fn rejects_unsupported_documents_with_reason() {
         statement(
             r#""Effect": "Allow", "Action": "ecs:RunTask", "Resource": "arn:aws:ecs:*:*:cluster/${aws:SourceIp}""#,
         ),
-        condition(r#""StringEquals": {"aws:SourceVpc": "vpc-1"}"#),
+        condition(r#""StringEquals": {"aws:UserAgent": "curl"}"#),
         condition(r#""StringSounds": {"aws:username": "ann"}"#),
         condition(r#""StringEquals": {"aws:SourceIp": "10.0.0.1"}"#),
         condition(r#""IpAddress": {"aws:SourceIp": "10.0.0.300"}"#),
@@ -48,15 +48,15 @@ fn rejects_unsupported_documents_with_reason() {
         Malformed policy document: the document must be an object.
         Malformed policy document: Missing required field 'Statement' in Policy.
         Malformed policy document: Version must be 2012-10-17.
-        Malformed policy document: a user policy statement cannot contain 'Condtion'.
-        Malformed policy document: a user policy statement cannot contain 'Principal'.
+        Malformed policy document: an identity-based policy statement cannot contain 'Condtion'.
+        Malformed policy document: an identity-based policy statement cannot contain 'Principal'.
         Malformed policy document: duplicate key 'Effect' at line 1 column 113.
         Malformed policy document: Logical error: Statement cannot have both Action and NotAction.
         Malformed policy document: Invalid action 'RunTask': Action must contain a colon separator or be '*'.
         Malformed policy document: Invalid resource 'prod': Resource must be an ARN or '*'.
         Malformed policy document: arn:aws:*:*:*:cluster/prod: the service of an ARN cannot have wildcards.
         Malformed policy document: arn:aws:ecs:*:*:cluster/${aws:SourceIp}: the variable aws:SourceIp is not supported; use aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount or aws:PrincipalTag/KEY.
-        Malformed policy document: the condition key aws:SourceVpc is not supported.
+        Malformed policy document: the condition key aws:UserAgent is not supported.
         Malformed policy document: the operator StringSounds is not supported.
         Malformed policy document: condition StringEquals on aws:SourceIp: operator StringEquals does not apply to the type of this key.
         Malformed policy document: condition IpAddress on aws:SourceIp: '10.0.0.300' is not a valid value for this key.

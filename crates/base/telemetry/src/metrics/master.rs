@@ -34,7 +34,7 @@ impl MasterMetrics {
         let metrics = Self {
             api_requests: catalog.add_labeled(
                 "barque_api_requests",
-                "API requests. `protocol` is `aws` or `grpc`. `operation` is `unknown` if the operation does not exist \
+                "API requests. `protocol` is `aws`, `grpc` or `registry`. `operation` is `unknown` if the operation does not exist \
                  or an AWS request was rejected before it was decoded. `outcome` is `success`, `client_error`, \
                  `server_error` or `cancelled`. `code` is `OK` or the error's name",
                 ["protocol", "operation", "outcome", "code"],

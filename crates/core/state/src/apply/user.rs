@@ -3,7 +3,7 @@
 use super::change::Change;
 use super::revocation;
 use crate::command::{
-    ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
+    ChangeUserPolicies, Command, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
 };
 use crate::entry::Output;
 use crate::event::AccessChange;
@@ -13,6 +13,26 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::{AccessKey, Invalid, User, UserName, limits};
+use barque_store::IAM_LEVEL;
+
+/// Rejects changes to the tables of users and policies once IAM's rows replace them; see [`crate::iam`].
+pub(super) fn reject_if_frozen(change: &Change<'_>, command: &Command) -> Result<(), Rejection> {
+    let changes_tables = matches!(
+        command,
+        Command::CreateUser(_)
+            | Command::DeleteUser(_)
+            | Command::ChangeUserPolicies(_)
+            | Command::CreateAccessKey(_)
+            | Command::SetAccessKeyStatus(_)
+            | Command::DeleteAccessKey(_)
+            | Command::PutPolicy(_)
+            | Command::DeletePolicy(_)
+    );
+    if changes_tables && change.state.feature_level >= IAM_LEVEL {
+        return Err(Invalid::client("Users and policies are IAM resources from feature level 6 on.").into());
+    }
+    Ok(())
+}
 
 pub(super) fn create(change: &mut Change<'_>, command: &CreateUser) -> Result<Output, Rejection> {
     let CreateUser { name, id, tags } = command;

@@ -95,6 +95,8 @@ pub(super) fn of_event(event: &Event) -> u64 {
         Event::AccessChanged(AccessChange::User(_)) => 640,
         Event::AccessChanged(AccessChange::Policy(_)) => 641,
         Event::AccessChanged(AccessChange::Identity(_)) => 642,
+        Event::AccessChanged(AccessChange::UserRow(..)) => 643,
+        Event::AccessChanged(AccessChange::PolicyRow(..)) => 644,
         Event::MasterChanged(_) => 720,
         Event::ResourceChanged(_) => 760,
     }

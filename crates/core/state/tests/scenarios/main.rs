@@ -8,6 +8,7 @@ mod account_setting;
 mod capacity_provider;
 mod cluster;
 mod device;
+mod iam;
 mod image;
 mod instance;
 mod network;

@@ -2,7 +2,7 @@
 
 use barque_files::archive::{Archive, CHUNK_BYTES};
 use barque_files::{Ownership, TopLevel, unpack};
-use barque_image::{ImageStore, reference};
+use barque_image::{Export, ImageStore, reference};
 use bytes::Bytes;
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -98,8 +98,8 @@ pub fn files(data: &[u8]) {
     sandbox.check();
 }
 
-/// Checks that normalizing an image reference is idempotent, and that loading an image archive never writes
-/// outside the store.
+/// Checks that normalizing an image reference is idempotent, and that loading or exporting an image archive never
+/// writes outside its directory.
 pub fn image(data: &[u8]) {
     if let Ok(name) = std::str::from_utf8(data)
         && let Ok(full) = reference::normalize(name)
@@ -110,7 +110,8 @@ pub fn image(data: &[u8]) {
     let Some(archive) = with_valid_checksums(data).filter(|archive| archive.len() >= BLOCK) else { return };
     let sandbox = Sandbox::create().expect("the sandbox should be created");
     let file = sandbox.root().join("image.tar");
-    fs::write(&file, archive).expect("the archive should be written");
+    fs::write(&file, &archive).expect("the archive should be written");
+    let _ = Export::from_archive(archive.as_slice(), "web", &sandbox.root().join("dir/below"));
     let store = ImageStore::open(sandbox.root().join("images")).expect("the image store should open");
     let _ = store.load_archive(&file, Some("web"));
     sandbox.check();

@@ -2,6 +2,7 @@
 //!
 //! All inputs of a process share one master, so each sees the state that earlier ones created.
 
+use super::placeholder;
 use super::request::send;
 use crate::corpus::artifact_dir;
 use crate::mutate::split_name;
@@ -12,11 +13,12 @@ use barque_gateway::{Gateway, Limits, StaticKey};
 use barque_identity::{Caller, Peer, Sealer};
 use barque_model::{InstanceId, Scope};
 use barque_operations::Operations;
+use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
-use barque_service_kit::{STORE_LEVEL, Service};
+use barque_service_kit::{IAM_LEVEL, Service};
 use barque_state::Command;
 use barque_streams::{AgentStream, NotConnected, Streams};
 use chaos_tests::wire::Wire;
@@ -41,7 +43,9 @@ const SETUP_CALLS: [(&str, &str); 4] = [
     (
         "RegisterContainerInstance",
         r#"{"totalResources": [{"name": "CPU", "type": "INTEGER", "integerValue": 4096},
-            {"name": "MEMORY", "type": "INTEGER", "integerValue": 4096}]}"#,
+            {"name": "MEMORY", "type": "INTEGER", "integerValue": 4096}],
+            "instanceIdentityDocument": "{\"instanceId\": \"host-1\"}",
+            "attributes": [{"name": "barque.capability.run-command"}]}"#,
     ),
     (
         "RegisterTaskDefinition",
@@ -85,8 +89,13 @@ impl Master {
             .expect("a temporary directory should be created");
         let (operations, aws) = runtime.block_on(Self::bootstrap(&data));
         let node = NodeIdentity { cluster_id: "fuzz".into(), version: "0".into() };
-        let grpc =
-            barque_control::routes(operations.clone(), node, barque_services::catalog()).into_axum_router();
+        let grpc = barque_control::routes(
+            operations.clone(),
+            node,
+            barque_services::catalog(),
+            barque_services::shared(),
+        )
+        .into_axum_router();
         let wire = Wire::from_parts(HOST, KEY, SECRET, "us-east-1");
         let master = Self { runtime, operations, aws: aws.router(), grpc, wire, _data: data };
         for (operation, input) in SETUP_CALLS {
@@ -110,12 +119,13 @@ impl Master {
             .expect("the replica should start in an empty directory");
         replica.consensus().initialize([(1, node)].into()).await.expect("the cluster should initialize");
         replica.ready(Consistency::Linearizable).await.expect("the only master should become leader");
-        let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(STORE_LEVEL)).await;
+        let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(IAM_LEVEL)).await;
         raised.expect("the proposal should be applied").outcome.expect("the level should be supported");
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
-        let operations = Operations::new(replica, scope, Arc::new(NoAgents))
+        let operations = barque_services::install(Operations::new(replica, scope, Arc::new(NoAgents)))
             .with_sealer(sealer)
+            .with_blobs(Arc::new(object_store::memory::InMemory::new()))
             .with_rate_limits(RateLimits { users: 0, administrators: 0 });
         let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret should have a valid length");
         let gateway =
@@ -134,7 +144,7 @@ impl Master {
         let body = [[0].as_slice(), &length, message].concat();
         let request = Request::post(path).header("content-type", "application/grpc");
         let mut request = request.body(Body::new(Full::from(body))).ok()?;
-        request.extensions_mut().insert(Peer { address: None, caller: Caller::Unchecked });
+        request.extensions_mut().insert(Peer { address: None, caller: Caller::Unchecked, issued_at: None });
         let status_code = async {
             let response: Response<_> =
                 self.grpc.clone().oneshot(request).await.expect("routers are infallible");
@@ -161,7 +171,7 @@ pub fn aws(data: &[u8]) {
     assert_has_message(status, &response_body);
 }
 
-/// Checks that every operation of the other JSON services succeeds or returns a client error with a message.
+/// Checks that every operation of the other services succeeds or returns a client error with a message.
 pub fn services(data: &[u8]) {
     let (action, body) = split_name(data);
     let Some((name, operation)) = std::str::from_utf8(action).ok().and_then(|text| text.split_once(':'))
@@ -171,12 +181,29 @@ pub fn services(data: &[u8]) {
     let serves =
         |service: &&Service| service.schema().signing_name() == name && service.support(operation).is_some();
     let Some(service) = SERVICES.iter().find(serves) else { return };
+    let body = &placeholder::replace(body);
+    if service.schema().target_prefix().is_empty() {
+        return invoke(&format!("{name}:{operation}"), body);
+    }
     let head =
         MASTER.wire.clone().with_service(name, service.schema().target_prefix()).head(operation, body, "");
     let (status, response_body) =
         send(&MASTER.runtime, &MASTER.aws, &head, body).expect("the request should be well-formed");
     assert!(status < 500 && !response_body.contains("InvalidSignature"), "{status} {response_body}");
     assert_has_message(status, &response_body);
+    placeholder::record(&serde_json::from_str(&response_body).unwrap_or_default());
+}
+
+/// Calls an operation of an awsQuery service with a decoded input, because the seeds are JSON.
+fn invoke(action: &str, body: &[u8]) {
+    let Ok(input) = serde_json::from_slice(body) else { return };
+    let requester =
+        Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: false };
+    let services = barque_services::shared();
+    match MASTER.runtime.block_on(services.invoke(&MASTER.operations, &requester, action, input)) {
+        Ok(output) => placeholder::record(&output),
+        Err(error) => assert!(!error.code.is_fault() && !error.message.is_empty(), "{error}"),
+    }
 }
 
 fn assert_has_message(status: u16, response_body: &str) {

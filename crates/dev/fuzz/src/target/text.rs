@@ -6,7 +6,7 @@ use barque_model::{
     Attribute, CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, PlacementStrategy,
     PolicyName, Scope, SecurityGroupId, ServiceName, TaggedResource, TaskId, UserName,
 };
-use barque_policy::{Document, Permissions, Principal, RequestContext};
+use barque_policy::{Document, Permissions, PolicyKind, Principal, Request, RequestContext, ResourcePolicy};
 use barque_query::{Subject, parse, parse_canonical};
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -94,6 +94,11 @@ pub fn names(data: &[u8]) {
     if let Ok(tagged) = scope.parse_tagged(text) {
         assert_eq!(scope.parse_tagged(&scope.tagged(&tagged)), Ok(tagged));
     }
+    if let Some(reference) = barque_control::SecretReference::parse(text) {
+        let (_, resource, _) = reference.request();
+        assert!(text.starts_with(resource));
+        let _ = reference.value(&serde_json::json!({ "SecretString": r#"{"key": 1}"# }));
+    }
     let (name, value) = text.split_once('=').unwrap_or((text, ""));
     let _ = Attribute { name: name.into(), value: Some(value.into()) }.validate();
     if let Ok(strategy) = PlacementStrategy::parse(name, Some(value)) {
@@ -105,16 +110,27 @@ pub fn names(data: &[u8]) {
 /// Checks that an accepted policy document can be evaluated.
 pub fn policy(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
-    let Ok(document) = Document::parse(text) else { return };
     let principal = Principal {
+        kind: barque_policy::PrincipalKind::User,
         arn: "arn:aws:iam::000000000000:user/ann".into(),
         account: "000000000000".into(),
         name: "ann".into(),
         id: "AIDAANN".into(),
         tags: BTreeMap::from([("team".to_owned(), "a*b".to_owned())]),
     };
-    let permissions = Permissions::new(&principal, &[document]).expect("an accepted policy should be usable");
-    let cluster = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
-    let _ = permissions.decide("ecs:RunTask", Some(cluster), &RequestContext::new());
-    let _ = permissions.decide("ecs:ListClusters", None, &RequestContext::new());
+    let (cluster, context) = ("arn:aws:ecs:us-east-1:000000000000:cluster/default", RequestContext::new());
+    for kind in [PolicyKind::Managed, PolicyKind::Trust, PolicyKind::Resource] {
+        let Ok(document) = Document::parse_as(kind, text) else { continue };
+        let _ = (document.is_public(), document.named_principals().count());
+        let resource_policy = Some(ResourcePolicy { document: &document, trusted_ids: None });
+        let request = Request {
+            action: "ecs:RunTask",
+            resource: Some(cluster),
+            alias: None,
+            context: &context,
+            resource_policy,
+        };
+        let permissions = Permissions::new(principal.clone(), vec![document.clone()]);
+        let _ = (permissions.evaluate(request), permissions.decide("ecs:ListClusters", None, &context));
+    }
 }

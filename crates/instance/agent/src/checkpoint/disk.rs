@@ -92,6 +92,10 @@ impl Records for Disk {
         self.request_sync(Some(done))?;
         wait.await.map_err(io::Error::other)?.map_err(io::Error::other)
     }
+
+    fn is_full(&self) -> bool {
+        self.cache.lock().retry_at.is_some()
+    }
 }
 
 /// The state of the writer thread.
@@ -250,7 +254,7 @@ mod tests {
                 disk.sync().await.expect("sync succeeds on a full disk");
                 expected.push((key, value));
             }
-            assert!(disk.cache.lock().retry_at.is_some(), "the disk is full");
+            assert!(disk.is_full(), "the disk is full");
             small.clear();
             while disk.cache.lock().retry_at.is_some() {
                 // polls: the store does not signal that it has recovered.

@@ -27,6 +27,7 @@ pub(crate) struct Identity {
     pub(crate) masters: Vec<String>,
     pub(crate) recovered_at: u64,
     pub(crate) incarnation: String,
+    pub(crate) registry_address: String,
 }
 
 /// The checkpointed state of one task.
@@ -63,6 +64,7 @@ impl Identity {
             masters: record.masters,
             recovered_at: record.recovered_at,
             incarnation: record.incarnation,
+            registry_address: record.registry_address,
         })
     }
 
@@ -78,6 +80,7 @@ impl Identity {
             masters: self.masters.clone(),
             recovered_at: self.recovered_at,
             incarnation: self.incarnation.clone(),
+            registry_address: self.registry_address.clone(),
         }
     }
 }
@@ -96,8 +99,7 @@ impl TaskState {
 
     /// Returns the task's execution role, or an empty string if it has none.
     pub(crate) fn execution_role(&self) -> &str {
-        let overridden = &self.task.overrides.execution_role_arn;
-        if overridden.is_empty() { &self.definition.spec.execution_role_arn } else { overridden }
+        self.task.overrides.execution_role(&self.definition.spec)
     }
 
     /// Returns the image reference to pull for a container, pinned to its digest if that is known.

@@ -12,4 +12,8 @@ pub(crate) trait Records: Send + Sync + 'static {
     fn all(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>>;
     /// Waits until all earlier changes are durable, or have been deferred because the disk is full.
     async fn sync(&self) -> io::Result<()>;
+    /// Returns whether changes are being deferred because the disk is full.
+    fn is_full(&self) -> bool {
+        false
+    }
 }

@@ -8,6 +8,9 @@ use crate::environment_file::Reader;
 use crate::gpu;
 use crate::log_delivery::{self, DRAIN_TIMEOUT};
 use crate::role::static_credentials;
+use crate::secret::add_file_variables;
+use crate::task_client::InitializationError;
+use barque_log_driver::redact;
 use barque_model::{ContainerDefinition, TaskId, Timestamp};
 use barque_runtime::{
     ContainerSpec, ContainerState, ExecOutput, ExecSpec, Mount, MountSource, ObservedContainer, RuntimeError,
@@ -15,6 +18,7 @@ use barque_runtime::{
 };
 use barque_task_engine::action::SIGTERM;
 use barque_task_engine::{Action, Fact, Failure, FailureKind, Observed, ObservedState, Started};
+use std::collections::btree_map::Entry;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +31,15 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(1);
 /// Maximum time that stopping a log router waits for the other containers' logs to drain. It is shorter than
 /// the signal deadline.
 const ROUTER_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The failure of an action.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ActionError {
+    #[error(transparent)]
+    Runtime(#[from] RuntimeError),
+    #[error(transparent)]
+    Initialization(#[from] InitializationError),
+}
 
 /// Executes an action. Returns `None` on timeout, which the engine has already detected by then.
 pub(super) async fn execute(
@@ -43,7 +56,7 @@ pub(super) async fn execute(
     }))
 }
 
-async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) -> Result<Fact, RuntimeError> {
+async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) -> Result<Fact, ActionError> {
     let (runtime, id) = (&shared.runtime, state.task.id);
     match action {
         Action::CreateSandbox => {
@@ -51,15 +64,13 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             let mut sandbox = spec::sandbox(&scope, state.generation, &state.task, &state.definition)?;
             sandbox.limits.pids_max = shared.task_pids_max;
             shared.policy.admit_sandbox(&sandbox)?;
+            Box::pin(shared.secrets.check(state)).await?;
             let _permit = shared.starts.acquire().await;
             runtime.create_sandbox(&sandbox).await?;
             Ok(Fact::SandboxCreated)
         }
         Action::Pull { image } => {
-            let credentials =
-                shared.registry_auth.for_containers(&shared.secrets, &state.containers(), image)?;
-            let _pull_permit = shared.pulls.permit(image).await;
-            let pulled = runtime.pull(image, shared.pull_behavior, credentials.as_ref()).await?;
+            let pulled = Box::pin(super::image::pull(shared, state, image)).await?;
             // An image that did not come from a registry is identified by its configuration digest.
             let is_from_registry = !pulled.digest.is_empty();
             let image_digest = if is_from_registry { pulled.digest } else { pulled.image_id };
@@ -108,15 +119,25 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
     }
 }
 
-async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Result<Fact, RuntimeError> {
+async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Result<Fact, ActionError> {
     let definition = definition(state, container)?;
-    let container_spec = spec::container(&state.task, &state.definition, definition)?;
-    let (image, mut definition) = (state.image_reference(definition), definition.clone());
-    definition.environment_files = state.task.overrides.environment_files(&definition).to_vec();
-    let files = environment_files(shared, state, &definition.environment_files).await?;
-    let mut container_spec = prepare_container(shared, container_spec, definition, files).await?;
-    let logs = log_delivery::settings(shared, state, container).await?;
-    container_spec.image = image;
+    let mut container_spec =
+        apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
+    // The task's overrides take precedence over secrets, and both over environment files.
+    for (name, value) in shared.secrets.values(state.task.id, &definition.secrets).await? {
+        if let Entry::Vacant(variable) = container_spec.environment.entry(name) {
+            container_spec.secret_names.push(variable.key().clone());
+            variable.insert(value);
+        }
+    }
+    let files = environment_files(shared, state, state.task.overrides.environment_files(definition)).await?;
+    add_file_variables(&mut container_spec.environment, &files);
+    let secret_options = shared.secrets.log_options(state.task.id, definition).await?;
+    let secrets: Vec<String> = secret_options.values().cloned().collect();
+    // Errors quote invalid log options.
+    let redacted = |error: RuntimeError| RuntimeError::new(error.kind, redact(error.message, &secrets));
+    let logs = log_delivery::settings(shared, state, container, &secret_options).await.map_err(redacted)?;
+    container_spec.image = Box::pin(super::image::local_name(shared, state, definition)).await?;
     let _permit = shared.starts.acquire().await;
     shared.add_endpoint_variables(&mut container_spec.environment, state, container);
     gpu::assign(&mut container_spec, &state.task, &shared.gpus);
@@ -132,8 +153,8 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
         let result = files.write_initial(state, &mut container_spec).await;
         warn_metadata_file_error(result.err(), container);
     }
-    shared.runtime.create_container(&container_spec).await?;
-    shared.deliver_log(state, self::definition(state, container)?);
+    shared.runtime.create_container(&container_spec).await.map_err(redacted)?;
+    shared.deliver_log(state, definition);
     Ok(Fact::Created { container: container.to_owned() })
 }
 
@@ -143,14 +164,24 @@ async fn start(
     state: &TaskState,
     container: &str,
     is_restart: bool,
-) -> Result<Fact, RuntimeError> {
+) -> Result<Fact, ActionError> {
     let id = container_id(state.task.id, container);
     recheck_policy(shared, state, container).await?;
-    let _permit = shared.starts.acquire().await;
+    let permit = shared.starts.acquire().await;
     let started = if is_restart {
-        shared.runtime.restart_container(&id).await?
+        shared.runtime.restart_container(&id).await
     } else {
-        shared.runtime.start_container(&id).await?
+        shared.runtime.start_container(&id).await
+    };
+    drop(permit);
+    let started = match started {
+        Err(error) if error.kind == RuntimeErrorKind::SecretsRequired => {
+            let secrets = shared.secrets.values(state.task.id, &definition(state, container)?.secrets);
+            let secrets = Box::pin(secrets).await?;
+            let _permit = shared.starts.acquire().await;
+            shared.runtime.restart_with_secrets(&id, &secrets).await?
+        }
+        started => started?,
     };
     let pid = started.pid;
     let started = Started {
@@ -207,27 +238,11 @@ async fn environment_files(
     }
     let region = shared.scope.lock().region.clone();
     let reader = Reader {
-        location: shared.secrets.environment_files.as_deref(),
+        location: shared.secrets.host.environment_files.as_deref(),
         region: &region,
         credentials: static_credentials(&shared.roles, state.execution_role()),
     };
     reader.read_all(arns).await
-}
-
-/// Applies the host's task policy to the container, then adds the variables from `files` and the secrets in
-/// its definition.
-async fn prepare_container(
-    shared: &Shared,
-    mut container: ContainerSpec,
-    definition: ContainerDefinition,
-    files: Vec<String>,
-) -> Result<ContainerSpec, RuntimeError> {
-    container = apply_policy(shared, container).await?;
-    // Variables that are already set, including task overrides, take precedence.
-    for (name, value) in shared.secrets.environment(&definition, &files)? {
-        container.environment.entry(name).or_insert(value);
-    }
-    Ok(container)
 }
 
 /// Checks the container's host mounts against the policy again. Containers that ran since its creation may
@@ -311,7 +326,10 @@ async fn check_health(
     Ok(HealthCheck { exit_code: -1, output: "The health check did not complete.".to_owned() })
 }
 
-fn failure(error: &RuntimeError) -> Failure {
+fn failure(error: &ActionError) -> Failure {
+    let ActionError::Runtime(error) = error else {
+        return Failure { kind: FailureKind::Initialization, reason: error.to_string() };
+    };
     let kind = match error.kind {
         RuntimeErrorKind::Unavailable => FailureKind::Transient,
         RuntimeErrorKind::Timeout => FailureKind::TimedOut,
@@ -319,6 +337,7 @@ fn failure(error: &RuntimeError) -> Failure {
         RuntimeErrorKind::CannotPullContainer
         | RuntimeErrorKind::CannotCreateContainer
         | RuntimeErrorKind::CannotStartContainer
+        | RuntimeErrorKind::SecretsRequired
         | RuntimeErrorKind::CannotStopContainer => FailureKind::Permanent,
     };
     Failure { kind, reason: error.to_string() }

@@ -105,6 +105,8 @@ pub(super) fn container(
         entry_point: definition.entry_point.clone(),
         command: if overrides.command.is_empty() { definition.command.clone() } else { overrides.command },
         environment,
+        // Filled in later, with the values.
+        secret_names: Vec::new(),
         working_directory: definition.working_directory.clone(),
         user: definition.user.clone(),
         hostname: definition.hostname.clone(),

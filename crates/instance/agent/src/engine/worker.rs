@@ -168,6 +168,8 @@ impl Worker {
             // start it again.
             if self.run.is_finished() && self.state.is_stop_committed && self.is_unassigned {
                 self.shared.views.remove(self.run.id());
+                self.shared.secrets.remove_task(self.run.id());
+                self.shared.builtin_registry.remove_task(self.run.id());
                 self.shared.log_deliveries.remove_task(self.run.id(), &self.shared.checkpoint)?;
                 return self.shared.checkpoint.delete_task(self.run.id());
             }

@@ -6,7 +6,7 @@ use crate::engine::Shared;
 use crate::log_delivery::{LOGGING_DRIVER_PREFIX, is_agent_driver, transport_driver};
 use crate::naming::docker_name;
 use crate::role::static_credentials;
-use barque_log_driver::{CloudWatch, Container, DRIVERS, Delivery, LogDriverError, is_blocking};
+use barque_log_driver::{CloudWatch, Container, DRIVERS, Delivery, LogDriverError, is_blocking, redact};
 use barque_model::container_definition::{LogConfiguration, LogDriver};
 use barque_runtime::{LogSettings, Runtime, RuntimeError, RuntimeErrorKind};
 use std::collections::BTreeMap;
@@ -35,10 +35,11 @@ pub(crate) async fn settings(
     shared: &Shared,
     state: &TaskState,
     container: &str,
+    secret_options: &BTreeMap<String, String>,
 ) -> Result<LogSettings, RuntimeError> {
     let Some(log) = configuration(state, container) else { return Ok(LogSettings::default()) };
     let driver = transport_driver(log.driver);
-    let options = options(shared, state, container)?;
+    let options = options(shared, state, container, secret_options)?;
     if !shared.handles_log_driver(driver) {
         return Ok(runtime_settings(driver, options));
     }
@@ -47,7 +48,7 @@ pub(crate) async fn settings(
         RuntimeError::new(RuntimeErrorKind::CannotStartContainer, message)
     };
     let waits_for_delivery = is_blocking(&options);
-    let mut delivery = delivery(shared, state, container, "").map_err(failed)?;
+    let mut delivery = delivery(shared, state, container, "", secret_options).map_err(failed)?;
     if waits_for_delivery {
         delivery.prepare().await.map_err(failed)?;
     }
@@ -69,11 +70,12 @@ pub(super) fn delivery(
     state: &TaskState,
     container: &str,
     runtime_id: &str,
+    secret_options: &BTreeMap<String, String>,
 ) -> Result<Delivery, LogDriverError> {
     let missing = || LogDriverError::Options(format!("the container {container} has no log configuration"));
     let log = configuration(state, container).ok_or_else(missing)?;
-    let options =
-        options(shared, state, container).map_err(|error| LogDriverError::Options(error.message))?;
+    let options = options(shared, state, container, secret_options)
+        .map_err(|error| LogDriverError::Options(error.message))?;
     let definition = state.definition.spec.container(container).ok_or_else(missing)?;
     let source = Container {
         id: runtime_id.to_owned(),
@@ -85,7 +87,11 @@ pub(super) fn delivery(
         labels: definition.docker_labels.clone(),
         environment: definition.environment.clone(),
     };
-    Delivery::new(transport_driver(log.driver), options, &source, cloud_watch(shared, state).as_ref())
+    let secrets: Vec<String> = secret_options.values().cloned().collect();
+    match Delivery::new(transport_driver(log.driver), options, &source, cloud_watch(shared, state).as_ref()) {
+        Ok(delivery) => Ok(delivery.with_secrets(secrets)),
+        Err(error) => Err(LogDriverError::Options(redact(error.to_string(), &secrets))),
+    }
 }
 
 /// Returns the options for the transport driver.
@@ -93,11 +99,12 @@ fn options(
     shared: &Shared,
     state: &TaskState,
     container: &str,
+    secret_options: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, RuntimeError> {
     let Some(definition) = state.definition.spec.container(container) else { return Ok(BTreeMap::new()) };
     let Some(log) = &definition.log_configuration else { return Ok(BTreeMap::new()) };
     if log.driver != LogDriver::Awsfirelens {
-        return shared.secrets.log_options(log);
+        return Ok(log.options.clone().into_iter().chain(secret_options.clone()).collect());
     }
     let routers = shared.log_routers.as_ref().ok_or_else(|| {
         let message = "this host does not support log routers";

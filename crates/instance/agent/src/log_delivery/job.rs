@@ -3,6 +3,9 @@
 use super::{Job, driver, read};
 use crate::engine::{Shared, container_id};
 use crate::error::AgentError;
+use crate::task_client::InitializationError;
+use barque_log_driver::LogDriverError;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -31,12 +34,20 @@ impl Job {
         let task = self.state.task.id;
         self.progress.send_modify(|progress| progress.delivered = self.after);
         if let Some(runtime_id) = read::runtime_id(shared, task, &self.container).await {
-            match driver::delivery(shared, &self.state, &self.container, &runtime_id) {
+            let mut is_complete = self.is_complete.subscribe();
+            let secret_options = tokio::select! {
+                options = self.secret_options(shared) => options,
+                _ = is_complete.wait_for(|is_complete| *is_complete) => return Ok(()),
+            };
+            let delivery =
+                secret_options.map_err(|error| LogDriverError::Options(error.to_string())).and_then(
+                    |options| driver::delivery(shared, &self.state, &self.container, &runtime_id, &options),
+                );
+            match delivery {
                 Ok(delivery) => {
                     let (lines, receiver) = mpsc::channel(LINE_CHANNEL_CAPACITY);
                     let read = read::to_end(shared, task, &self.container, self.after, lines);
                     let work = async { tokio::join!(read, delivery.run(receiver, &self.progress)) };
-                    let mut is_complete = self.is_complete.subscribe();
                     tokio::select! {
                         _ = work => {}
                         _ = is_complete.wait_for(|is_complete| *is_complete) => return Ok(()),
@@ -52,6 +63,21 @@ impl Job {
         }
         self.is_complete.send_replace(true);
         Ok(())
+    }
+
+    /// Returns the secret options of the log driver. After an agent restart, this waits for a master.
+    async fn secret_options(&self, shared: &Shared) -> Result<BTreeMap<String, String>, InitializationError> {
+        let container = self.state.definition.spec.container(&self.container);
+        // A log router gets the options in its own environment.
+        let Some(container) = container.filter(|container| !container.logs_to_router()) else {
+            return Ok(BTreeMap::new());
+        };
+        loop {
+            match shared.secrets.log_options(self.state.task.id, container).await {
+                Err(InitializationError::Unreachable(_)) => {}
+                options => return options,
+            }
+        }
     }
 
     /// Checkpoints the delivery position periodically.

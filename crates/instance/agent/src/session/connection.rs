@@ -119,7 +119,7 @@ pub(super) async fn run_session(session: &mut Session, master: &str) -> Result<S
     if let Some(rejection) = handle_welcome(session, master, &welcome).await? {
         return Ok(rejection);
     }
-    let connections = Connections { session: channel, calls: connect_for_calls(&connector) };
+    let connections = Connections::new(channel, connect_for_calls(&connector), connector.clone());
     session.connections.send_replace(Some(connections));
     session.readiness.set(true);
     tracing::info!(%master, instance = %welcome.instance, session = session.identity.session_number, "session established");
@@ -247,6 +247,7 @@ async fn handle_welcome(
     welcome.cluster.clone_into(&mut identity.cluster);
     welcome.region.clone_into(&mut identity.region);
     welcome.account.clone_into(&mut identity.account);
+    welcome.registry_address.clone_into(&mut identity.registry_address);
     identity.masters = session.masters.discovered().to_vec();
     // Persist before the first assignment: a restarted agent must be the same instance.
     session.checkpoint.persist_identity(&session.identity).await?;

@@ -1,11 +1,12 @@
 //! Errors that end a stream. The agent sends their message to the caller in the last frame.
 
-use crate::error::ProviderError;
+use crate::error::{AgentError, ProviderError};
 use crate::operator::OperationDisabled;
 use barque_files::FilesError;
 use barque_model::TaskId;
 use barque_runtime::RuntimeError;
 use std::io;
+use std::path::PathBuf;
 
 /// A stream failed.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +45,14 @@ pub(super) enum StreamError {
     NoExitCode,
     #[error("the command was killed after reaching its time limit of {0} s")]
     CommandTimeout(u32),
+    #[error("this agent already has {0} SSM commands that are running or have not expired; retry later")]
+    TooManyInvocations(usize),
+    #[error("the script was not run, because the agent failed to record the command ID: {0}")]
+    RecordCommand(#[source] AgentError),
+    #[error("failed to store the script in memory: {0}")]
+    StoreScript(#[source] io::Error),
+    #[error("the working directory {} does not exist", .0.display())]
+    WorkingDirectory(PathBuf),
     #[error(transparent)]
     Files(#[from] FilesError),
     #[error("the copy was aborted: {operation} timed out after {seconds} s")]

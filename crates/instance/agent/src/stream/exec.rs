@@ -90,6 +90,7 @@ async fn forward_frame(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>)
             | Frame::OutputEnd(_)
             | Frame::LogLine(_)
             | Frame::ImageLoaded(_)
+            | Frame::Invocation(_)
             | Frame::File(_)
             | Frame::Connected(_)
             | Frame::End(_),

@@ -1,13 +1,17 @@
-//! Operator requests that target the host: commands, built-in actions and agent updates.
+//! Operator requests that target the host: commands, scripts of SSM Run Command, built-in actions and
+//! agent updates.
 
 mod access;
 mod collect;
 mod command;
 mod group;
+mod invocation;
+mod script;
 mod update;
 
 pub(crate) use access::MachineAccess;
 
+pub(super) use invocation::Invocations;
 pub(super) use update::{PendingUpdate, serve as update};
 
 use super::frames::{CallerSender, Outcome};

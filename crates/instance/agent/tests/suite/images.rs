@@ -39,14 +39,13 @@ async fn pulls_with_secret_or_host_credentials() {
 }
 
 #[tokio::test]
-async fn missing_secret_becomes_container_reason() {
+async fn master_of_earlier_release_cannot_supply_missing_secret() {
     let fixture = Fixture::new(1);
     let _agent = fixture.start();
     fixture.control.assign(with_containers(TASK, vec![container("app", "r.example/app:1", "registry")]));
     fixture.stopped(TASK).await;
     let report = fixture.control.read(|state| state.report(TASK).cloned()).expect("task has a report");
-    let reason = "CannotPullContainerError: unable to pull secrets: secret registry was not found on this container instance";
-    assert_eq!(report.containers[0].reason, reason);
+    assert!(report.reason.contains("secret registry was not found on this container instance"), "{report:?}");
 }
 
 #[tokio::test]

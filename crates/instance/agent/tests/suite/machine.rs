@@ -18,7 +18,7 @@ use tempfile::{TempDir, TempPath};
 use tokio::sync::Notify;
 
 /// Creates a fixture that allows operator commands and updates.
-fn permissive_fixture() -> Fixture {
+pub(crate) fn permissive_fixture() -> Fixture {
     let mut fixture = Fixture::new(1);
     fixture.config.operators = OperatorPolicy { commands: true, updates: true };
     fixture.config.cleanup.image_age_min = Duration::ZERO;
@@ -37,7 +37,7 @@ fn shell(script: &str) -> MachineCommand {
     MachineCommand { command, time_limit_s: 60, ..MachineCommand::default() }
 }
 
-async fn wait_for_exit(pid: &str) {
+pub(crate) async fn wait_for_exit(pid: &str) {
     let stat = Path::new("/proc").join(pid).join("stat");
     // Some containers have no init process to reap zombies.
     let is_alive = || std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "));

@@ -1,5 +1,6 @@
 //! Tests of the agent against scripted masters, on a simulated host.
 
+mod builtin_registry;
 mod cleanup;
 mod counting;
 mod duplicates;
@@ -7,11 +8,13 @@ mod fixture;
 mod identity;
 mod images;
 mod introspection;
+mod invocations;
 mod log_delivery;
 mod machine;
 mod master;
 mod recovery;
 mod restart;
+mod secrets;
 mod session;
 mod streams;
 mod tasks;

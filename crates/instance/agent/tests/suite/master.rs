@@ -2,10 +2,11 @@
 
 use barque_model::TaskId;
 use barque_proto::agent::v1::agent_service_server::{AgentService, AgentServiceServer};
+use barque_proto::agent::v1::task_service_server::TaskServiceServer;
 use barque_proto::agent::v1::{
-    AgentMessage, Assignment, AssignmentSet, DuplicateAgent, Goodbye, HeartbeatAck, Hello, MasterMessage,
-    Masters, OpenStream, StatusAck, StreamFrame, StreamOpen, TaskUsage, Welcome, agent_message,
-    assignment_set::Kind, master_message, stream_frame,
+    AgentMessage, Assignment, AssignmentSet, DuplicateAgent, GetTaskSecretsResponse, Goodbye, HeartbeatAck,
+    Hello, MasterMessage, Masters, OpenStream, StatusAck, StreamFrame, StreamOpen, TaskUsage, Welcome,
+    agent_message, assignment_set::Kind, master_message, stream_frame,
 };
 use barque_proto::log::v1::TaskReport;
 use parking_lot::Mutex;
@@ -53,6 +54,13 @@ pub(crate) struct State {
     pub(crate) cluster_id: String,
     /// IDs of the Raft clusters that this one has replaced.
     pub(crate) former_cluster_ids: Vec<String>,
+    /// The results of upcoming `GetTaskSecrets` calls, last first. Further calls are not implemented.
+    pub(crate) deliveries: Vec<Result<GetTaskSecretsResponse, Status>>,
+    /// Number of `GetRegistryLogin` calls.
+    pub(crate) logins: usize,
+    /// The paths of the requests to the registry, after `/v2/`.
+    pub(crate) registry_requests: Vec<String>,
+    pub(crate) denies_pulls: bool,
     masters: Vec<String>,
     sessions: Vec<FakeSession>,
     attached: Vec<(StreamOpen, Attached)>,
@@ -217,10 +225,14 @@ impl Master {
         let address = listener.local_addr().expect("listener has an address").to_string();
         control.change(|state| state.masters.push(address.clone()));
         let service = Service { control: control.clone(), address: address.clone() };
+        let tasks = TaskServiceServer::new(control.clone());
+        let registry = crate::builtin_registry::router(control.clone());
         runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).expect("listener is registered with the runtime");
             tonic::transport::Server::builder()
+                .add_routes(registry.into())
                 .add_service(AgentServiceServer::new(service))
+                .add_service(tasks)
                 .serve_with_incoming(TcpListenerStream::new(listener))
                 .await
         });
@@ -290,6 +302,7 @@ impl AgentService for Service {
                 region: "us-east-1".into(),
                 account: "000000000000".into(),
                 former_cluster_ids: state.former_cluster_ids.clone(),
+                registry_address: crate::builtin_registry::ADDRESS.into(),
             };
             let is_duplicate = hello.is_copy || state.rejects_as_duplicate;
             state.hellos.push((address.clone(), hello));

@@ -47,6 +47,7 @@ pub(crate) fn text(frames: &[Frame]) -> String {
         | Frame::File(_)
         | Frame::Connected(_)
         | Frame::OutputEnd(_)
+        | Frame::Invocation(_)
         | Frame::End(_) => format!("{frame:?}"),
     };
     frames.iter().map(part).collect()

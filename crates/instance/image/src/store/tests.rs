@@ -191,3 +191,29 @@ async fn pull_behavior_determines_registry_access() {
     }
     store.pull(name, PullBehavior::Always, None, &options).await.unwrap_err();
 }
+
+#[test]
+fn export_omits_platforms_that_the_archive_lacks() {
+    use serde_json::{Value, json};
+    let describe = |bytes: &[u8]| json!({"digest": digest::sha256(bytes), "size": bytes.len()});
+    let layer = one_file_layer("file", "contents");
+    let config = config(&[&layer]);
+    let image = json!({"config": describe(&config), "layers": [describe(&layer)]}).to_string().into_bytes();
+    let index = json!({"manifests": [describe(b"not pulled"), describe(&image)]}).to_string().into_bytes();
+    let root = json!({"manifests": [describe(&index)]}).to_string();
+    let export = |blobs: &[&[u8]]| {
+        let name = |blob: &&[u8]| format!("blobs/{}", digest::sha256(blob).replace(':', "/"));
+        let names: Vec<String> = blobs.iter().map(name).collect();
+        let files = names.iter().map(String::as_str).zip(blobs.iter().copied());
+        let files: Vec<_> = files.chain([("index.json", root.as_bytes())]).collect();
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("image.tar");
+        archive(&path, &files, &[]);
+        crate::Export::from_archive(File::open(path).unwrap(), "web", dir.path())
+    };
+    let exported = export(&[&index, &image, &config, &layer]).unwrap();
+    let [child, list] = &exported.manifests[..] else { panic!("{exported:?}") };
+    assert_eq!((&child.bytes, exported.blobs.len()), (&image, 2));
+    assert_eq!(serde_json::from_slice::<Value>(&list.bytes).unwrap()["manifests"], json!([describe(&image)]));
+    assert!(matches!(export(&[&index, &image, &config]), Err(ImageError::Malformed { .. })));
+}

@@ -165,8 +165,12 @@ impl Destination for UnavailableDestination {
 #[tokio::test]
 async fn blocking_mode_applies_backpressure_and_reports_error() {
     let buffering = Buffering { is_blocking: true, bytes_max: 1000, messages_max: usize::MAX };
-    let delivery =
-        Delivery { destination: Box::new(UnavailableDestination), buffering, multiline_start: None };
+    let delivery = Delivery {
+        destination: Box::new(UnavailableDestination),
+        buffering,
+        multiline_start: None,
+        secrets: Vec::new(),
+    };
     let (sender, receiver) = mpsc::channel(1);
     let progress = watch::Sender::default();
     let accepted = async {

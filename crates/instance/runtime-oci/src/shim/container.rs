@@ -101,7 +101,7 @@ impl Container {
             program.mapped_user = (rootless.is_some() && is_non_root).then_some((user.uid, user.gid));
             layout::write_json(&dir.0.join("config.json"), &config)
                 .and_then(|()| fs::create_dir_all(dir.state()))
-                .and_then(|()| layout::write_json(&dir.request(), &spec))
+                .and_then(|()| layout::write_json(&dir.request(), &spec.without_secrets()))
                 .and_then(|()| layout::write_json(&dir.record(), &spec.record))
                 .map_err(|err| failed("failed to write the configuration", &err))?;
             // Open the log after writing the record, because readers treat a log without a record as that of

@@ -306,7 +306,7 @@ impl Server {
                 let container = self.containers.get_mut(&name).ok_or_else(|| Failure::not_found(&name))?;
                 container.start().map(Reply::Started)
             }
-            Request::Renew { name } => self.renew(&name).map(|()| Reply::Done),
+            Request::Renew { name, secrets } => self.renew(&name, &secrets).map(|()| Reply::Done),
             Request::Signal { name, signal } => {
                 let container = self.containers.get(&name).ok_or_else(|| Failure::not_found(&name))?;
                 container.signal(signal).map(|()| Reply::Done)
@@ -375,14 +375,18 @@ impl Server {
     }
 
     /// Recreates an exited container from its stored request, keeping its files. A previous shim may have
-    /// created it.
-    fn renew(&mut self, name: &str) -> Result<(), Failure> {
+    /// created it, and then `secrets` must supply what that shim had in memory.
+    fn renew(&mut self, name: &str, secrets: &BTreeMap<String, String>) -> Result<(), Failure> {
         let dir = self.shared.task.container(name);
         if self.containers.get(name).is_some_and(|container| container.exit.is_none()) {
             return Err(Failure::new(FailureKind::Start, "the container has not exited"));
         }
-        let mut spec: protocol::CreateContainer =
-            layout::read_json(&dir.request()).ok_or_else(|| Failure::not_found(name))?;
+        let mut spec = match self.containers.get(name) {
+            Some(container) => container.spec.clone(),
+            None => layout::read_json::<protocol::CreateContainer>(&dir.request())
+                .ok_or_else(|| Failure::not_found(name))?
+                .with_secrets(secrets)?,
+        };
         // Reuse the previous ports if they are still free.
         if let Some(started) = layout::read_json::<layout::StartedRecord>(&dir.started()) {
             spec.ports = started.ports;

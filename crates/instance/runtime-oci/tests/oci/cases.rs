@@ -66,6 +66,7 @@ pub(crate) const ROOTLESS_IN_GUEST: [&str; 4] =
 tests! {
     enforces_device_permissions, applies_gpu_cdi_specification, sigkill_succeeds_when_shim_hangs,
     privileged_container_has_all_devices, shims_fork_from_zygote_and_outlive_it,
+    secrets_stay_in_memory_across_restarts,
     new_shim_recreates_task_cgroup, stopped_sandbox_has_no_processes, stopping_sandbox_kills_running_container,
     runs_container_and_reports_exit, log_lines_record_their_source, applies_user_directory_hostname_and_environment,
     signals_determine_exit_codes, forwards_dynamic_port, start_fails_when_port_is_in_use,

@@ -2,7 +2,7 @@
 
 use std::fs::read_to_string;
 
-use barque_runtime::{ContainerState, NetworkMode, ResourceLimits, Runtime};
+use barque_runtime::{ContainerState, NetworkMode, ResourceLimits, Runtime, RuntimeErrorKind};
 
 use crate::world::*;
 
@@ -70,6 +70,38 @@ pub(crate) async fn new_shim_recreates_task_cgroup() {
     world.restart().await;
     world.runtime.restart_container(&first.id).await.unwrap();
     assert_eq!(read_limits(), before);
+}
+
+pub(crate) async fn secrets_stay_in_memory_across_restarts() {
+    let mut world = World::new().await;
+    let task = world.task(NetworkMode::None).await;
+    let mut spec = container(&task, "main", &["trap"]);
+    spec.environment.insert("KEY".into(), "m4rker".into());
+    spec.secret_names.push("KEY".into());
+    let secrets = spec.environment.clone();
+    let check_and_kill = async |world: &mut World| {
+        let session = world.runtime.exec(&spec.id, command(&["/bin/guest", "show"])).await.unwrap();
+        assert!(finish(session).await.0.contains("env KEY=m4rker\n"));
+        let mut search = std::process::Command::new("grep");
+        let found = search.args(["-rlF", "--devices=skip", "m4rker"]).arg(world.path()).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&found.stdout), "");
+        world.runtime.signal_container(&spec.id, 9).await.unwrap();
+        world.wait_for_exit(&spec.id).await;
+    };
+    world.start_spec(&spec).await;
+    check_and_kill(&mut world).await;
+    world.runtime.restart_container(&spec.id).await.unwrap();
+    check_and_kill(&mut world).await;
+
+    // The shim exits while no agent is connected, and the secrets are lost with it.
+    let shim = world.shim_pid(&task);
+    world.runtime = World::new().await.runtime.clone();
+    eventually("the shim has exited", || !is_running(shim)).await;
+    world.restart().await;
+    let error = world.runtime.restart_container(&spec.id).await.unwrap_err();
+    assert_eq!(error.kind, RuntimeErrorKind::SecretsRequired);
+    world.runtime.restart_with_secrets(&spec.id, &secrets).await.unwrap();
+    check_and_kill(&mut world).await;
 }
 
 pub(crate) async fn stopped_sandbox_has_no_processes() {

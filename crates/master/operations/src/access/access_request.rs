@@ -32,8 +32,9 @@ const FACTS_BYTES_MAX: usize = 128 * 1024;
 /// Maximum access requests per call. Valid calls (100 resources, or tasks on 10 instances with all their
 /// roles) need far fewer.
 const REQUESTS_MAX: usize = 1000;
-/// The service principal that roles are passed to.
+/// The service principals that roles are passed to.
 const TASKS_SERVICE_PRINCIPAL: &str = "ecs-tasks.amazonaws.com";
+const INSTANCES_SERVICE_PRINCIPAL: &str = "ec2.amazonaws.com";
 
 /// Returns all access requests that must be allowed for the call to proceed. `now` is the time of the call.
 ///
@@ -74,11 +75,16 @@ pub(crate) fn access_requests(
     if has_tags(attempt) && requires_tag_authorization(operations, state, attempt) {
         questions.extend(questions.first().map(|created| tag_request(&names, created.clone())));
     }
+    if rule.action == "iam:CreateUser" && has_tags(attempt) && operations.user_store(state).is_some() {
+        let tag_user = |created| AccessRequest { action: "iam:TagUser".to_owned(), ..created };
+        questions.extend(questions.first().cloned().map(tag_user));
+    }
     expand_per_value(&names, attempt, questions)
 }
 
 /// Builds the `iam:PassRole` request for a role.
 fn pass_role_request(role: Resource, mut facts: RequestContext) -> AccessRequest {
+    add_tag_facts(&mut facts, &role);
     facts.insert("iam:PassedToService".to_owned(), ConditionValue::One(TASKS_SERVICE_PRINCIPAL.to_owned()));
     let (action, Resource { arn, alias, .. }) = (PASS_ROLE.to_owned(), role);
     AccessRequest { action, resource: Some(arn), alias, facts }
@@ -97,19 +103,28 @@ pub(super) fn pass_role_facts(
 ) -> Result<RequestContext, OperationError> {
     let names = names(operations, state, attempt);
     let mut facts = facts(&names, attempt, now)?;
-    add_resource_facts(&mut facts, &names, attempt, &Resource::role(names.scope, ""));
+    add_resource_facts(&mut facts, &names, attempt, &Resource::new(String::new()));
     Ok(facts)
 }
 
-/// Builds an `iam:PassRole` request for each role that `command` assigns to tasks.
+/// Builds an `iam:PassRole` request for each role that `command` assigns to tasks or instances.
 pub(super) fn pass_role_requests(
-    scope: &Scope,
+    operations: &Operations,
     state: &State,
     command: &Command,
     facts: &RequestContext,
 ) -> Vec<AccessRequest> {
     let roles = role::assigned_by(state, command);
-    roles.iter().map(|role| pass_role_request(Resource::role(scope, role), facts.clone())).collect()
+    let request = |role: &str| pass_role_request(Resource::role(operations, state, role), facts.clone());
+    let to_instance = |profile: &String| {
+        // If the profile has lost its role since the command was built, only a wildcard allows the request.
+        let mut request = request(&operations.instance_profile_role_arn(state, profile).unwrap_or_default());
+        let service = ConditionValue::One(INSTANCES_SERVICE_PRINCIPAL.to_owned());
+        request.facts.insert("iam:PassedToService".to_owned(), service);
+        request
+    };
+    let profiles = crate::instance_profile::assigned_by(command);
+    roles.iter().map(|role| request(role)).chain(profiles.iter().map(to_instance)).collect()
 }
 
 /// Returns the ARNs of the resources that a call targets or changes, in order, excluding passed roles.
@@ -152,7 +167,7 @@ fn names<'s>(operations: &'s Operations, state: &'s State, attempt: &Attempt<'_>
         let found = resolve::service(state, scope, &cluster, &text).map(|service| service.key.clone());
         found.ok().or_else(|| Some(ServiceKey { name: scope.parse_service(&cluster, &text).ok()?, cluster }))
     });
-    NameResolver { state, scope, cluster, service }
+    NameResolver { operations, state, scope, cluster, service }
 }
 
 /// Resolves names to resources, rejecting more names than any operation accepts.
@@ -173,18 +188,22 @@ fn find(
 }
 
 /// Returns the condition keys that every call has.
-pub(super) fn global_facts(scope: &Scope, requester: &Requester, now: Timestamp) -> RequestContext {
+pub(crate) fn global_facts(scope: &Scope, requester: &Requester, now: Timestamp) -> RequestContext {
     let mut facts = RequestContext::new();
     let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
     insert("aws:RequestedRegion", scope.region.clone());
     insert("aws:ResourceAccount", scope.account.clone());
     insert("aws:SecureTransport", requester.is_tls.to_string());
+    insert("aws:ViaAWSService", false.to_string());
     insert("aws:EpochTime", (now.0 / 1000).to_string());
     if let Ok(now) = jiff::Timestamp::from_second(i64::try_from(now.0 / 1000).unwrap_or(i64::MAX)) {
         insert("aws:CurrentTime", now.to_string());
     }
     if let Some(source) = requester.source {
         insert("aws:SourceIp", source.to_canonical().to_string());
+    }
+    if let Some(session) = requester.principal.session() {
+        session.add_facts(&mut facts);
     }
     facts
 }
@@ -265,18 +284,25 @@ fn add_resource_facts(
     attempt: &Attempt<'_>,
     resource: &Resource,
 ) {
-    for tag in &resource.tags {
-        for service in ["aws", "ecs", "iam"] {
-            facts
-                .insert(format!("{service}:ResourceTag/{}", tag.key), ConditionValue::One(tag.value.clone()));
-        }
-    }
+    add_tag_facts(facts, resource);
+    facts.extend(
+        resource.boundary.clone().map(|arn| ("iam:PermissionsBoundary".to_owned(), ConditionValue::One(arn))),
+    );
     let cluster = resource.cluster.as_ref().or(names.cluster.as_ref()).filter(|_| attempt.rule.is_in_cluster);
     facts.extend(
         cluster.map(|name| ("ecs:cluster".to_owned(), ConditionValue::One(names.scope.cluster(name)))),
     );
     let service = resource.service.as_ref().map(|key| names.scope.service(key));
     facts.extend(service.map(|arn| ("ecs:service".to_owned(), ConditionValue::One(arn))));
+}
+
+fn add_tag_facts(facts: &mut RequestContext, resource: &Resource) {
+    for tag in &resource.tags {
+        for service in ["aws", "ecs", "iam"] {
+            facts
+                .insert(format!("{service}:ResourceTag/{}", tag.key), ConditionValue::One(tag.value.clone()));
+        }
+    }
 }
 
 fn has_tags(attempt: &Attempt<'_>) -> bool {
@@ -289,7 +315,7 @@ fn requires_tag_authorization(operations: &Operations, state: &State, attempt: &
     let action = attempt.rule.action;
     let creates =
         attempt.rule.effect == Effect::Changes && action.starts_with("ecs:") && action != TAG_RESOURCE;
-    let principal = attempt.requester.principal.arn(operations.scope());
+    let (principal, _) = operations.identify_in(state, &attempt.requester.principal);
     let name = AccountSettingName::TagResourceAuthorization;
     creates && operations.effective_setting(state, name, &principal) == "on"
 }

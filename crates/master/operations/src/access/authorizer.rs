@@ -1,44 +1,52 @@
 //! Authorization for services that derive their own actions, resources and condition keys.
 
+use super::Requester;
 use super::access_request::{AccessRequest, check_facts_size, global_facts};
-use super::permissions::{self, Policies};
-use super::{Requester, revoked};
 use crate::error::OperationError;
 use crate::{Consistency, Operations};
-use barque_policy::RequestContext;
+use barque_policy::{Permissions, PolicyKind, RequestContext, ResourcePolicy};
 use barque_replica::wall_clock;
 
-/// The policies of a restricted caller, as of the start of its call.
+/// The actions that a resource's policy cannot deny to an unrestricted caller, so that no policy is permanent.
+const POLICY_ACTIONS: [&str; 6] = [
+    "ecr:DeleteRepositoryPolicy",
+    "ecr:GetRepositoryPolicy",
+    "ecr:SetRepositoryPolicy",
+    "secretsmanager:DeleteResourcePolicy",
+    "secretsmanager:GetResourcePolicy",
+    "secretsmanager:PutResourcePolicy",
+];
+
+/// Authorizes the actions of one call.
 pub struct Authorizer<'a> {
     operations: &'a Operations,
     requester: &'a Requester,
-    policies: Option<Policies>,
-    /// The condition keys that every call has.
-    pub(crate) facts: RequestContext,
+    /// The policies of a restricted caller as of the start of its call, and the condition keys that every call has.
+    pub(crate) restriction: Option<(Permissions, RequestContext)>,
 }
 
 impl<'a> Authorizer<'a> {
-    /// Reads the caller's policies linearizably. Returns `None` if the caller is unrestricted.
+    /// Reads the policies of a restricted caller linearizably. Returns at once for an unrestricted caller.
     pub(crate) async fn load(
         operations: &'a Operations,
         requester: &'a Requester,
-    ) -> Result<Option<Self>, OperationError> {
-        if !operations.is_limited(&requester.principal) {
-            return Ok(None);
+    ) -> Result<Self, OperationError> {
+        let mut authorizer = Self { operations, requester, restriction: None };
+        if operations.is_limited(&requester.principal) {
+            operations.replica().ready(Consistency::Linearizable).await?;
+            authorizer.restriction = Some(authorizer.read_permissions()?);
         }
-        operations.replica().ready(Consistency::Linearizable).await?;
-        operations.replica().with_state(|state| {
-            let Some(user) = requester.principal.restricting_user(state) else { return Ok(None) };
-            if !requester.has_valid_credentials(state) {
-                return Err(revoked(&requester.principal, operations.scope()));
-            }
-            let facts = global_facts(operations.scope(), requester, wall_clock());
-            Ok(Some(Self { operations, requester, policies: permissions::policies_of(state, &user), facts }))
-        })
+        Ok(authorizer)
+    }
+
+    /// Returns whether the caller needs permissions. Otherwise only a resource's own policy can deny it anything.
+    #[must_use]
+    pub const fn is_restricted(&self) -> bool {
+        self.restriction.is_some()
     }
 
     /// Authorizes `action` on the ARN `resource`, which a policy may also name as `alias`. `keys` are added to
-    /// the global condition keys.
+    /// the global condition keys. `resource_policy` is the JSON document of the resource's own policy.
     ///
     /// # Errors
     ///
@@ -50,10 +58,29 @@ impl<'a> Authorizer<'a> {
         resource: Option<String>,
         alias: Option<String>,
         mut keys: RequestContext,
+        resource_policy: Option<String>,
     ) -> Result<(), OperationError> {
+        let unrestricted;
+        let (permissions, facts) = match &self.restriction {
+            Some(restriction) => restriction,
+            None if resource_policy.is_none() || POLICY_ACTIONS.contains(&action) => return Ok(()),
+            None => {
+                unrestricted = self.read_permissions()?;
+                &unrestricted
+            }
+        };
         check_facts_size(&keys, resource.as_ref().map_or(0, String::len))?;
-        keys.extend(self.facts.clone());
+        keys.extend(facts.clone());
+        let document =
+            resource_policy.map(|text| self.operations.document(PolicyKind::Resource, text)).transpose()?;
+        let policy = document.as_ref().map(|document| ResourcePolicy { document, trusted_ids: None });
         let request = AccessRequest { action: action.to_owned(), resource, alias, facts: keys };
-        self.operations.decide(&self.requester.principal, self.policies.clone(), &[request])
+        self.operations.decide(&self.requester.principal, permissions, &request, policy)
+    }
+
+    fn read_permissions(&self) -> Result<(Permissions, RequestContext), OperationError> {
+        let Self { operations, requester, .. } = self;
+        let policies = operations.replica().with_state(|state| operations.policies(state, requester))?;
+        Ok((operations.compile(policies)?, global_facts(operations.scope(), requester, wall_clock())))
     }
 }

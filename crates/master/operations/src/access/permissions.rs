@@ -1,77 +1,145 @@
-//! Caches each user's compiled permissions until the user or its policies change.
+//! Collects the policies of a principal from the directory, and caches parsed documents.
 
-use barque_model::{Policy, Scope, User, UserName, limits};
-use barque_policy::{Document, Permissions, Principal};
+use super::directory::Identity;
+use super::{Principal, Requester};
+use crate::Operations;
+use crate::error::{ErrorKind, OperationError};
+use crate::role_session::{Certificate, RoleSession};
+use barque_policy::{Document, Permissions, PolicyKind, PrincipalKind};
 use barque_state::State;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::HashMap;
 
-/// A user and its currently attached policies.
-#[derive(Debug, Clone)]
-pub(super) struct Policies {
-    user: Arc<User>,
-    policies: Vec<Arc<Policy>>,
+/// Total length of the cached documents at which the cache is cleared.
+const CACHE_BYTES_MAX: usize = 4 << 20;
+
+/// A principal and the documents of its policies. They are read while the state is locked, and parsed afterwards.
+pub(crate) struct Policies {
+    principal: barque_policy::Principal,
+    /// `None` for an unrestricted principal.
+    identity: Option<Vec<String>>,
+    boundary: Option<String>,
+    session: Option<Vec<String>>,
 }
 
-/// Returns a user's policies, or `None` if the user does not exist.
-pub(super) fn policies_of(state: &State, name: &UserName) -> Option<Policies> {
-    let user = Arc::clone(state.user(name)?);
-    let policies = user.policies.iter().filter_map(|name| state.policy(name).cloned()).collect();
-    Some(Policies { user, policies })
-}
-
-impl Policies {
-    /// Compares by pointer, which is sufficient because the state replaces values when they change.
-    fn ptr_eq(&self, others: &Self) -> bool {
-        Arc::ptr_eq(&self.user, &others.user)
-            && self.policies.len() == others.policies.len()
-            && self.policies.iter().zip(&others.policies).all(|(one, other)| Arc::ptr_eq(one, other))
-    }
-
-    /// Compiles the policies. Returns `None` if one cannot be parsed, which can happen if a newer release
-    /// accepted it.
-    fn compile(&self, scope: &Scope) -> Option<Permissions> {
-        let user = &self.user;
-        let principal = Principal {
-            arn: super::Principal::User(user.name.clone()).arn(scope),
-            account: scope.account.clone(),
-            name: user.name.to_string(),
-            id: user.id.clone(),
-            tags: user.tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect(),
-        };
-        let documents: Result<Vec<Document>, _> =
-            self.policies.iter().map(|policy| Document::parse(&policy.document)).collect();
-        let rights = documents.and_then(|documents| Permissions::new(&principal, &documents));
-        rights
-            .inspect_err(|error| tracing::error!(user = %user.name, %error, "failed to parse a policy; denying all of the user's requests"))
-            .ok()
-    }
-}
-
-/// Compiled permissions by user. An entry is valid while its user and policies match the state.
+/// Parsed documents by their text.
 #[derive(Default)]
-pub(super) struct PermissionCache(Mutex<BTreeMap<UserName, CacheEntry>>);
+pub(super) struct DocumentCache(Mutex<CacheEntries>);
 
-struct CacheEntry {
-    policies: Policies,
-    permissions: Option<Arc<Permissions>>,
+#[derive(Default)]
+struct CacheEntries {
+    documents: HashMap<(PolicyKind, String), Document>,
+    bytes: usize,
 }
 
-impl PermissionCache {
-    /// Returns the permissions that the policies grant, or `None` if one cannot be parsed.
-    pub(super) fn get_or_compile(&self, scope: &Scope, policies: Policies) -> Option<Arc<Permissions>> {
-        let name = policies.user.name.clone();
-        if let Some(cached) = self.0.lock().get(&name).filter(|cached| cached.policies.ptr_eq(&policies)) {
-            return cached.permissions.clone();
+impl Operations {
+    /// Returns whether policies restrict a principal. An operator is restricted if its user is unreadable.
+    pub(super) fn is_limited_in(&self, state: &State, principal: &Principal) -> bool {
+        let Principal::Operator(name, issued_at) = principal else { return *principal != Principal::Root };
+        // Deleting or renaming a user removes its operator's restrictions and revokes the certificate in one entry,
+        // but the listener closes the connections later.
+        if Certificate::of_operator(name, *issued_at).is_revoked(state) {
+            return true;
         }
-        let permissions = policies.compile(scope).map(Arc::new);
-        let mut cached = self.0.lock();
-        if cached.len() >= limits::USERS_MAX {
-            // Most entries belong to deleted users.
-            cached.clear();
+        let user = self.directory().user(self.snapshot(state), name);
+        user.map_or(true, |user| user.is_some_and(|user| user.is_limited))
+    }
+
+    /// Returns the policies of a requester whose credentials are valid.
+    pub(crate) fn policies(&self, state: &State, requester: &Requester) -> Result<Policies, OperationError> {
+        let principal = &requester.principal;
+        if let Some(session) = principal.session() {
+            return self.session_policies(state, session)?.ok_or_else(|| self.revoked(principal));
         }
-        cached.insert(name, CacheEntry { policies, permissions: permissions.clone() });
-        permissions
+        if !self.has_valid_credentials(state, requester) {
+            return Err(self.revoked(principal));
+        }
+        let name = principal.user_name().unwrap_or_default();
+        let user = if name.is_empty() { None } else { self.directory().user(self.snapshot(state), name)? };
+        let (kind, is_limited) = match principal {
+            Principal::Root => (PrincipalKind::Root, false),
+            Principal::Operator(..) => {
+                (PrincipalKind::User, user.as_ref().is_some_and(|user| user.is_limited))
+            }
+            Principal::User(_) | Principal::Role(_) | Principal::Anonymous(_) => (PrincipalKind::User, true),
+        };
+        let unknown = || Identity { arn: principal.arn(self.scope()), ..Identity::default() };
+        let policies = self.identity_policies(kind, name, user.map_or_else(unknown, |user| user.identity));
+        Ok(if is_limited { policies } else { Policies { identity: None, boundary: None, ..policies } })
+    }
+
+    /// Returns `None` if the session has ended.
+    fn session_policies(
+        &self,
+        state: &State,
+        session: &RoleSession,
+    ) -> Result<Option<Policies>, OperationError> {
+        let Some(role) = self.role_of(state, session) else { return Ok(None) };
+        let (directory, snapshot) = (self.directory(), self.snapshot(state));
+        if role.identity.id.is_empty()
+            && let Some(user) = directory.user(snapshot, session.role_name())?
+        {
+            return Ok(Some(self.identity_policies(PrincipalKind::User, session.role_name(), user.identity)));
+        }
+        let mut policies = self.identity_policies(PrincipalKind::Role, &session.name, role.identity);
+        for (key, value) in &session.tags {
+            policies.principal.tags.retain(|own, _| !own.eq_ignore_ascii_case(key));
+            policies.principal.tags.insert(key.clone(), value.clone());
+        }
+        if session.policy.is_some() || !session.policy_arns.is_empty() {
+            let mut documents = Vec::from_iter(session.policy.clone());
+            for arn in &session.policy_arns {
+                // The deleted policy may have contained a `Deny`.
+                let Some(document) = directory.managed_policy(snapshot, arn)? else { return Ok(None) };
+                documents.push(document);
+            }
+            policies.session = Some(documents);
+        }
+        Ok(Some(policies))
+    }
+
+    fn identity_policies(&self, kind: PrincipalKind, name: &str, identity: Identity) -> Policies {
+        let Identity { id, arn, tags, policies, boundary } = identity;
+        let (account, name) = (self.scope().account.clone(), name.to_owned());
+        let tags = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
+        let principal = barque_policy::Principal { kind, arn, account, name, id, tags };
+        Policies { principal, identity: Some(policies), boundary, session: None }
+    }
+
+    /// Parses a principal's policies.
+    pub(crate) fn compile(&self, policies: Policies) -> Result<Permissions, OperationError> {
+        let parse = |text| self.document(PolicyKind::Inline, text);
+        let parse_all = |texts: Vec<String>| texts.into_iter().map(parse).collect::<Result<Vec<_>, _>>();
+        Ok(Permissions {
+            principal: policies.principal,
+            identity: policies.identity.map(parse_all).transpose()?,
+            boundary: policies.boundary.map(parse).transpose()?,
+            session: policies.session.map(parse_all).transpose()?,
+        })
+    }
+
+    /// Parses a stored document, or returns it from the cache. If a later release accepted a document that this
+    /// one cannot parse, every call to which it applies is denied.
+    pub(crate) fn document(&self, kind: PolicyKind, text: String) -> Result<Document, OperationError> {
+        let (cache, key) = (&self.access.documents.0, (kind, text));
+        if let Some(document) = cache.lock().documents.get(&key) {
+            return Ok(document.clone());
+        }
+        let document = Document::parse_as(kind, &key.1).map_err(|error| {
+            let message = format!("This master cannot evaluate a policy that applies to the call. {error}");
+            OperationError::new(ErrorKind::AccessDenied, message)
+        })?;
+        let mut entries = cache.lock();
+        if entries.bytes >= CACHE_BYTES_MAX {
+            *entries = CacheEntries::default();
+        }
+        entries.bytes += key.1.len();
+        entries.documents.insert(key, document.clone());
+        Ok(document)
+    }
+
+    fn revoked(&self, principal: &Principal) -> OperationError {
+        let message = format!("The credentials of {} have been revoked.", principal.arn(self.scope()));
+        OperationError::new(ErrorKind::AccessDenied, message)
     }
 }

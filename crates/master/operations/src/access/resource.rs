@@ -3,7 +3,7 @@
 
 use super::role;
 use super::rule::ResourceType;
-use crate::resolve;
+use crate::{Operations, resolve};
 use barque_model::id::ServiceKey;
 use barque_model::{
     ClusterName, DeploymentId, PolicyName, Scope, Tag, TaggedResource, TaskDefinitionId, UserName,
@@ -17,6 +17,8 @@ pub(crate) struct Resource {
     /// An alternative ARN that the caller used for the resource.
     pub(crate) alias: Option<String>,
     pub(crate) tags: Vec<Tag>,
+    /// The ARN of a user's permissions boundary.
+    pub(crate) boundary: Option<String>,
     /// The cluster that contains the resource.
     pub(crate) cluster: Option<ClusterName>,
     /// The service that the resource belongs to.
@@ -25,21 +27,23 @@ pub(crate) struct Resource {
 
 impl Resource {
     pub(super) fn new(arn: String) -> Self {
-        Self { arn, alias: None, tags: Vec::new(), cluster: None, service: None }
+        Self { arn, alias: None, tags: Vec::new(), boundary: None, cluster: None, service: None }
     }
 
     /// Creates a role resource. The original ARN is kept as an alias because policies and task definitions
     /// may have been imported together from another account.
-    pub(super) fn role(scope: &Scope, role_ref: &str) -> Self {
-        let arn = role::arn(scope, role_ref);
+    pub(super) fn role(operations: &Operations, state: &State, role_ref: &str) -> Self {
+        let arn = role::arn(operations.scope(), role_ref);
+        let role = operations.find_role(state, role_ref).ok().flatten();
         let alias = Some(role_ref.to_owned()).filter(|alias| alias.starts_with("arn:") && *alias != arn);
-        Self { alias, ..Self::new(arn) }
+        Self { alias, tags: role.map(|role| role.identity.tags).unwrap_or_default(), ..Self::new(arn) }
     }
 }
 
 /// The context in which a call's names are resolved.
 #[derive(Clone)]
 pub(crate) struct NameResolver<'s> {
+    pub(crate) operations: &'s Operations,
     pub(crate) state: &'s State,
     pub(crate) scope: &'s Scope,
     /// The call's cluster, or `None` if the name is malformed.
@@ -53,20 +57,21 @@ impl NameResolver<'_> {
     /// resource name.
     pub(crate) fn find(&self, noun: ResourceType, name: Option<&str>) -> Vec<Resource> {
         let resolved = match noun {
-            ResourceType::Role => name.map(|name| Resource::role(self.scope, name)),
+            ResourceType::Role => name.map(|name| Resource::role(self.operations, self.state, name)),
             // Audit records separate names with spaces.
             ResourceType::Named => {
                 name.map(|name| Resource::new(name.split_whitespace().collect::<Vec<_>>().join("_")))
             }
             ResourceType::RolesOf => return self.roles_of(name.unwrap_or_default()),
-            ResourceType::User => Some(self.user(name.and_then(|name| UserName::new(name).ok()))),
+            ResourceType::User => Some(self.user(name.and_then(|name| UserName::new(name).ok()).as_ref())),
             ResourceType::UserOfKey => {
-                let found = name.and_then(|id| self.state.access_key(id));
-                Some(self.user(found.map(|(user, _)| user.name.clone())))
+                let found = name.and_then(|id| {
+                    self.operations.directory().access_key(self.operations.snapshot(self.state), id).ok()?
+                });
+                Some(self.user(found.map(|key| key.user).as_ref()))
             }
             ResourceType::Policy => {
-                let name = name.and_then(|name| PolicyName::new(name).ok());
-                Some(Resource::new(self.iam_arn("policy", name.as_ref().map(PolicyName::as_str))))
+                Some(self.policy(name.and_then(|name| PolicyName::new(name).ok()).as_ref()))
             }
             ResourceType::CapacityProvider => {
                 let provider = name.and_then(|name| self.scope.parse_capacity_provider(name).ok());
@@ -181,13 +186,26 @@ impl NameResolver<'_> {
         let found = resolve::task_definition(self.state, self.scope, definition);
         let roles = found.map(|found| [&found.spec.task_role_arn, &found.spec.execution_role_arn]);
         let roles = roles.into_iter().flatten().filter(|role| !role.is_empty());
-        roles.map(|role| Resource::role(self.scope, role)).collect()
+        roles.map(|role| Resource::role(self.operations, self.state, role)).collect()
     }
 
-    fn user(&self, name: Option<UserName>) -> Resource {
-        let known = name.as_ref().and_then(|name| self.state.user(name));
-        let tags = known.map(|user| user.tags.clone()).unwrap_or_default();
-        Resource { tags, ..Resource::new(self.iam_arn("user", name.as_ref().map(UserName::as_str))) }
+    fn user(&self, name: Option<&UserName>) -> Resource {
+        match name.and_then(|name| self.operations.find_user(self.state, name).ok()) {
+            Some(found) => Resource {
+                tags: found.user.tags.clone(),
+                boundary: Some(found.permissions_boundary).filter(|arn| !arn.is_empty()),
+                ..Resource::new(found.arn)
+            },
+            None => Resource::new(self.iam_arn("user", name.map(UserName::as_str))),
+        }
+    }
+
+    fn policy(&self, name: Option<&PolicyName>) -> Resource {
+        let store = self.operations.user_store(self.state);
+        match name.and_then(|name| store?.policy_resource(self.state, self.scope, name)) {
+            Some((arn, tags)) => Resource { tags, ..Resource::new(arn) },
+            None => Resource::new(self.iam_arn("policy", name.map(PolicyName::as_str))),
+        }
     }
 
     fn iam_arn(&self, kind: &str, name: Option<&str>) -> String {

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Masters, define, spec};
 use crate::world::{World, service};
-use barque_model::{AuditRecord, Scope};
+use barque_model::{AuditRecord, Scope, Timestamp};
 use barque_operations::access::{
     Attempt, Conversion, Field, Principal, Requester, ResourceType, Rule, Vocabulary,
 };
@@ -26,7 +26,7 @@ fn requester(principal: Principal) -> Requester {
 }
 
 fn ann() -> Requester {
-    requester(Principal::Operator("ann".to_owned()))
+    requester(Principal::Operator("ann".to_owned(), Timestamp(0)))
 }
 
 fn root() -> Caller {

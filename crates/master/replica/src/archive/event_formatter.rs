@@ -3,7 +3,7 @@
 use super::observed::{ObservedEntry, ObservedSubject};
 use barque_model::id::ServiceKey;
 use barque_model::{ClusterName, ContainerInstance, HealthStatus, PastEvent, Service, Task, Timestamp};
-use barque_state::event::AccessChange;
+use barque_state::event::{AccessChange, RowChange};
 use barque_state::{Event, Subject};
 use std::collections::BTreeMap;
 
@@ -83,6 +83,12 @@ impl EventFormatter {
                     if let Subject::Policy(policy) = subject { Some(policy.created_at) } else { None };
                 format!("policy {id} was {}", self.change_verb(created_at))
             }
+            (Event::AccessChanged(AccessChange::UserRow(_, change)), _) => {
+                format!("user {id} was {}", verb(*change))
+            }
+            (Event::AccessChanged(AccessChange::PolicyRow(_, change)), _) => {
+                format!("policy {id} was {}", verb(*change))
+            }
             (Event::AccessChanged(AccessChange::Identity(_)), _) => {
                 format!("the certificates of {id} were revoked")
             }
@@ -94,11 +100,11 @@ impl EventFormatter {
     /// Returns the verb for a change to a resource created at `created_at`, which is `None` if it was
     /// deleted.
     fn change_verb(&self, created_at: Option<Timestamp>) -> &'static str {
-        match created_at {
-            None => "deleted",
-            Some(at) if at == self.now => "created",
-            Some(_) => "changed",
-        }
+        verb(match created_at {
+            None => RowChange::Deleted,
+            Some(at) if at == self.now => RowChange::Created,
+            Some(_) => RowChange::Updated,
+        })
     }
 
     /// Returns the service's new events. If a user changed the service without adding one, describes its
@@ -218,6 +224,14 @@ fn related_resources(event: &Event, seen: &ObservedSubject) -> Vec<String> {
     }
     names.dedup();
     names
+}
+
+const fn verb(change: RowChange) -> &'static str {
+    match change {
+        RowChange::Created => "created",
+        RowChange::Updated => "changed",
+        RowChange::Deleted => "deleted",
+    }
 }
 
 #[cfg(test)]

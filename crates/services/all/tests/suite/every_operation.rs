@@ -10,66 +10,70 @@ use barque_service_kit::Code;
 use expect_test::expect_file;
 use serde_json::{Value, json};
 
+use crate::examples::{self, Replay, WITHOUT_PERMISSION};
 use crate::master::Master;
-
-/// The fuzzer's seeds: calls that succeed when they are made in order.
-const EXAMPLES: &str = include_str!("../../../../dev/fuzz/corpus/services.txt");
-
-fn examples() -> impl Iterator<Item = (&'static str, Value)> {
-    EXAMPLES.lines().map(|line| {
-        let (action, input) = line.split_once("\\n").expect("a line is ACTION\\nJSON");
-        (action, serde_json::from_str(input).expect("the input is JSON"))
-    })
-}
 
 #[test]
 fn every_operation_has_example() {
+    let mut missing = Vec::new();
     for service in barque_services::all() {
         let schema = service.schema();
         assert_eq!(schema.invalid_patterns(), [""; 0]);
-        for operation in schema.operation_names().filter(|name| service.support(name).is_some()) {
-            let action = format!("{}:{operation}", schema.signing_name());
-            assert!(examples().any(|(name, _)| name == action), "add {action} to the fuzzer's services.txt");
-        }
+        let operations = schema.operation_names().filter(|name| service.support(name).is_some());
+        missing.extend(operations.map(|operation| format!("{}:{operation}", schema.signing_name())));
     }
+    missing.retain(|action| !examples::all().any(|(name, _)| name == action));
+    assert!(missing.is_empty(), "add {missing:?} to the fuzzer's services.txt");
 }
 
-/// The snapshot shows the resource of each denial, and the audit record of each successful call.
+/// Checks that every principal is denied and changes nothing. Returns the resource that the last denial names.
+async fn denied_resource(master: &Master, principals: &[Principal], action: &str, input: &Value) -> String {
+    let (before, mut message) = (master.rows(), String::new());
+    for principal in principals {
+        let result = master.call_as(principal, action, input.clone()).await;
+        let error = result.err().unwrap_or_else(|| panic!("{action} by {principal:?} succeeded"));
+        assert_eq!(error.code, Code::AccessDenied, "{action} by {principal:?}: {error}");
+        message = error.message;
+    }
+    assert!(master.rows() == before, "{action} was denied but changed the store");
+    let resource = message.split("on resource: ").nth(1).and_then(|rest| rest.split(' ').next());
+    resource.unwrap_or_else(|| panic!("{action}: no resource in {message}")).to_owned()
+}
+
+/// The snapshot shows the resource of each denial, and the audit record of each allowed call.
 #[tokio::test]
 async fn authorization_matrix_matches_snapshot() {
-    let master = Master::start().await;
-    let statement =
-        |effect: &str, actions: Value| json!({"Effect": effect, "Action": actions, "Resource": "*"});
-    let without_policy = master.user("new", &[]).await;
-    let ecs_only = master.user("ecs", &[statement("Allow", json!("ecs:*"))]).await;
-    let administrator = master.user("administrator", &[statement("Allow", json!("*"))]).await;
-    let mut table = String::new();
-    for (number, (action, input)) in examples().enumerate() {
-        let statements = [statement("Allow", json!("*")), statement("Deny", json!(action))];
-        let denied = master.user(&format!("denied-{number}"), &statements).await;
-        let (before, mut message) = (master.rows(), String::new());
-        for principal in [&without_policy, &ecs_only, &denied] {
-            let error = master.call_as(principal, action, input.clone()).await.unwrap_err();
-            assert_eq!(error.code, Code::AccessDenied, "{action} by {principal:?}: {error}");
-            message = error.message;
-        }
-        assert_eq!(master.rows(), before, "{action} was denied but changed the store");
-        let recorded = master.audit_trail().await.len();
-        master
-            .call_as(&administrator, action, input)
-            .await
-            .unwrap_or_else(|error| panic!("{action}: {error}"));
-        let trail = master.audit_trail().await;
+    let mut replay = Replay::start().await;
+    let statement = |effect: &str, action: &str| json!({"Effect": effect, "Action": action, "Resource": "*"});
+    let principals = [
+        replay.master.user("without-policy", &[]).await,
+        replay.master.user("ecs-only", &[statement("Allow", "ecs:*")]).await,
+        replay.master.user("denied", &[statement("Allow", "*")]).await,
+    ];
+    let (mut table, mut recorded) = (String::new(), 0);
+    for (action, template) in examples::all() {
+        let (master, input) = (&replay.master, replay.input(template));
+        let mut entry = if WITHOUT_PERMISSION.contains(&action) {
+            format!("{action} needs no permission\n")
+        } else {
+            let deny = json!({"Version": "2012-10-17", "Statement": statement("Deny", action)}).to_string();
+            let policy = json!({"UserName": "denied", "PolicyName": "deny", "PolicyDocument": deny});
+            master.ok("iam:PutUserPolicy", policy).await;
+            format!("{action} on {}\n", denied_resource(master, &principals, action, &input).await)
+        };
+        recorded += master.audit_trail_after(recorded).await.len();
+        let before = master.rows();
+        replay.run(action, input).await;
+        let records = replay.master.audit_trail_after(recorded).await;
         assert!(
-            trail.len() > recorded || master.rows() == before,
+            !records.is_empty() || replay.master.rows() == before,
             "{action} changed the store without a record"
         );
-        let resource = message.split("on resource: ").nth(1).and_then(|rest| rest.split(' ').next()).unwrap();
-        writeln!(table, "{action} on {resource}").unwrap();
-        for record in &trail[recorded..] {
-            writeln!(table, "    audited: {} {} {}", record.action, record.outcome, record.resources)
+        for record in records {
+            writeln!(entry, "    audited: {} {} {}", record.action, record.outcome, record.resources)
                 .unwrap();
         }
+        table.push_str(&replay.mask(&entry));
     }
     expect_file!["matrix.txt"].assert_eq(&table);
 }
@@ -141,19 +145,24 @@ fn refused(schema: &Schema, shape: ShapeId, fields: &[&str], input: &Value) -> V
 
 #[tokio::test]
 async fn rejects_invalid_and_refused_members_by_name() {
-    let master = Master::start().await;
-    for (action, input) in examples() {
+    let mut replay = Replay::start().await;
+    for (action, template) in examples::all() {
+        let (master, input) = (&replay.master, replay.input(template));
         let (service, operation) = master.find(action);
         let (schema, fields) = (service.schema(), service.support(operation).unwrap().fields);
         if let Some(shape) = schema.operation(operation).unwrap().input {
             let invalid = defects(schema, shape, "the request", &input);
+            // A defect within a refused structure is reported as that structure.
+            let mut enclosing = missing_paths(schema, shape, fields);
+            enclosing.retain(|path| input[path].is_object());
             for (input, member) in invalid.into_iter().chain(refused(schema, shape, fields, &input)) {
                 let error = master.rejected(action, input.clone()).await;
-                let is_expected = !error.code.is_fault() && error.message.contains(&member);
+                let is_named = enclosing.iter().chain([&member]).any(|name| error.message.contains(name));
+                let is_expected = !error.code.is_fault() && is_named;
                 assert!(is_expected && error.message.len() < 4096, "{action} {input:.300}: {error}");
             }
         }
-        master.ok(action, input).await;
+        replay.run(action, input).await;
     }
 }
 
@@ -162,7 +171,7 @@ async fn throttles_users_separately_from_ecs() {
     let mut master = Master::start().await;
     master.operations = master.operations.with_rate_limits(RateLimits { users: 1, administrators: 0 });
     let user = master.user("ann", &[]).await;
-    for (action, _) in examples() {
+    for (action, _) in examples::all() {
         // The input is invalid, so the calls are much faster than the bucket refills.
         let mut calls = 0;
         while master.call_as(&user, action, json!(0)).await.unwrap_err().code != Code::Throttled {

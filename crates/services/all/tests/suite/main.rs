@@ -1,7 +1,22 @@
 //! Tests of the services on a real single master. The modules `every_operation` and `generated` cover every
 //! service in the list; each other module tests the behavior of one service.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod ecr;
 mod every_operation;
+mod examples;
 mod generated;
+mod iam_access;
+mod iam_migration;
+mod iam_policies;
+mod iam_roles;
+mod iam_users;
 mod master;
+mod oidc_issuer;
+mod registry;
+mod run_command;
+mod secrets_manager;
 mod ssm;
+mod sts;
+mod sts_web_identity;
+mod task_roles;

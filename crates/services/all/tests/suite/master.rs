@@ -10,7 +10,7 @@ use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
-use barque_service_kit::{Caller, Error, Request, STORE_LEVEL, Service};
+use barque_service_kit::{Caller, Error, IAM_LEVEL, Request, Service};
 use barque_state::Command;
 use barque_streams::{AgentStream, NotConnected, Streams};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ pub(crate) struct Master {
     pub(crate) data: tempfile::TempDir,
 }
 
-struct NoAgents;
+pub(crate) struct NoAgents;
 
 #[async_trait::async_trait]
 impl Streams for NoAgents {
@@ -31,17 +31,31 @@ impl Streams for NoAgents {
 }
 
 impl Master {
-    /// Starts a master without rate limits, at the feature level of the resource store.
+    /// Starts a master without rate limits, at the feature level of IAM and with its migration complete.
     pub(crate) async fn start() -> Self {
-        let master = Self::start_before_store().await;
-        let raised =
-            master.operations.replica().propose("test", Command::RaiseFeatureLevel(STORE_LEVEL)).await;
-        raised.expect("the proposal is applied").outcome.expect("the level is supported");
+        Self::start_with_agents(Arc::new(NoAgents)).await
+    }
+
+    /// Like [`Master::start`], with `agents` as the other end of all streams.
+    pub(crate) async fn start_with_agents(agents: Arc<dyn Streams>) -> Self {
+        let master = Self::start_at_initial_level(agents).await;
+        master.propose(Command::RaiseFeatureLevel(IAM_LEVEL)).await;
+        master.ok("iam:ListUsers", json!({})).await;
         master
+    }
+
+    /// Proposes a command that must be accepted.
+    pub(crate) async fn propose(&self, command: Command) {
+        let applied = self.operations.replica().propose("test", command).await;
+        applied.expect("the proposal is applied").outcome.expect("the command is accepted");
     }
 
     /// Starts a master whose upgrade has not been finalized.
     pub(crate) async fn start_before_store() -> Self {
+        Self::start_at_initial_level(Arc::new(NoAgents)).await
+    }
+
+    async fn start_at_initial_level(agents: Arc<dyn Streams>) -> Self {
         let data = tempfile::tempdir().expect("the temporary directory is created");
         let node = Node { name: "master-1".to_owned(), ..Node::default() };
         let config = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "test".to_owned());
@@ -49,8 +63,9 @@ impl Master {
         replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is initialized");
         replica.ready(Consistency::Linearizable).await.expect("the only node becomes leader");
         let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-        let operations = Operations::new(replica, scope, Arc::new(NoAgents))
+        let operations = barque_services::install(Operations::new(replica, scope, agents))
             .with_sealer(Sealer::from_secret(b"test").expect("any secret is accepted"))
+            .with_blobs(Arc::new(object_store::memory::InMemory::new()))
             .with_rate_limits(RateLimits { users: 0, administrators: 0 });
         Self { operations, services: barque_services::all(), data }
     }
@@ -116,8 +131,13 @@ impl Master {
     }
 
     pub(crate) async fn audit_trail(&self) -> Vec<AuditRecord> {
+        self.audit_trail_after(0).await
+    }
+
+    /// Returns the audit records that follow the first `count`.
+    pub(crate) async fn audit_trail_after(&self, count: usize) -> Vec<AuditRecord> {
         self.operations.flush_audit_trail().await;
-        let trail = self.operations.audit_trail(0, 100_000, Consistency::Linearizable).await;
+        let trail = self.operations.audit_trail(count as u64, 100_000, Consistency::Linearizable).await;
         trail.expect("the archive is readable").0.into_iter().map(|chained| chained.record).collect()
     }
 }

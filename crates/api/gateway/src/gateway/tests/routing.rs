@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::limits::Limits;
 use crate::service::ecs::tests::master::Master;
-use crate::testing::{KEY, SECRET, echo_gateway, recorded, recorded_at, send_formatted, signed_for};
+use crate::testing::{KEY, SECRET, echo_gateway, recorded_at, send_formatted, signed_for};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 const JSON: &str = "application/x-amz-json-1.1";
@@ -42,33 +42,15 @@ async fn names_unimplemented_operation_in_format_of_its_service() {
         expected.assert_eq(&send_formatted(&master.gateway, request).await);
     };
     check("ssm", (JSON, "AmazonSSM.CreateDocument"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation CreateDocument of the service 'ssm' is not supported by this server."}"#]]).await;
-    check("sts", (FORM, "-"), "Action=AssumeRole&Version=2011-06-15&RoleArn=a", expect![[r#"
-        400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The operation AssumeRole of the service 'sts' is not supported by this server.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
-    "#]]).await;
-    check("sts", (FORM, "-"), "Action=MakeCoffee&Version=2011-06-15", expect![[r#"
-        400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>Could not find operation MakeCoffee for version 2011-06-15</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
-    "#]]).await;
+    check("ssm", (JSON, "AmazonSSM.MakeCoffee"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"Could not find operation MakeCoffee for version 2014-11-06"}"#]]).await;
     check("iam", (FORM, "-"), "Action=CreateRole&Version=2010-05-08", expect![[r#"
-        400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The operation CreateRole of the service 'iam' is not supported by this server, which serves ecs, ssm, sts.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
+        400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The operation CreateRole of the service 'iam' is not supported by this server, which serves ecs, ssm.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
     "#]]).await;
     check("ec2", (FORM, "-"), "Action=DescribeVpcs&Version=2016-11-15", expect![[r#"
-        400 <Response><Errors><Error><Code>InvalidAction</Code><Message>The operation DescribeVpcs of the service 'ec2' is not supported by this server, which serves ecs, ssm, sts.</Message></Error></Errors><RequestID>[request id]</RequestID></Response>
+        400 <Response><Errors><Error><Code>InvalidAction</Code><Message>The operation DescribeVpcs of the service 'ec2' is not supported by this server, which serves ecs, ssm.</Message></Error></Errors><RequestID>[request id]</RequestID></Response>
     "#]]).await;
-    check("scheduler", ("application/json", "-"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation POST / of the service 'scheduler' is not supported by this server, which serves ecs, ssm, sts."}"#]]).await;
+    check("scheduler", ("application/json", "-"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation POST / of the service 'scheduler' is not supported by this server, which serves ecs, ssm."}"#]]).await;
     check("s3", ("text/plain", "-"), "", expect![[r#"
-        400 <Error><Code>InvalidAction</Code><Message>The operation POST / of the service 's3' is not supported by this server, which serves ecs, ssm, sts.</Message><RequestId>[request id]</RequestId></Error>
+        400 <Error><Code>InvalidAction</Code><Message>The operation POST / of the service 's3' is not supported by this server, which serves ecs, ssm.</Message><RequestId>[request id]</RequestId></Error>
     "#]]).await;
-}
-
-#[tokio::test]
-async fn serves_query_protocol_through_pipeline() {
-    let master = Master::start(recorded_at).await;
-    expect![[r#"
-        200 <GetCallerIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><GetCallerIdentityResult><Account>123456789012</Account><Arn>arn:aws:iam::123456789012:root</Arn><UserId>123456789012</UserId></GetCallerIdentityResult><ResponseMetadata><RequestId>[request id]</RequestId></ResponseMetadata></GetCallerIdentityResponse>
-    "#]].assert_eq(&send_formatted(&master.gateway, recorded("get-caller-identity").request()).await);
-    let body = b"Action=GetCallerIdentity&Version=2011-06-15&Extra.member.1=a".to_vec();
-    let request = signed_for("sts", (KEY, SECRET), None, (FORM, "-"), body);
-    expect![[r#"
-        400 <ErrorResponse><Error><Type>Sender</Type><Code>ValidationError</Code><Message>The field 'Extra' is not supported by this server yet. Omit it.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
-    "#]].assert_eq(&send_formatted(&master.gateway, request).await);
 }

@@ -6,6 +6,8 @@ use super::group::ProcessGroup;
 use crate::stream::error::StreamError;
 use crate::stream::frames::{CallerSender, Outcome, wait_for_disconnect};
 use barque_proto::agent::v1::{MachineCommand, Output, StreamFrame, stream_frame::Frame};
+use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio_util::sync::CancellationToken;
@@ -21,7 +23,7 @@ pub(super) async fn serve(
     caller: &CallerSender,
 ) -> Outcome {
     let time_limit = Duration::from_secs(command.time_limit_s.into());
-    let group = ProcessGroup::start(&command.command)?;
+    let group = ProcessGroup::start(&command.command, Path::new("/"), Stdio::piped())?;
     tokio::select! {
         outcome = run(group, &command.input, caller) => outcome,
         () = tokio::time::sleep(time_limit) => {
@@ -32,16 +34,18 @@ pub(super) async fn serve(
     }
 }
 
-async fn run(mut group: ProcessGroup, input: &[u8], caller: &CallerSender) -> Outcome {
+/// Writes `input` to the command if its stdin is a pipe, forwards its output, and returns its exit code.
+pub(super) async fn run(mut group: ProcessGroup, input: &[u8], caller: &CallerSender) -> Outcome {
     let pipes = (group.leader.stdin.take(), group.leader.stdout.take(), group.leader.stderr.take());
-    let (Some(mut stdin), Some(stdout), Some(stderr)) = pipes else {
+    let (stdin, Some(stdout), Some(stderr)) = pipes else {
         return Err(StreamError::MissingPipes);
     };
     let cancel = CancellationToken::new();
     let write_input = async {
-        // A command is not required to read all of its input.
-        let _ = cancel.run_until_cancelled(stdin.write_all(input)).await;
-        drop(stdin);
+        if let Some(mut stdin) = stdin {
+            // A command is not required to read all of its input.
+            let _ = cancel.run_until_cancelled(stdin.write_all(input)).await;
+        }
         Ok::<(), StreamError>(())
     };
     let transfer = async {

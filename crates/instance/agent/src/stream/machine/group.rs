@@ -5,6 +5,7 @@ use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::Stdio;
 use tokio::process::{Child, Command};
 
@@ -21,13 +22,13 @@ pub(super) struct ProcessGroup {
 }
 
 impl ProcessGroup {
-    /// Spawns a command with piped stdin, stdout and stderr.
-    pub(super) fn start(argv: &[String]) -> Result<Self, StreamError> {
+    /// Spawns a command with piped stdout and stderr.
+    pub(super) fn start(argv: &[String], directory: &Path, stdin: Stdio) -> Result<Self, StreamError> {
         let [program, arguments @ ..] = argv else { return Err(StreamError::EmptyCommand) };
         let failed = |source| StreamError::Run { executable: program.clone(), source };
         let mut command = Command::new(program);
-        command.args(arguments).env_clear().env("PATH", DEFAULT_PATH).envs(environment()).current_dir("/");
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.args(arguments).env_clear().env("PATH", DEFAULT_PATH).envs(environment());
+        command.current_dir(directory).stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
         let leader = command.process_group(0).kill_on_drop(true).spawn().map_err(failed)?;
         let id = leader.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let id = id.ok_or_else(|| failed(std::io::Error::other("the process has no PID")))?;

@@ -1,0 +1,36 @@
+//! Tests the image registry with unmodified clients.
+
+use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::{Installation, Options, command_line, need, python};
+
+async fn push_and_pull(options: Options) {
+    if !(need::python()
+        && need::docker()
+        && need::full_tier_programs(&["crane", "skopeo", "docker-registry"]))
+    {
+        return;
+    }
+    let installation = Installation::start(options).await;
+    let (file, barque) = (installation.file(), command_line::command(&installation));
+    let output = python::command(&file, &file.aws)
+        .envs(barque.get_envs().filter_map(|(name, value)| Some((name, value?))))
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/python/registry.py"))
+        .arg(barque.get_program())
+        .arg(installation.scratch_dir())
+        .arg(installation.ports().extra(0).to_string())
+        .output_with_timeout()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
+async fn clients_push_and_pull_over_tls() {
+    push_and_pull(Options::without_agents().with_tls()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
+async fn clients_push_and_pull_without_tls() {
+    push_and_pull(Options { masters: 1, ..Options::without_agents() }).await;
+}

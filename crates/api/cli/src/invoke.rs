@@ -1,0 +1,75 @@
+//! Calls operations of AWS services through `Resources.Invoke`.
+
+use crate::connection::Target;
+use crate::error::Error;
+use crate::output::{Output, print};
+use barque_proto::control::v1::InvokeRequest;
+use barque_proto::control::v1::resources_client::ResourcesClient;
+use serde_json::Value;
+use tonic::transport::Channel;
+
+/// A client whose inputs and outputs are the JSON documents of the AWS API.
+#[derive(Debug, Clone)]
+pub(crate) struct Invoker(ResourcesClient<Channel>);
+
+impl Invoker {
+    pub(crate) async fn connect(target: &Target) -> Result<Self, Error> {
+        Ok(Self::new(target.connect().await?))
+    }
+
+    pub(crate) fn new(channel: Channel) -> Self {
+        Self(ResourcesClient::new(channel))
+    }
+
+    /// Runs an action, such as `iam:GetRole`.
+    pub(crate) async fn call(&self, action: &str, input: Value) -> Result<Value, Error> {
+        let request = InvokeRequest { action: action.to_owned(), input_json: input.to_string() };
+        let response = self.0.clone().invoke(request).await?.into_inner();
+        serde_json::from_str(&response.output_json)
+            .map_err(|_| Error::CheckFailed(format!("the response to {action} is not JSON")))
+    }
+
+    /// Returns the items in the output member `items` of all pages. `token` is the member of both input and
+    /// output that holds the pagination token, such as `NextToken` or `Marker`.
+    pub(crate) async fn list(
+        &self,
+        action: &str,
+        mut input: Value,
+        (items, token): (&str, &str),
+    ) -> Result<Vec<Value>, Error> {
+        let mut all = Vec::new();
+        loop {
+            let page = self.call(action, input.clone()).await?;
+            all.extend(page[items].as_array().into_iter().flatten().cloned());
+            match page.get(token) {
+                Some(next) => input[token] = next.clone(),
+                None => return Ok(all),
+            }
+        }
+    }
+}
+
+/// Returns the AWS error code of a failed call, such as `NoSuchEntity`.
+pub(crate) fn error_code(error: &Error) -> Option<&str> {
+    let Error::Rpc { status } = error else { return None };
+    status.metadata().get("barque-error")?.to_str().ok()
+}
+
+/// Returns a string member, or an empty string if it is absent.
+pub(crate) fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// Converts a timestamp member to milliseconds since the Unix epoch, or to 0 if it is absent.
+pub(crate) fn timestamp_ms(value: &Value) -> u64 {
+    (value.as_f64().unwrap_or_default() * 1000.0).round() as u64
+}
+
+/// Prints a document as JSON, or as the text that `render` returns.
+pub(crate) fn print_document(
+    output: Output,
+    document: &Value,
+    render: impl FnOnce(&Value) -> String,
+) -> Result<(), Error> {
+    print(&if output.is_json() { format!("{document:#}") } else { render(document) })
+}

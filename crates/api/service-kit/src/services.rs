@@ -1,0 +1,70 @@
+//! The set of services that a master runs, for callers that name an operation at run time.
+
+use crate::catalog::{Catalog, CatalogError};
+use crate::operation::Caller;
+use crate::pipeline::Request;
+use crate::service::Service;
+use barque_aws_protocol::protocol::shorten;
+use barque_aws_protocol::{Code, Error};
+use barque_operations::Operations;
+use barque_operations::access::Requester;
+use futures::stream::{FuturesUnordered, StreamExt};
+use serde_json::Value;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+/// All services of a master. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Services(Arc<Vec<Service>>);
+
+impl Services {
+    /// Creates the set. Several parts of one AWS service may share a signing name.
+    #[must_use]
+    pub fn new(services: Vec<Service>) -> Self {
+        Self(Arc::new(services))
+    }
+
+    /// Returns the resource kinds of all services.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a kind is malformed or defined twice.
+    pub fn catalog(&self) -> Result<Catalog, CatalogError> {
+        Catalog::new(self.0.iter().flat_map(Service::kinds).copied())
+    }
+
+    /// Runs `action`, such as `ssm:GetParameters`, through the same pipeline as a call to the AWS endpoint. The
+    /// input and output are documents in awsJson form.
+    ///
+    /// # Errors
+    ///
+    /// Returns the operation's error, or `UnknownOperationException` if no service implements the action.
+    pub async fn invoke(
+        &self,
+        operations: &Operations,
+        requester: &Requester,
+        action: &str,
+        input: Value,
+    ) -> Result<Value, Error> {
+        let (name, operation) = action.split_once(':').unwrap_or_default();
+        let implements = |service: &&Service| {
+            service.schema().signing_name() == name && service.support(operation).is_some()
+        };
+        let service = self.0.iter().find(implements).ok_or_else(|| {
+            let message = format!("The action '{}' is not supported by this server.", shorten(action));
+            Error::new(Code::UnknownOperation, message)
+        })?;
+        let caller = Caller::new(operations, requester.principal.clone());
+        service.call(operations, Request { operation, caller: &caller, requester }, input).await
+    }
+
+    /// Runs the background loops of all services until the future is dropped.
+    pub async fn run_workers(&self, operations: &Operations) -> Infallible {
+        let workers = self.0.iter().flat_map(|service| &service.workers);
+        let mut running: FuturesUnordered<_> = workers.map(|start| start(operations.clone())).collect();
+        match running.next().await {
+            Some(never) => never,
+            None => std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Commits to the resource store, and the effects of IAM's rows on the rest of the state.
+
+use super::change::Change;
+use super::revocation;
+use crate::entry::Output;
+use crate::event::{AccessChange, Event, RowChange};
+use crate::iam;
+use crate::rejection::Rejection;
+use crate::table::Users;
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::sync::Arc;
+use barque_store::{Commit, IAM_LEVEL, Key, Store, Write};
+
+pub(super) fn commit(change: &mut Change<'_>, command: &Commit) -> Result<Output, Rejection> {
+    let writes_iam = command.writes.iter().any(|write| match write {
+        Write::Put { row, .. } => row.key.kind.starts_with(iam::KIND_PREFIX),
+        Write::Delete(key) => key.kind.starts_with(iam::KIND_PREFIX),
+    });
+    let before = (writes_iam && change.state.feature_level >= IAM_LEVEL).then(|| change.state.store.clone());
+    let changed = change.state.store.commit(change.index, command).map_err(Rejection::Store)?;
+    if let Some(before) = before {
+        let revocations = Arc::clone(&change.state.revocations);
+        if let Err(rejection) = apply_iam_effects(change, &before, &changed) {
+            (change.state.store, change.state.revocations) = (before, revocations);
+            change.events.clear();
+            return Err(rejection);
+        }
+    }
+    change.events.extend(changed.into_iter().map(Event::ResourceChanged));
+    Ok(Output::Done)
+}
+
+fn apply_iam_effects(
+    change: &mut Change<'_>,
+    before: &Store,
+    changed: &BTreeSet<Key>,
+) -> Result<(), Rejection> {
+    if before.get(&iam::migrated_key()).is_none() {
+        if iam::is_migrated(change.state) {
+            change.state.users = Users::default();
+            change.state.policies.clear();
+        }
+        return Ok(());
+    }
+    let after = change.state.store.clone();
+    let entries = |index| (index_values(before, changed, index), index_values(&after, changed, index));
+    let (old, new) = entries(iam::CERTIFICATE_INDEX);
+    for (identity, _) in old.difference(&new) {
+        revocation::add(change, identity)?;
+    }
+    let user: fn(String, RowChange) -> AccessChange = AccessChange::UserRow;
+    for (index, event) in [(iam::USER_INDEX, user), (iam::POLICY_INDEX, AccessChange::PolicyRow)] {
+        let (old, new) = entries(index);
+        for name in old.union(&new).map(|(name, _)| *name).collect::<BTreeSet<_>>() {
+            let row_change = match (old.contains(&(name, true)), new.contains(&(name, true))) {
+                (false, true) => RowChange::Created,
+                (true, false) => RowChange::Deleted,
+                (true, true) | (false, false) => RowChange::Updated,
+            };
+            change.emit(event(name.into(), row_change).into());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the values that the rows `keys` have in an index, each with whether the entry is unique.
+fn index_values<'s>(store: &'s Store, keys: &BTreeSet<Key>, index: &str) -> BTreeSet<(&'s str, bool)> {
+    let entries = keys.iter().filter_map(|key| store.get(key)).flat_map(|stored| &stored.row.indexes);
+    entries.filter(|entry| entry.name == index).map(|entry| (entry.value.as_str(), entry.is_unique)).collect()
+}

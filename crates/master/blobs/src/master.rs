@@ -1,0 +1,158 @@
+//! Access to the files of any master: directly for this one, and through `BlobService` for the others.
+
+use crate::disk::Disk;
+use crate::{Blobs, Content};
+use barque_identity::Security;
+use barque_proto::blobs::v1::blob_service_client::BlobServiceClient;
+use barque_proto::blobs::v1::{File, ListFilesRequest, ReadFileRequest, WriteFileRequest};
+use futures::{Stream, StreamExt, TryStreamExt};
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::{Notify, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Response, Status, Streaming};
+
+/// Timeout for another master to start a response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for each message of a response.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A member of the Raft cluster.
+#[derive(Debug)]
+pub(crate) struct Master {
+    pub(crate) id: u64,
+    pub(crate) name: String,
+    pub(crate) is_voter: bool,
+    /// Whether the master is or can become a voter, and therefore keeps a copy of every file.
+    pub(crate) keeps_copies: bool,
+    access: Access,
+}
+
+#[derive(Debug)]
+enum Access {
+    Local(Arc<Disk>, Arc<Notify>),
+    /// Each value has its own connection, because a stream that is read slowly would block the others.
+    Remote {
+        security: Security,
+        address: String,
+        channel: OnceLock<Channel>,
+    },
+}
+
+impl Blobs {
+    /// Returns the members in the order in which reads try them: this master, then the reachable ones.
+    pub(crate) fn masters(&self) -> Vec<Arc<Master>> {
+        let (status, health) = (self.replica.consensus().status(), self.replica.consensus().member_health());
+        let masters = status.members.into_iter().map(|(id, node)| {
+            let access = if id == status.node_id {
+                Access::Local(Arc::clone(&self.disk), Arc::clone(&self.repair_requested))
+            } else {
+                let (security, address) = (self.security.clone(), node.control_addr);
+                Access::Remote { security, address, channel: OnceLock::new() }
+            };
+            let is_voter = status.voters.contains(&id);
+            Arc::new(Master { id, name: node.name, is_voter, keeps_copies: !node.non_voter, access })
+        });
+        let mut masters: Vec<_> = masters.collect();
+        let is_reachable = |id| health.get(&id).is_some_and(|member| member.is_reachable);
+        masters.sort_by_key(|master| (!master.is_local(), !is_reachable(master.id), !master.is_voter));
+        masters
+    }
+}
+
+impl Master {
+    pub(crate) const fn is_local(&self) -> bool {
+        matches!(self.access, Access::Local(..))
+    }
+
+    /// Stores the file that `messages` carry, and returns once it is synced.
+    pub(crate) async fn write(&self, messages: mpsc::Receiver<WriteFileRequest>) -> io::Result<()> {
+        let messages = ReceiverStream::new(messages);
+        match &self.access {
+            Access::Local(disk, _) => disk.receive(messages.map(Ok)).await,
+            Access::Remote { security, address, channel } => {
+                client(security, address, channel)?.write_file(messages).await.map(drop).map_err(from_status)
+            }
+        }
+    }
+
+    pub(crate) async fn read(&self, file: &File, range: Range<u64>) -> io::Result<Content> {
+        match &self.access {
+            Access::Local(disk, _) => disk.read(file, range).await,
+            Access::Remote { security, address, channel } => {
+                let request =
+                    ReadFileRequest { file: Some(file.clone()), start: range.start, end: range.end };
+                let responses = responses(client(security, address, channel)?.read_file(request)).await?;
+                Ok(responses.map_ok(|response| response.data).boxed())
+            }
+        }
+    }
+
+    /// Returns the IDs of the master's intact files.
+    pub(crate) async fn list(&self, start_repair: bool) -> io::Result<BTreeSet<String>> {
+        match &self.access {
+            Access::Local(disk, repair_requested) => {
+                if start_repair {
+                    repair_requested.notify_one();
+                }
+                Ok(disk.intact_ids())
+            }
+            Access::Remote { security, address, channel } => {
+                let request = ListFilesRequest { start_repair };
+                let responses = responses(client(security, address, channel)?.list_files(request)).await?;
+                Ok(responses.map_ok(|response| response.ids).try_concat().await?.into_iter().collect())
+            }
+        }
+    }
+
+    /// Adds the master's name to an error.
+    pub(crate) fn context(&self, error: &io::Error) -> io::Error {
+        io::Error::new(error.kind(), format!("{}: {error}", self.name))
+    }
+}
+
+fn client(
+    security: &Security,
+    address: &str,
+    channel: &OnceLock<Channel>,
+) -> io::Result<BlobServiceClient<Channel>> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
+    Ok(BlobServiceClient::new(channel.get_or_init(|| security.connect_lazy(&endpoint)).clone()))
+}
+
+/// Starts a call with a streaming response, and applies the timeouts.
+async fn responses<T: Send + 'static>(
+    call: impl Future<Output = Result<Response<Streaming<T>>, Status>>,
+) -> io::Result<futures::stream::BoxStream<'static, io::Result<T>>> {
+    let messages = tokio::time::timeout(RESPONSE_TIMEOUT, call).await?.map_err(from_status)?.into_inner();
+    Ok(with_timeout(messages).boxed())
+}
+
+/// The timeout starts when the next message is requested, so a slow consumer does not cause it.
+fn with_timeout<T>(messages: Streaming<T>) -> impl Stream<Item = io::Result<T>> {
+    futures::stream::try_unfold(messages, |mut messages| async move {
+        let message =
+            tokio::time::timeout(MESSAGE_TIMEOUT, messages.message()).await?.map_err(from_status)?;
+        Ok(message.map(|message| (message, messages)))
+    })
+}
+
+pub(crate) fn from_status(status: Status) -> io::Error {
+    let kinds =
+        [(Code::NotFound, io::ErrorKind::NotFound), (Code::ResourceExhausted, io::ErrorKind::StorageFull)];
+    let kind = kinds.into_iter().find(|(code, _)| *code == status.code());
+    io::Error::new(kind.map_or(io::ErrorKind::Other, |(_, kind)| kind), status.message())
+}
+
+/// Joins the errors of several masters into one message.
+pub(crate) fn describe(errors: &[io::Error]) -> String {
+    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+}
+
+pub(crate) const fn majority(voters: usize) -> usize {
+    voters / 2 + 1
+}

@@ -1,0 +1,67 @@
+//! Copies a master's files to the remaining masters before it is removed.
+
+use crate::Blobs;
+use crate::catalog::Catalog;
+use crate::master::majority;
+use futures::future::join_all;
+use std::io;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The reason that a master cannot be removed yet.
+#[derive(Debug, thiserror::Error)]
+pub enum RemovalError {
+    /// The remaining masters have too few copies of some objects.
+    #[error(
+        "The remaining masters do not have enough copies of {0} of this master's blobs yet. Copying continues in \
+         the background, so try again later; `barque status` shows any failure. If no other master remains, add \
+         one first."
+    )]
+    TooFewCopies(usize),
+    /// The catalog cannot be read.
+    #[error("Failed to check the copies of this master's blobs: {0}")]
+    Unavailable(#[from] io::Error),
+}
+
+impl Blobs {
+    /// Waits until a majority of the remaining voters has each object that the master `node_id` has.
+    ///
+    /// Unreachable masters do not count: keeping one that is being removed would save nothing, and a remaining one
+    /// must not block the replacement of another.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if that is not the case after `timeout`, or there is no quorum.
+    pub async fn prepare_removal(&self, node_id: u64, timeout: Duration) -> Result<(), RemovalError> {
+        if Catalog::stale(&self.replica).count() == 0 {
+            return Ok(());
+        }
+        let deadline = Instant::now() + timeout;
+        loop {
+            match self.count_dependent(node_id).await? {
+                0 => return Ok(()),
+                count if Instant::now() >= deadline => return Err(RemovalError::TooFewCopies(count)),
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Returns the number of objects that depend on the master's copy, and starts a repair on the others.
+    async fn count_dependent(&self, node_id: u64) -> io::Result<usize> {
+        let files = Catalog::current(&self.replica).await?.files().await?;
+        let (leaving, mut remaining): (Vec<_>, Vec<_>) =
+            self.masters().into_iter().partition(|master| master.id == node_id);
+        let Some(leaving) = leaving.first() else { return Ok(0) };
+        let Ok(held) = leaving.list(false).await else { return Ok(0) };
+        let voters = remaining.iter().filter(|master| master.is_voter).count();
+        // The only voter can be replaced by a learner.
+        remaining.retain(|master| if voters > 0 { master.is_voter } else { master.keeps_copies });
+        let inventories = join_all(remaining.iter().map(|master| master.list(true))).await;
+        let inventories: Vec<_> = inventories.into_iter().flatten().collect();
+        let required = majority(voters).min(inventories.len()).max(1);
+        let copies = |id: &String| inventories.iter().filter(|ids| ids.contains(id)).count();
+        Ok(files.iter().filter(|file| held.contains(&file.id) && copies(&file.id) < required).count())
+    }
+}

@@ -1,0 +1,144 @@
+//! Keeps this master's disk in line with the catalog: copies missing and damaged files from other masters, deletes
+//! unused ones, and verifies the rest periodically.
+
+use crate::catalog::Catalog;
+use crate::master::Master;
+use crate::write::MAJORITY_TIMEOUT;
+use crate::{Blobs, format, read};
+use barque_proto::blobs::v1::File;
+use barque_replica::AlarmKind;
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+
+const REPAIR_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval while the store is unused, so that a new master starts to copy soon after it has received the state.
+const UNUSED_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a repair may copy before it raises the alarm.
+const ALARM_DELAY: Duration = Duration::from_secs(60);
+/// How long a file that the catalog has never named is kept. It far exceeds the time that a write has to commit.
+const UNNAMED_GRACE: Duration = MAJORITY_TIMEOUT.saturating_mul(15);
+/// Interval between verifications of one file.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Interval between searches for files that are due for verification.
+const SCRUB_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// Pause after each verified block, which limits scrubbing to 25 MiB/s.
+const SCRUB_PAUSE: Duration = Duration::from_millis(20);
+
+impl Blobs {
+    /// Repairs and scrubs this master's files forever.
+    pub async fn run(&self) -> Infallible {
+        let repair = async {
+            loop {
+                if let Err(error) = self.repair(UNNAMED_GRACE).await {
+                    tracing::debug!(%error, "failed to read the catalog of the blob store");
+                }
+                let interval = if self.is_unused() { UNUSED_INTERVAL } else { REPAIR_INTERVAL };
+                let _ = timeout(interval, self.repair_requested.notified()).await;
+            }
+        };
+        let scrub = async {
+            loop {
+                sleep(SCRUB_CHECK_INTERVAL).await;
+                self.scrub(SCRUB_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            never = repair => never,
+            never = scrub => never,
+        }
+    }
+
+    fn is_unused(&self) -> bool {
+        self.disk.is_empty() && Catalog::stale(&self.replica).count() == 0
+    }
+
+    /// Deletes unused files, copies missing ones and updates the alarm. Calls must not overlap.
+    pub(crate) async fn repair(&self, unnamed_grace: Duration) -> io::Result<()> {
+        let read_at = Instant::now();
+        let mut files = if self.is_unused() {
+            Vec::new()
+        } else {
+            Catalog::current(&self.replica).await?.files().await?
+        };
+        let unused =
+            self.disk.unused(&files.iter().map(|file| file.id.as_str()).collect(), read_at, unnamed_grace);
+        for id in unused {
+            self.disk.remove(id).await;
+        }
+        let (local, others): (Vec<_>, Vec<_>) =
+            self.masters().into_iter().partition(|master| master.is_local());
+        let keeps_copies = local.iter().any(|master| master.keeps_copies);
+        files.retain(|file| keeps_copies && !self.disk.has_intact(&file.id));
+        self.missing.store(files.len() as u64, Ordering::Relaxed);
+        let raise_alarm = async {
+            sleep(ALARM_DELAY).await;
+            self.set_alarm(Some("it is copying them from other masters".to_owned()));
+            std::future::pending().await
+        };
+        let failure = tokio::select! {
+            failure = self.copy_all(&files, &others) => failure,
+            never = raise_alarm => never,
+        };
+        self.set_alarm(failure.map(|error| error.to_string()));
+        Ok(())
+    }
+
+    /// Copies `files` from other masters. Returns the last failure.
+    async fn copy_all(&self, files: &[File], others: &[Arc<Master>]) -> Option<io::Error> {
+        if files.is_empty() {
+            return None;
+        }
+        let inventories = join_all(others.iter().map(|master| master.list(false))).await;
+        let inventories: Vec<BTreeSet<String>> =
+            inventories.into_iter().map(Result::unwrap_or_default).collect();
+        let mut failure = None;
+        for file in files {
+            let sources = others.iter().zip(&inventories).filter(|(_, ids)| ids.contains(&file.id));
+            match self.copy_file(file, sources.map(|(master, _)| Arc::clone(master)).collect()).await {
+                Ok(()) => _ = self.missing.fetch_sub(1, Ordering::Relaxed),
+                Err(error) => failure = Some(error),
+            }
+        }
+        let copied = files.len() as u64 - self.missing.load(Ordering::Relaxed);
+        if copied > 0 {
+            tracing::info!(copied, "copied missing files of the blob store from other masters");
+        }
+        failure
+    }
+
+    async fn copy_file(&self, file: &File, sources: Vec<Arc<Master>>) -> io::Result<()> {
+        if sources.is_empty() {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "no reachable master has an intact copy"));
+        }
+        self.disk.check_space(format::stored_bytes(file.size_bytes))?;
+        self.disk.store(&file.id, read::open(sources, file, 0..file.size_bytes).await?).await?;
+        self.disk.mark_named(&file.id);
+        Ok(())
+    }
+
+    fn set_alarm(&self, cause: Option<String>) {
+        let message = cause.map(|cause| {
+            let name = self.replica.consensus().name().unwrap_or_default();
+            format!(
+                "{name} lacks {} of the blob store's objects: {cause}",
+                self.missing.load(Ordering::Relaxed)
+            )
+        });
+        self.replica.alarms().set(AlarmKind::BlobsDegraded, message);
+    }
+
+    /// Verifies the files that have not been verified for `interval`. The next repair replaces the damaged ones.
+    pub(crate) async fn scrub(&self, interval: Duration) {
+        for file in Catalog::stale(&self.replica).files().await.unwrap_or_default() {
+            if let Err(error) = self.disk.scrub(&file, interval, SCRUB_PAUSE).await {
+                tracing::debug!(id = file.id, %error, "failed to verify a file of the blob store");
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! The source of the users, roles and identity providers that authentication and authorization read.
+
+use crate::error::OperationError;
+use barque_identity::Sealer;
+use barque_model::{Scope, Tag, UserName};
+use barque_state::State;
+use std::collections::BTreeMap;
+
+/// The result of a lookup. An error, such as an undecodable resource, denies the call.
+pub type Lookup<T> = Result<Option<T>, OperationError>;
+
+/// The state that a lookup reads.
+#[derive(Clone, Copy)]
+pub struct Snapshot<'a> {
+    /// The replicated state.
+    pub state: &'a State,
+    /// The region and account for ARNs.
+    pub scope: &'a Scope,
+    /// Decrypts secret access keys.
+    pub sealer: Option<&'a Sealer>,
+}
+
+/// What users and roles have in common.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Identity {
+    /// The unique ID, `AIDA...` or `AROA...`, which is never reused.
+    pub id: String,
+    /// The ARN, including the path.
+    pub arn: String,
+    /// The values of `aws:PrincipalTag/KEY`.
+    pub tags: Vec<Tag>,
+    /// The JSON documents of all inline and attached policies, including those of a user's groups.
+    pub policies: Vec<String>,
+    /// The JSON document of the permissions boundary.
+    pub boundary: Option<String>,
+}
+
+/// An IAM user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct User {
+    /// The user's ID, ARN and policies.
+    pub identity: Identity,
+    /// Whether the policies also restrict the operator of the same name.
+    pub is_limited: bool,
+}
+
+/// A long-term access key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccessKey {
+    /// The owner.
+    pub user: UserName,
+    /// Whether the key may sign requests.
+    pub is_active: bool,
+}
+
+/// An IAM role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Role {
+    /// The role's ID, ARN and policies. The ID is empty only for the roles of [`TableDirectory`].
+    pub identity: Identity,
+    /// The JSON document of the trust policy.
+    pub trust_policy: String,
+    /// The unique ID of each user or role that the trust policy named when it was written, by the ARN in the
+    /// policy. An ARN without an entry is not trusted.
+    pub trusted_ids: BTreeMap<String, String>,
+    /// The maximum duration of a session.
+    pub max_session_duration_s: u32,
+}
+
+/// An OpenID Connect identity provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OidcProvider {
+    /// The accepted audiences.
+    pub client_ids: Vec<String>,
+    /// SHA-1 fingerprints, in hexadecimal, of certificates that are trusted in addition to the system's CAs.
+    pub thumbprints: Vec<String>,
+}
+
+/// Looks up principals. Lookups run while the state is locked, so they must not block.
+pub trait Directory: Send + Sync {
+    /// Returns a user by name.
+    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<User>;
+
+    /// Returns an access key by ID.
+    fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey>;
+
+    /// Returns the decrypted secret of an access key.
+    fn secret_access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<String>;
+
+    /// Returns a role by its name without the path.
+    fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role>;
+
+    /// Returns the role in the instance profile with this name.
+    fn instance_profile_role(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Role> {
+        Ok(None)
+    }
+
+    /// Returns the JSON document of the default version of a managed policy, for use as a session policy.
+    fn managed_policy(&self, _snapshot: Snapshot<'_>, _arn: &str) -> Lookup<String> {
+        Ok(None)
+    }
+
+    /// Returns the provider whose ARN ends in `oidc-provider/ISSUER`. `issuer` is its URL without `https://`.
+    fn oidc_provider(&self, _snapshot: Snapshot<'_>, _issuer: &str) -> Lookup<OidcProvider> {
+        Ok(None)
+    }
+}
+
+/// The users and policies in the state machine's own tables, which serve an installation until it migrates to IAM.
+///
+/// Every valid name is a role that tasks may assume. Such a role has no ID, and its sessions have the permissions
+/// of the user of the same name, if there is one.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct TableDirectory;
+
+const TASKS_TRUST_POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow",
+    "Principal":{"Service":"ecs-tasks.amazonaws.com"},"Action":"sts:AssumeRole"}]}"#;
+
+impl Directory for TableDirectory {
+    fn user(&self, Snapshot { state, scope, .. }: Snapshot<'_>, name: &str) -> Lookup<User> {
+        let Some(user) = UserName::new(name).ok().and_then(|name| state.user(&name)) else { return Ok(None) };
+        let policies = user.policies.iter().filter_map(|name| state.policy(name));
+        let identity = Identity {
+            id: user.id.clone(),
+            arn: format!("arn:aws:iam::{}:user/{name}", scope.account),
+            tags: user.tags.clone(),
+            policies: policies.map(|policy| policy.document.clone()).collect(),
+            boundary: None,
+        };
+        Ok(Some(User { identity, is_limited: user.is_limited }))
+    }
+
+    fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey> {
+        let found = snapshot.state.access_key(id);
+        Ok(found.map(|(user, key)| AccessKey { user: user.name.clone(), is_active: key.is_active }))
+    }
+
+    fn secret_access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<String> {
+        let Some(((_, key), sealer)) = snapshot.state.access_key(id).zip(snapshot.sealer) else {
+            return Ok(None);
+        };
+        let secret = sealer.open(id, &key.sealed_secret).and_then(|secret| String::from_utf8(secret).ok());
+        let message = "The access key was encrypted under a different CA. Create a new key.";
+        secret.map(Some).ok_or_else(|| OperationError::client(message))
+    }
+
+    fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role> {
+        let arn = format!("arn:aws:iam::{}:role/{name}", snapshot.scope.account);
+        Ok(UserName::new(name).is_ok().then(|| Role {
+            identity: Identity { arn, ..Identity::default() },
+            trust_policy: TASKS_TRUST_POLICY.to_owned(),
+            trusted_ids: BTreeMap::new(),
+            max_session_duration_s: 3600,
+        }))
+    }
+}

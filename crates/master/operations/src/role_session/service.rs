@@ -1,0 +1,136 @@
+//! The sessions that ECS creates for tasks.
+
+use super::{DEFAULT_DURATION_S, RoleSession, SessionCredentials, find_role};
+use crate::access::directory::{Directory, Role, Snapshot};
+use crate::access::{Principal, Requester, global_facts};
+use crate::{ErrorKind, OperationError, Operations};
+use barque_model::Task;
+use barque_policy::{
+    ConditionValue, Document, Permissions, PolicyKind, PrincipalKind, Request, ResourcePolicy,
+};
+use barque_replica::wall_clock;
+use barque_state::State;
+
+/// A role that an AWS service assumes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServiceRole<'a> {
+    /// The name or ARN of a task role or execution role, which must trust `ecs-tasks.amazonaws.com`.
+    Task(&'a str),
+    /// The name of an instance profile, whose role must trust `ec2.amazonaws.com`.
+    InstanceProfile(&'a str),
+}
+
+/// Returns a role if its trust policy allows the service to assume it for the resource `source_arn`.
+///
+/// # Errors
+///
+/// Returns `AccessDeniedException` if the role does not exist or does not trust the service.
+pub fn check_service_trust(
+    directory: &dyn Directory,
+    snapshot: Snapshot<'_>,
+    role: ServiceRole<'_>,
+    source_arn: &str,
+) -> Result<Role, OperationError> {
+    check_trust(directory, snapshot, role, source_arn, |text| {
+        Document::parse_as(PolicyKind::Trust, text).ok()
+    })
+}
+
+fn check_trust(
+    directory: &dyn Directory,
+    snapshot: Snapshot<'_>,
+    role: ServiceRole<'_>,
+    source_arn: &str,
+    parse: impl FnOnce(&str) -> Option<Document>,
+) -> Result<Role, OperationError> {
+    let (service, reference, found) = match role {
+        ServiceRole::Task(role) => ("ecs-tasks.amazonaws.com", role, find_role(directory, snapshot, role)?),
+        ServiceRole::InstanceProfile(name) => {
+            ("ec2.amazonaws.com", name, directory.instance_profile_role(snapshot, name)?)
+        }
+    };
+    let denied = |cause: &str| {
+        OperationError::new(
+            ErrorKind::AccessDenied,
+            format!("{service} cannot assume the role of '{reference}': {cause}."),
+        )
+    };
+    let role = found.ok_or_else(|| denied("the role does not exist"))?;
+    let document =
+        parse(&role.trust_policy).ok_or_else(|| denied("this master cannot evaluate its trust policy"))?;
+    let requester =
+        Requester { principal: Principal::Anonymous(None), access_key_id: None, source: None, is_tls: true };
+    let mut context = global_facts(snapshot.scope, &requester, wall_clock());
+    // ECS names a session after its task.
+    let session_name = source_arn.rsplit('/').next().unwrap_or_default();
+    let account = snapshot.scope.account.as_str();
+    let keys = [
+        ("aws:SourceAccount", account),
+        ("aws:SourceArn", source_arn),
+        ("sts:RoleSessionName", session_name),
+    ];
+    context.extend(keys.map(|(key, value)| (key.to_owned(), ConditionValue::One(value.to_owned()))));
+    super::assume::add_role_tags(&mut context, &role);
+    let principal =
+        barque_policy::Principal { kind: PrincipalKind::Service, arn: service.into(), ..Default::default() };
+    let evaluated = Permissions::new(principal, Vec::new()).evaluate(Request {
+        action: "sts:AssumeRole",
+        resource: Some(&role.identity.arn),
+        alias: None,
+        context: &context,
+        resource_policy: Some(ResourcePolicy { document: &document, trusted_ids: Some(&role.trusted_ids) }),
+    });
+    evaluated.map(|()| role).map_err(|_| denied("its trust policy does not allow that"))
+}
+
+impl Operations {
+    /// Calls [`check_service_trust`] with this master's directory.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`check_service_trust`].
+    pub fn check_service_trust(
+        &self,
+        state: &State,
+        role: ServiceRole<'_>,
+        source_arn: &str,
+    ) -> Result<Role, OperationError> {
+        let parse = |text: &str| self.document(PolicyKind::Trust, text.to_owned()).ok();
+        check_trust(self.directory(), self.snapshot(state), role, source_arn, parse)
+    }
+
+    /// Creates a session for a task from the local state. It lasts one hour, or until the task stops.
+    ///
+    /// # Errors
+    ///
+    /// Returns `ResourceNotFoundException` if the task has stopped, or the error of [`check_service_trust`].
+    pub fn assume_role_for_task(
+        &self,
+        task: &Task,
+        role: ServiceRole<'_>,
+    ) -> Result<RoleSession, OperationError> {
+        if task.is_stopped() {
+            return Err(OperationError::new(ErrorKind::ResourceNotFound, "The task has stopped."));
+        }
+        self.replica().with_state(|state| {
+            let role = self.check_service_trust(state, role, &self.scope().task(&task.cluster, task.id))?;
+            Ok(RoleSession::new(state, &role, task.id.to_string(), wall_clock(), DEFAULT_DURATION_S))
+        })
+    }
+
+    /// Issues credentials for a task's task role.
+    ///
+    /// # Errors
+    ///
+    /// Returns `ResourceNotFoundException` if the task has no role, or the error of
+    /// [`Operations::assume_role_for_task`].
+    pub fn role_credentials(&self, task: &Task) -> Result<SessionCredentials, OperationError> {
+        let role = self.replica().with_state(|state| {
+            let definition = state.task_definition(&task.definition)?;
+            Some(task.overrides.task_role(&definition.spec).to_owned()).filter(|role| !role.is_empty())
+        });
+        let role =
+            role.ok_or_else(|| OperationError::new(ErrorKind::ResourceNotFound, "The task has no role."))?;
+        self.session_credentials(&self.assume_role_for_task(task, ServiceRole::Task(&role))?)
+    }
+}

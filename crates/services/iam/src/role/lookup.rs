@@ -1,0 +1,45 @@
+//! The lookups of roles, managed policies and identity providers for authentication and authorization.
+
+use barque_operations::access::directory::{self, Identity};
+use barque_service_kit::{Error, Stored, View};
+
+use crate::entity::{self, Entity};
+use crate::holder::Holder;
+use crate::stored::{InstanceProfile, OidcProvider, Policy, Role};
+
+pub(crate) fn role(view: &View<'_>, name: &str) -> Result<Option<directory::Role>, Error> {
+    entity::get::<Role>(view, name)?.map(|role| resolve(view, role)).transpose()
+}
+
+pub(crate) fn instance_profile_role(view: &View<'_>, name: &str) -> Result<Option<directory::Role>, Error> {
+    let Some(profile) = entity::get::<InstanceProfile>(view, name)? else { return Ok(None) };
+    profile.find_role(view)?.map(|role| resolve(view, role)).transpose()
+}
+
+pub(crate) fn managed_policy(view: &View<'_>, arn: &str) -> Result<Option<String>, Error> {
+    Ok(entity::get::<Policy>(view, arn)?.map(|policy| policy.document().to_owned()))
+}
+
+/// Unlike a name, an issuer must match exactly.
+pub(crate) fn oidc_provider(view: &View<'_>, issuer: &str) -> Result<Option<directory::OidcProvider>, Error> {
+    let provider = view.get::<OidcProvider>(&entity::id(issuer))?.filter(|provider| provider.name == issuer);
+    Ok(provider.map(|Stored { value, .. }| directory::OidcProvider {
+        client_ids: value.client_ids,
+        thumbprints: value.thumbprints,
+    }))
+}
+
+fn resolve(
+    view: &View<'_>,
+    Stored { value: role, tags, .. }: Stored<Role>,
+) -> Result<directory::Role, Error> {
+    let identity = Identity {
+        id: role.unique_id.clone(),
+        arn: role.arn(view.scope()),
+        tags,
+        policies: role.policies().documents(view)?,
+        boundary: role.policies().boundary_document(view)?,
+    };
+    let Role { trust_policy, trusted_ids, max_session_duration_s, .. } = role;
+    Ok(directory::Role { identity, trust_policy, trusted_ids, max_session_duration_s })
+}
