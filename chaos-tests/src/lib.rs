@@ -25,7 +25,7 @@
 //! - [`scenarios`] runs the scenarios for the README's claims; [`conformance`] runs the cases in
 //!   `/chaos-tests/conformance`; [`runbook`] runs the procedures in `/deploy/docs`.
 //! - [`image`] builds the test image; [`need`] checks prerequisites; [`report`] prints measurements;
-//!   [`terminal`] drives a pseudo-terminal.
+//!   [`terminal`] drives a pseudo-terminal; [`load`] sends HTTP requests with `wrk`.
 
 pub mod agent;
 pub mod api;
@@ -39,6 +39,7 @@ pub mod frames;
 pub mod history;
 pub mod image;
 pub mod installation;
+pub mod load;
 pub mod machines;
 pub mod master;
 pub mod need;

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 static void resized(int signal) { (void)signal; }
@@ -40,6 +41,46 @@ static int serve(int port, const char *version) {
         snprintf(page, sizeof page, "hello from %s, version %s\n", name, version);
         int length = snprintf(response, sizeof response, "HTTP/1.0 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(page), page);
         if (read(peer, request, sizeof request) > 0 && write(peer, response, length) < 0) perror("write");
+        close(peer);
+    }
+}
+
+/* Answers the requests of one keep-alive connection. /sleep/SECONDS delays the page, and /missing is a 404. */
+static void answer(int peer, const char *page) {
+    char request[4096], response[1024];
+    for (ssize_t got; (got = read(peer, request, sizeof request - 1)) > 0;) {
+        int seconds = 0;
+        request[got] = 0;
+        if (sscanf(request, "GET /sleep/%d", &seconds) == 1) {
+            dprintf(1, "sleeping\n");
+            sleep(seconds);
+            dprintf(1, "awake\n");
+        }
+        const char *status = strncmp(request, "GET /missing", 12) ? "200 OK" : "404 Not Found";
+        int length = snprintf(response, sizeof response, "HTTP/1.1 %s\r\nContent-Length: %zu\r\n\r\n%s", status, strlen(page), page);
+        if (write(peer, response, length) != length || strstr(request, " HTTP/1.0\r\n")) return;
+    }
+}
+
+/* Like `serve`, with a process for each connection. SIGTERM ends all of them at once. */
+static int web(int port, const char *version) {
+    char name[256] = "", page[512];
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
+    if (bind(listener, (void *)&address, sizeof address) || listen(listener, 128)) return 1;
+    signal(SIGTERM, stop);
+    signal(SIGCHLD, SIG_IGN);
+    gethostname(name, sizeof name - 1);
+    snprintf(page, sizeof page, "hello from %s, version %s\n", name, version);
+    dprintf(1, "serving on %d\n", port);
+    for (;;) {
+        int peer = accept(listener, 0, 0);
+        if (peer < 0) continue;
+        if (!fork()) {
+            close(listener);
+            answer(peer, page);
+            _exit(0);
+        }
         close(peer);
     }
 }
@@ -219,9 +260,46 @@ static int lookup(const char *name) {
     return 0;
 }
 
+/* Requests a page from a name 20 times per second and prints each result. Like nginx, it keeps the addresses until the
+ * second after their TTL and uses them in turn. It never retries. */
+static int follow(const char *name, int port) {
+    struct in_addr addresses[8];
+    int count = 0;
+    time_t valid_until = 0;
+    signal(SIGTERM, stop);
+    for (unsigned turn = 0;; turn++, usleep(50000)) {
+        unsigned char response[4096], *at = response + NS_HFIXEDSZ;
+        if (time(NULL) > valid_until) {
+            int length = res_query(name, ns_c_in, ns_t_a, response, sizeof response);
+            count = 0;
+            if (length >= NS_HFIXEDSZ) at += dn_skipname(at, response + length) + NS_QFIXEDSZ;
+            for (; length >= NS_HFIXEDSZ && count < response[7] && count < 8; at += 14) {
+                at += dn_skipname(at, response + length);
+                valid_until = time(NULL) + (at[6] << 8 | at[7]);
+                memcpy(&addresses[count++], at + 10, 4);
+            }
+        }
+        char page[1024] = "";
+        static const char get[] = "GET / HTTP/1.0\r\nHost: test\r\n\r\n";
+        struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
+        struct timeval timeout = {.tv_sec = 10};
+        int peer = socket(AF_INET, SOCK_STREAM, 0);
+        setsockopt(peer, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+        if (count) address.sin_addr = addresses[turn % count];
+        if (count && !connect(peer, (void *)&address, sizeof address) && write(peer, get, sizeof get - 1) > 0)
+            receive(peer, page, sizeof page);
+        else
+            close(peer);
+        const char *body = strstr(page, "hello from");
+        if (body) dprintf(1, "%s", body);
+        else dprintf(1, "failed at %s: %m: %.12s\n", inet_ntoa(address.sin_addr), page);
+    }
+}
+
 int main(int argc, char **argv) {
     const char *command = argc > 1 ? argv[1] : "";
     if (!strcmp(command, "serve")) return serve(argc > 2 ? atoi(argv[2]) : 80, argc > 3 ? argv[3] : "1");
+    if (!strcmp(command, "web") && argc > 3) return web(atoi(argv[2]), argv[3]);
     if (!strcmp(command, "count")) return count(argc > 2 ? argv[2] : 0);
     if (!strcmp(command, "cat")) return cat();
     if (!strcmp(command, "window")) return window();
@@ -239,6 +317,7 @@ int main(int argc, char **argv) {
     if (!strcmp(command, "put") && argc > 3) return print_response(argv[2], "PUT", argv[3]);
     if (!strcmp(command, "plugin") && argc > 2) return plugin(argv[2]);
     if (!strcmp(command, "lookup") && argc > 2) return lookup(argv[2]);
+    if (!strcmp(command, "follow") && argc > 3) return follow(argv[2], atoi(argv[3]));
     if (!strcmp(command, "exit")) return argc > 2 ? atoi(argv[2]) : 0;
     if (!strcmp(command, "say")) {
         for (int word = 2; word < argc; word++) puts(argv[word]);

@@ -71,8 +71,12 @@ async fn assert_tasks_are_replaced(runtime: Runtime) {
         (3, 0),
         "the instance gets its share of tasks, all of them new"
     );
-    let containers = installation.containers();
-    assert_eq!(containers.len(), TASKS as usize + 3, "no container is leaked: {containers:?}");
+    // Tasks that rebalancing has replaced run until their DNS records have expired.
+    wait::until("no container is leaked", TIMEOUT, async || {
+        let containers = installation.containers();
+        if containers.len() == TASKS as usize + 3 { Ok(()) } else { Err(format!("{containers:?}")) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,6 +4,7 @@
 mod incidents;
 mod lifecycle;
 mod maintenance;
+mod network;
 mod site;
 
 use chaos_tests::machines::guide::{Guide, docs_dir};

@@ -32,8 +32,16 @@ fn terraform(prefix: &Path, installation: &Installation, arguments: &[&str]) {
 /// Applies two releases of the configuration in a directory of `chaos-tests`, restarts the masters and destroys it.
 /// The plan must be empty after each step.
 async fn assert_converges(directory: &str) {
+    assert_converges_with(Options::without_agents(), directory, &[]).await;
+}
+
+/// Like [`assert_converges`], with `files` as pairs of a name and a content beside the configuration.
+async fn assert_converges_with(options: Options, directory: &str, files: &[(String, String)]) {
     let Some(prefix) = need::terraform() else { return };
-    let mut installation = Installation::start(Options::without_agents()).await;
+    let mut installation = Installation::start(options).await;
+    for (name, content) in files {
+        fs::write(installation.scratch_dir().join(name), content).unwrap();
+    }
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)).unwrap() {
         let entry = entry.unwrap();
         if entry.path().extension().is_some_and(|extension| extension == "tf") {
@@ -64,4 +72,17 @@ async fn plan_is_empty_after_apply_and_restart() {
 #[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
 async fn stack_with_roles_secrets_and_a_repository_converges() {
     assert_converges("terraform/stack").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
+async fn load_balancers_of_all_types_converge() {
+    let files = [1, 2].map(|release| {
+        let issued = rcgen::generate_simple_self_signed(["www.example.com".to_owned()]).unwrap();
+        let certificate = (format!("certificate-{release}.pem"), issued.cert.pem());
+        [certificate, (format!("key-{release}.pem"), issued.signing_key.serialize_pem())]
+    });
+    // Terraform waits until the load balancers are active, which takes agents.
+    let options = Options { agents: 2, ..Options::without_agents() };
+    assert_converges_with(options, "terraform/load-balancers", files.as_flattened()).await;
 }

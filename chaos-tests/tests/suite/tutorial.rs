@@ -12,8 +12,12 @@ use std::process::Command;
 const TUTORIAL: &str = include_str!("../../../deploy/docs/tutorial.md");
 const README: &str = include_str!("../../../README.md");
 
+/// The port of the README's load balancer. The test uses one of its own instead.
+const PUBLISHED_PORT: &str = "8000";
+
 /// Read-only commands. They are repeated until their output matches, whereas all other commands run once.
-const QUERIES: [&str; 6] = [
+const QUERIES: [&str; 7] = [
+    "barque lb ls",
     "barque status",
     "leader=$(barque status",
     "barque task ls",
@@ -77,6 +81,7 @@ fn missing_line<'a>(expected: &[&'a str], output: &str) -> Option<&'a str> {
 /// steps.
 fn run(installation: &Installation, step: &Step) -> anyhow::Result<()> {
     let command = step.command.replace("~/.barque/dev", &installation.data_dir().display().to_string());
+    let command = command.replace(PUBLISHED_PORT, &installation.ports().extra(0).to_string());
     let script = format!(
         "set -aeuo pipefail\ntouch variables\nsource ./variables\n\
          aws() {{ '{}' -m awscli \"$@\"; }}\n{command}\nexport -p > variables",
@@ -93,6 +98,7 @@ fn run(installation: &Installation, step: &Step) -> anyhow::Result<()> {
     anyhow::ensure!(output.status.success(), "`{command}` failed with {}:\n{text}", output.status);
     // Like ECS's waiter, `--wait` returns once the tasks run, which can be just before the rollout completes.
     let text = if command.contains("--wait") { text.replace("IN_PROGRESS", "COMPLETED") } else { text };
+    let text = text.replace(&format!(":{}/", installation.ports().extra(0)), &format!(":{PUBLISHED_PORT}/"));
     match missing_line(&step.expected, &text) {
         Some(line) => anyhow::bail!("`{command}` did not print `{line}`:\n{text}"),
         None => Ok(()),

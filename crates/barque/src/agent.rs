@@ -31,6 +31,7 @@ use crate::{logging, shutdown, systemd};
 use barque_agent::{Agent, AgentBinary, AgentConfig, ImageLoader};
 use barque_model::Attribute;
 use barque_model::attribute::AGENT_UPDATE;
+use barque_proxy_api::ProxyLink;
 use barque_runtime::Runtime;
 use barque_runtime_docker::DockerRuntime;
 use barque_runtime_oci::{OciConfig, OciRuntime, probe};
@@ -151,7 +152,8 @@ async fn run_with_updates(
             .tasks
             .denied_paths
             .extend(protected_paths::find(options.config.as_deref(), &options.ecs_config));
-        let agent = with_outcome(agent, last_update.as_deref());
+        let agent =
+            AgentConfig { proxy: Some(ProxyLink::default()), ..with_outcome(agent, last_update.as_deref()) };
         let router = monitoring::router(config, &agent);
         let serving = Box::pin(serve(options, config, agent, &mut updates, &stop));
         let Some(update) = monitoring::serve_during(config.monitoring()?, router, serving).await? else {
@@ -209,6 +211,8 @@ async fn serve(
         security = identity::prepare(config) => security?,
         () = stop.cancelled() => return Ok(None),
     };
+    let proxy =
+        crate::proxy::supervisor(config, agent.proxy.clone().unwrap_or_default(), Arc::clone(&driver));
     let agent = AgentConfig { image_loader, security: security.clone(), ..agent };
     let (welcomed, liveness) = (agent.welcomed.clone(), agent.liveness.clone());
     let discovered_masters = agent.discovered_masters.subscribe();
@@ -226,6 +230,7 @@ async fn serve(
         Some(update) = updates.recv() => Some(update),
         () = &mut rotation => None,
         never = record_masters(config, discovered_masters) => match never {},
+        never = Box::pin(proxy.run()) => match never {},
         never = systemd::monitor(async || liveness.ping().await) => match never {},
         () = &mut trial_passed, if options.on_trial => None,
     };
@@ -233,6 +238,7 @@ async fn serve(
         run_stop.cancel();
         run.await?;
     } else if config.stop_tasks_on_exit && !options.on_trial {
+        crate::proxy::stop(config).await;
         stop_on_exit::stop_all(driver.as_ref()).await?;
     }
     Ok(update)

@@ -67,7 +67,7 @@ async fn supervise(options: DevOptions) -> Result<(), Error> {
         announce::ready(&layout);
         if options.demo {
             tokio::select! {
-                demo = demo::deploy(&layout) => announce::demo(&demo),
+                demo = demo::deploy(&layout, options.ports_from) => announce::demo(&demo),
                 () = stop.cancelled() => return Ok(()),
             }
         }

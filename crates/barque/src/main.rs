@@ -28,6 +28,7 @@ mod metrics;
 mod options;
 mod otlp;
 mod owner;
+mod proxy;
 mod recover;
 mod registration;
 mod restore;
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
         Command::Install(command) => install::run(command),
         Command::Server(options) => server::run(options),
         Command::Agent(options) => agent::run(options),
+        Command::Proxy(options) => proxy::run(&options),
         Command::Dev(options) => dev::run(options),
         Command::Authority(Authority::Lost(command)) => {
             return client::run(barque_cli::run_revocation(command));

@@ -4,6 +4,7 @@
 //! (`barque-telemetry`), and gauges that are read from memory for the scrape. Neither needs a quorum.
 
 pub(crate) mod process;
+pub(crate) mod proxy;
 #[cfg(test)]
 mod reference;
 

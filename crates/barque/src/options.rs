@@ -10,6 +10,7 @@ use crate::authority::Authority;
 use crate::demo_web::DemoWebOptions;
 use crate::dev::DevOptions;
 use crate::doctor::DoctorOptions;
+use crate::proxy::ProxyOptions;
 use crate::recover::RecoverOptions;
 use crate::restore::RestoreOptions;
 use crate::server::ServerOptions;
@@ -66,6 +67,9 @@ pub(crate) enum Command {
     /// Serve the demo page (runs in the demo's containers)
     #[command(hide = true)]
     DemoWeb(DemoWebOptions),
+    /// Serve load balancers and Service Connect (started by the agent)
+    #[command(hide = true)]
+    Proxy(ProxyOptions),
     /// Client commands.
     #[command(flatten)]
     Client(Box<barque_cli::Command>),

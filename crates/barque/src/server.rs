@@ -39,6 +39,7 @@ use barque_model::Scope;
 use barque_operations::Operations;
 use barque_replica::{Replica, ReplicaConfig};
 use barque_seal::Sealer;
+use barque_traffic::Traffic;
 use binary::InstalledBinary;
 use blobs::BlobStores;
 use clap::Args;
@@ -183,21 +184,19 @@ async fn serve(
     let is_new =
         !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
     let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
-    let leading = LeaderTasks::start(&config, &replica)?;
     let (backups, backup_scheduler) =
         backup::prepare(&config, &replica, &blobs, &cluster_id, authority.as_ref())?;
-    let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()))
-        .with_backups(backups)
-        .with_binary(Arc::new(binary))
-        .with_sealer(sealer)
-        .with_healthy_after(config.healthy_after_s)
-        .with_rate_limits(config.rate_limits());
+    let operations = configured_operations(&config, &replica, &dispatcher);
+    let operations = operations.with_backups(backups).with_binary(Arc::new(binary)).with_sealer(sealer);
     let operations = barque_services::install(blobs.install(operations));
+    let traffic = Traffic::new(operations.clone(), security.clone());
+    let leading = LeaderTasks::start(&config, &replica, &traffic)?;
     let has_key = administrator.is_some();
     let gateway = gateway(&operations, UserKeys::new(operations.clone(), administrator));
     let node = NodeIdentity { cluster_id, version: env!("CARGO_PKG_VERSION").into() };
     let grpc =
         routes(&operations, node, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
+    let grpc = traffic.add_services(grpc);
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 
     let listeners_stop = stop.child_token();
@@ -220,6 +219,7 @@ async fn serve(
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
         never = monitor_replica(&config, &security, &replica) => match never {},
         never = barque_services::run_workers(&operations) => match never {},
+        never = traffic.run() => match never {},
         never = blobs.run() => match never {},
         never = backup::run_scheduler(backup_scheduler) => match never {},
     };
@@ -262,6 +262,13 @@ async fn drain(
         Err(_) => tracing::info!("disconnecting clients that are still connected"),
     }
     Ok(())
+}
+
+fn configured_operations(config: &ServerConfig, replica: &Replica, dispatcher: &Dispatcher) -> Operations {
+    Operations::new(replica.clone(), scope(config), Arc::new(dispatcher.clone()))
+        .with_load_balancer_domain(config.load_balancer_domain())
+        .with_healthy_after(config.healthy_after_s)
+        .with_rate_limits(config.rate_limits())
 }
 
 fn scope(config: &ServerConfig) -> Scope {
@@ -322,6 +329,7 @@ fn routes(
     )
     .add_service(dispatcher.agent_service())
     .add_service(dispatcher.name_service())
+    .add_service(barque_services::ZoneServer::new(operations.clone()).service())
     .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
     .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {

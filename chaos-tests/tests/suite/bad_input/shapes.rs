@@ -151,10 +151,13 @@ impl Shapes {
         match shape["type"].as_str().unwrap() {
             "structure" => {
                 let least = self.minimal(name);
-                if least.as_object().is_some_and(|object| !object.is_empty()) {
+                let required = least.as_object().unwrap();
+                if required.values().any(|value| *value != json!({})) {
                     return least;
                 }
-                let (member, member_shape) = self.members(name).next().unwrap();
+                let is_candidate = |member: &str| required.is_empty() || required.contains_key(member);
+                let (member, member_shape) =
+                    self.members(name).find(|(member, _)| is_candidate(member)).unwrap();
                 json!({member: self.non_empty(member_shape, &[])})
             }
             "list" => json!([self.non_empty(shape["member"].as_str().unwrap(), other_than)]),

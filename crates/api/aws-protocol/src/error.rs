@@ -105,6 +105,23 @@ impl Code {
         }
     }
 
+    /// Returns the `Code` of ec2Query, which has its own names for the generic errors.
+    pub fn ec2_name(self) -> &'static str {
+        match self {
+            Self::InvalidSignature | Self::UnrecognizedClient => "AuthFailure",
+            Self::AccessDenied => "UnauthorizedOperation",
+            Self::Throttled => "RequestLimitExceeded",
+            Self::Serialization | Self::Validation => "InvalidParameterValue",
+            Self::Overloaded => "Unavailable",
+            Self::TimedOut | Self::Internal => "InternalError",
+            Self::MissingAuthenticationToken
+            | Self::IncompleteSignature
+            | Self::UnknownOperation
+            | Self::TooLarge
+            | Self::Declared { .. } => self.query_name(),
+        }
+    }
+
     /// Returns the HTTP status for the JSON protocols, where client errors are generally 400.
     pub fn json_status(self) -> StatusCode {
         if let Self::Declared { status, .. } = self {

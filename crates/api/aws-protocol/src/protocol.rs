@@ -29,7 +29,7 @@ pub enum Protocol {
     Json11,
     /// awsQuery: form-encoded requests and XML responses.
     Query,
-    /// ec2Query. Only errors are implemented.
+    /// ec2Query, which differs from awsQuery in parameter names, lists, the response envelope and error codes.
     Ec2Query,
     /// restXml. Only errors are implemented.
     RestXml,
@@ -106,8 +106,15 @@ impl Protocol {
         match self {
             Self::Json10 | Self::Json11 => schema.has_protocol("json"),
             Self::Query => schema.has_protocol("query"),
-            Self::Ec2Query | Self::RestXml | Self::S3 | Self::Cbor => false,
+            Self::Ec2Query => schema.is_ec2_query(),
+            Self::RestXml | Self::S3 | Self::Cbor => false,
         }
+    }
+
+    /// Returns whether requests are forms, whose parameters may also be in the query string.
+    #[must_use]
+    pub fn is_form(self) -> bool {
+        matches!(self, Self::Query | Self::Ec2Query)
     }
 
     /// Returns the value of [`Call::api`] that selects a service with this schema.
@@ -140,7 +147,8 @@ impl Protocol {
         match self {
             Self::Json10 | Self::Json11 => json::success(self.content_type(), output),
             Self::Query => xml::success(schema, operation, output, id),
-            Self::Ec2Query | Self::RestXml | Self::S3 | Self::Cbor => {
+            Self::Ec2Query => xml::ec2_success(schema, operation, output, id),
+            Self::RestXml | Self::S3 | Self::Cbor => {
                 self.failure(&Error::new(Code::Internal, "This protocol is not supported."), id)
             }
         }

@@ -67,6 +67,8 @@ pub struct Member {
     pub required: bool,
     /// The name in forms and XML, if it differs from the member's.
     pub(crate) xml_name: Option<String>,
+    /// The name in ec2Query forms, if it is not the capitalized XML name.
+    pub(crate) query_name: Option<String>,
     /// Whether the entries of this list or map appear without an enclosing element.
     pub(crate) is_flattened: bool,
 }
@@ -130,6 +132,10 @@ impl Schema {
 
     pub(crate) fn has_protocol(&self, name: &str) -> bool {
         self.protocols.iter().any(|protocol| protocol == name)
+    }
+
+    pub(crate) fn is_ec2_query(&self) -> bool {
+        self.has_protocol("ec2")
     }
 
     pub(crate) fn xml_namespace(&self) -> &str {

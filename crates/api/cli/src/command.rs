@@ -15,6 +15,7 @@ mod get;
 mod image;
 mod instance;
 mod key;
+pub(crate) mod lb;
 mod logs;
 mod master;
 mod network;
@@ -71,6 +72,9 @@ pub enum Command {
     /// Manage services
     #[command(subcommand)]
     Service(service::Service),
+    /// Manage load balancers
+    #[command(subcommand)]
+    Lb(lb::Lb),
     /// Manage task sets, the deployments of services created with --external
     #[command(subcommand)]
     Taskset(taskset::Taskset),
@@ -157,6 +161,7 @@ impl Command {
             Self::Taskdef(command) => command.run(decode).await.map(success),
             Self::Task(command) => command.run().await.map(success),
             Self::Service(command) => command.run().await.map(success),
+            Self::Lb(command) => command.run().await.map(success),
             Self::Taskset(command) => command.run().await.map(success),
             Self::Network(command) => command.run().await.map(success),
             Self::SecurityGroup(command) => command.run().await.map(success),

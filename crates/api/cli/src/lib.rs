@@ -52,6 +52,25 @@ pub async fn run_revocation(command: Revocation) -> ExitCode {
     exit_code(command.run().await.map(|()| ExitCode::SUCCESS))
 }
 
+/// Creates the load balancer of `barque service create --publish PORT:CONTAINER_PORT` unless it exists, adds it to
+/// `request`, and returns its URL. `request` must name its cluster.
+///
+/// # Errors
+///
+/// Returns an error if a resource cannot be created, or the load balancer does not become active.
+pub async fn publish(
+    channel: tonic::transport::Channel,
+    request: &mut barque_proto::control::v1::CreateServiceRequest,
+    (listener, container): (u16, u16),
+) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
+    use command::lb::publish::{Ports, PublishArgs, name, url};
+    let arguments =
+        PublishArgs { publish: Some(Ports { listener, container, is_tcp: false }), health_path: None };
+    arguments.attach(channel.clone(), request).await?;
+    let (url, problem) = url(channel, &name(&request.cluster, &request.name), true).await?;
+    problem.map_or(Ok(url), |problem| Err(problem.into()))
+}
+
 fn exit_code(result: Result<ExitCode, error::Error>) -> ExitCode {
     match result {
         Ok(code) => code,

@@ -1,3 +1,4 @@
+use barque_model::{Vpc, VpcId};
 use barque_operations::Consistency;
 use barque_operations::network::{NetworkView, SubnetView};
 use barque_proto::control::v1 as wire;
@@ -42,9 +43,18 @@ fn view(network: &NetworkView) -> wire::NetworkView {
         zone: subnet.zone.clone(),
         range: subnet.range.to_string(),
         taken: *taken,
+        egress: subnet.egress.to_string(),
+    };
+    let subnets_of = |vpc| network.subnets.iter().filter(|view| view.subnet.vpc == vpc).map(subnet).collect();
+    let vpc = |vpc: &Vpc| wire::VpcView {
+        id: vpc.id.to_string(),
+        range: vpc.range.to_string(),
+        is_default: vpc.id == VpcId::DEFAULT,
+        subnets: subnets_of(vpc.id),
     };
     wire::NetworkView {
         range: network.range.to_string(),
-        subnets: network.subnets.iter().map(subnet).collect(),
+        subnets: subnets_of(VpcId::DEFAULT),
+        vpcs: network.vpcs.iter().map(vpc).collect(),
     }
 }

@@ -51,6 +51,7 @@ impl Services for Api {
                 placement_strategy: value(request.placement_strategy.map(|list| list.items))?,
                 force_new_deployment: request.force_new_deployment,
                 revision: None,
+                routing: value(request.routing)?,
                 verbatim: Verbatim::default(),
             };
             let (caller, cluster) = (self.caller(), non_empty(&request.cluster));
@@ -176,6 +177,7 @@ fn service(request: CreateServiceRequest) -> Result<ServiceRequest, Status> {
         network: network(request.network_configuration)?,
         settings: value(request.settings.unwrap_or_default())?,
         tags: tags(request.tags)?,
+        routing: value(request.routing)?,
         verbatim: Verbatim::default(),
     })
 }

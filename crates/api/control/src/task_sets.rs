@@ -27,6 +27,7 @@ impl TaskSets for Api {
                 capacity,
                 network: network(request.network_configuration)?,
                 tags: tags(request.tags)?,
+                routing: crate::input::value(request.routing)?,
                 verbatim: Verbatim::default(),
             };
             let (cluster, token) = (non_empty(&request.cluster), non_empty(&request.client_token));

@@ -50,8 +50,10 @@ pub(crate) fn capacity_provider(view: &CapacityProviderView) -> wire::CapacityPr
 }
 
 pub(crate) fn task(view: &TaskView) -> wire::TaskView {
+    let mut task = view.task.to_proto();
+    task.last_status = view.task.visible_status().to_string();
     wire::TaskView {
-        task: Some(view.task.to_proto()),
+        task: Some(task),
         arn: view.arn.clone(),
         instance_name: view.instance_name.clone(),
         zone: view.zone.clone(),

@@ -24,9 +24,9 @@ pub(crate) fn protocol(parts: &Parts) -> Option<Protocol> {
     Protocol::detect(&parts.headers).or_else(|| parameter(parts, "Action").map(|_| Protocol::Query))
 }
 
-/// Returns the encoded input of a call. In awsQuery, it includes the parameters in the query string.
+/// Returns the encoded input of a call. For a form, it includes the parameters in the query string.
 pub(crate) fn input(protocol: Option<Protocol>, parts: &Parts, body: Bytes) -> Bytes {
-    if protocol != Some(Protocol::Query) || parts.uri.query().is_none() {
+    if !protocol.is_some_and(Protocol::is_form) || parts.uri.query().is_none() {
         return body;
     }
     let own = pairs(parts).filter(|pair| !pair.starts_with(SIGNATURE_PREFIX)).map(str::as_bytes);

@@ -139,8 +139,8 @@ impl Services {
         let speaks = |protocol: &Protocol| {
             self.signed_as(signing_name).any(|service| protocol.serves(service.schema()))
         };
-        let has_method =
-            parts.method == Method::POST || parts.method == Method::GET && protocol == Some(Protocol::Query);
+        let has_method = parts.method == Method::POST
+            || parts.method == Method::GET && protocol.is_some_and(Protocol::is_form);
         let protocol = protocol.filter(|protocol| has_method && speaks(protocol));
         let protocol = protocol.ok_or_else(|| unsupported("in this protocol"))?;
         let call = protocol.decode(&parts.headers, body)?;

@@ -67,6 +67,15 @@ impl Access {
         self
     }
 
+    /// Adds a multivalued condition key, unless it has no values.
+    #[must_use]
+    pub fn key_values(mut self, key: &str, values: Vec<String>) -> Self {
+        if !values.is_empty() {
+            self.keys.insert(key.to_owned(), ConditionValue::Many(values));
+        }
+        self
+    }
+
     /// Adds the current tags of the resource, as `aws:ResourceTag/KEY` and `SERVICE:ResourceTag/KEY`.
     #[must_use]
     pub fn resource_tags(self, resource_tags: Vec<Tag>) -> Self {
@@ -84,11 +93,8 @@ impl Access {
 
     /// Adds the keys of the tags that the call removes, as `aws:TagKeys`.
     #[must_use]
-    pub fn tag_keys(mut self, keys: Vec<String>) -> Self {
-        if !keys.is_empty() {
-            self.keys.insert("aws:TagKeys".to_owned(), ConditionValue::Many(keys));
-        }
-        self
+    pub fn tag_keys(self, keys: Vec<String>) -> Self {
+        self.key_values("aws:TagKeys", keys)
     }
 }
 

@@ -8,6 +8,8 @@ use barque_store::StoreRejection;
 
 /// Every attempt of a transaction conflicted with other writes.
 pub const CONFLICT: Code = Code::Declared { name: "ConcurrentModification", status: 409 };
+/// The input set `DryRun`, and the caller has the permissions for the call. Nothing was done.
+pub const DRY_RUN: Code = Code::Declared { name: "DryRunOperation", status: 412 };
 /// A quota or size limit of the store was exceeded.
 pub const LIMIT_EXCEEDED: Code = Code::Declared { name: "LimitExceeded", status: 400 };
 /// A resource would have too many tags.

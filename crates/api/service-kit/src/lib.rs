@@ -58,7 +58,7 @@ mod view;
 
 pub use access::Access;
 pub use barque_aws_protocol::{Code, Error};
-pub use barque_store::{IAM_LEVEL, IndexEntry, Key, Reference, STORE_LEVEL, StoreRejection};
+pub use barque_store::{IAM_LEVEL, IndexEntry, Key, NETWORK_LEVEL, Reference, STORE_LEVEL, StoreRejection};
 pub use catalog::{Catalog, CatalogError, Kind};
 pub use guard::{Guard, Origin};
 pub use operation::{Action, Caller, Context, Mutation, Query};

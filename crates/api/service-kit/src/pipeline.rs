@@ -8,7 +8,7 @@
 //! depends only on the model, so it reveals nothing to an unauthorized caller.
 
 use crate::access::{Access, authorize};
-use crate::code::from_operation;
+use crate::code::{DRY_RUN, from_operation};
 use crate::handler::{Bound, Handler, Run};
 use crate::operation::{Caller, Context};
 use crate::runner::{read, transact};
@@ -53,10 +53,12 @@ impl Service {
         let action = format!("{service}:{name}");
         let throttled =
             operations.check_rate_limit(&request.requester.principal, &action).map_err(from_operation);
+        let is_dry_run = input.get("DryRun") == Some(&Value::Bool(true));
         let bound = throttled
             .and_then(|()| self.validate(schema, handler, &input))
             .and_then(|()| (self.complete_input)(name, request.caller, &mut input))
-            .and_then(|()| (handler.bind)(input));
+            .and_then(|()| (handler.bind)(input))
+            .map(|bound| if is_dry_run { without_effect(bound) } else { bound });
         let bound = match (bound, &self.prepare) {
             (Ok(bound), Some(prepare)) => {
                 prepare(operations.clone()).await.map(|()| bound).map_err(Error::from)
@@ -110,6 +112,12 @@ impl Service {
         unknown
             .map_or(Ok(()), |path| Err(Error::invalid(supported::UnsupportedField::Field(path).to_string())))
     }
+}
+
+/// Keeps the authorization of a call and replaces the operation with the response to a dry run.
+fn without_effect(bound: Bound) -> Bound {
+    let error = || Error::new(DRY_RUN, "Request would have succeeded, but DryRun flag is set.");
+    Bound { run: Run::Query(Box::new(move |_| Err(error()))), ..bound }
 }
 
 /// Returns the ARNs for the audit record. No other part of the input reaches the audit trail.

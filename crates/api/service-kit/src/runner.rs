@@ -50,18 +50,21 @@ pub async fn transact<T, E: From<StoreError>>(
         }
         let mut transaction = Transaction::new(snapshot(operations), rand::random());
         let output = mutation(&mut transaction)?;
-        let Some(commit) = transaction.into_commit() else { return Ok(output) };
-        let Err(error) = operations.commit(caller, commit).await else { return Ok(output) };
+        let Some(command) = transaction.into_command() else { return Ok(output) };
+        let Err(error) = operations.commit_transaction(caller, command).await else { return Ok(output) };
         match error.rejection {
             // A constraint that held in the snapshot fails only after a concurrent write. The next attempt
             // reports it to the service, at the write that violates it.
-            Some(Rejection::Store(
-                StoreRejection::Conflict
-                | StoreRejection::Duplicate { .. }
-                | StoreRejection::MissingReference(_)
-                | StoreRejection::InUse { .. }
-                | StoreRejection::QuotaExceeded { .. },
-            )) => {}
+            Some(
+                Rejection::Store(
+                    StoreRejection::Conflict
+                    | StoreRejection::Duplicate { .. }
+                    | StoreRejection::MissingReference(_)
+                    | StoreRejection::InUse { .. }
+                    | StoreRejection::QuotaExceeded { .. },
+                )
+                | Rejection::Network(_),
+            ) => {}
             Some(Rejection::Store(rejection)) => return Err(StoreError::Rejected(rejection).into()),
             Some(_) | None => return Err(StoreError::Operation(error).into()),
         }

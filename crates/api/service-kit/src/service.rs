@@ -139,6 +139,15 @@ impl Service {
         self.handlers.get(operation).map(|handler| handler.support)
     }
 
+    /// Returns whether this service has the given name and implements the operation. The name is the signing name.
+    /// `SIGNING_NAME@VERSION` selects one of several APIs that share it.
+    #[must_use]
+    pub fn implements(&self, name: &str, operation: &str) -> bool {
+        let (name, version) = name.split_once('@').unwrap_or((name, self.schema.version()));
+        (name, version) == (self.schema.signing_name(), self.schema.version())
+            && self.support(operation).is_some()
+    }
+
     /// Returns whether calls of an operation are recorded in the audit trail.
     #[must_use]
     pub fn is_audited(&self, operation: &str) -> bool {

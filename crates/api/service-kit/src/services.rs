@@ -47,9 +47,7 @@ impl Services {
         input: Value,
     ) -> Result<Value, Error> {
         let (name, operation) = action.split_once(':').unwrap_or_default();
-        let implements = |service: &&Service| {
-            service.schema().signing_name() == name && service.support(operation).is_some()
-        };
+        let implements = |service: &&Service| service.implements(name, operation);
         let service = self.0.iter().find(implements).ok_or_else(|| {
             let message = format!("The action '{}' is not supported by this server.", shorten(action));
             Error::new(Code::UnknownOperation, message)

@@ -1,5 +1,6 @@
 //! The errors of reads and transactions.
 
+use barque_model::vpc::NetworkError;
 use barque_operations::{ErrorKind, OperationError};
 use barque_state::Rejection;
 use barque_store::{Key, StoreRejection};
@@ -13,6 +14,9 @@ pub enum StoreError {
     /// of the transaction conflicted with other writes.
     #[error(transparent)]
     Rejected(#[from] StoreRejection),
+    /// A change to a VPC, a subnet, a security group or an interface is not valid.
+    #[error(transparent)]
+    Network(#[from] NetworkError),
     /// The resource whose tags or secret were to be set does not exist.
     #[error("Resource {0} does not exist.")]
     NotFound(Key),
@@ -54,6 +58,7 @@ impl From<StoreError> for OperationError {
         let kind = match error {
             StoreError::Rejected(rejection) => return Rejection::Store(rejection).into(),
             StoreError::Operation(error) => return error,
+            StoreError::Network(_) => ErrorKind::InvalidParameter,
             StoreError::NotFound(_) => ErrorKind::ResourceNotFound,
             StoreError::FeatureLevel { .. } => ErrorKind::UnsupportedFeature,
             StoreError::Undecodable { .. } | StoreError::Undecryptable(_) => ErrorKind::Server,

@@ -5,7 +5,9 @@ use crate::store_error::StoreError;
 use crate::view::View;
 use barque_model::Tag;
 use barque_operations::{ErrorKind, OperationError};
-use barque_store::{Commit, Key, Row, STORE_LEVEL, Selector, Store, StoreRejection, Write};
+use barque_state::Command;
+use barque_state::command::{ChangeNetwork, NetworkChange};
+use barque_store::{Commit, Key, NETWORK_LEVEL, Row, STORE_LEVEL, Selector, Store, StoreRejection, Write};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -25,6 +27,7 @@ pub struct Transaction<'a> {
     /// The store before the first write.
     base: Store,
     writes: Vec<Write>,
+    network_changes: Vec<NetworkChange>,
     /// The highest feature level that a write requires.
     level: u32,
     rng: StdRng,
@@ -50,7 +53,8 @@ impl<'a> Transaction<'a> {
     #[must_use]
     pub fn new(view: View<'a>, seed: [u8; 32]) -> Self {
         let base = view.store.clone();
-        Self { view, base, writes: Vec::new(), level: STORE_LEVEL, rng: StdRng::from_seed(seed) }
+        let (writes, network_changes) = (Vec::new(), Vec::new());
+        Self { view, base, writes, network_changes, level: STORE_LEVEL, rng: StdRng::from_seed(seed) }
     }
 
     /// Creates a resource, or replaces its message and keeps its tags and secret.
@@ -136,6 +140,34 @@ impl<'a> Transaction<'a> {
         Ok(true)
     }
 
+    /// Changes a VPC, a subnet, a security group or an interface, atomically with the other writes.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StoreError::Network`] for an invalid change, and [`StoreError::FeatureLevel`] if some master may
+    /// not understand it.
+    pub fn change_network(&mut self, mut change: NetworkChange) -> Result<(), StoreError> {
+        let (level, now) = (self.view.feature_level, self.view.now());
+        if level < NETWORK_LEVEL {
+            return Err(StoreError::FeatureLevel { kind: "ec2/network", needed: NETWORK_LEVEL, level });
+        }
+        let tables = &mut self.view.network;
+        let outcome = match self.view.operations {
+            Some(operations) => {
+                operations.replica().with_state(|state| tables.apply(&change, Some(state), now))
+            }
+            None => tables.apply(&change, None, now),
+        };
+        // The service may handle the error and continue, which makes the cause a read.
+        outcome.inspect_err(|_| *self.view.has_read_network.get_mut() = true)?;
+        // The service may store the address in a row, so the state machine must not choose another.
+        if let NetworkChange::CreateInterface { id, address, .. } = &mut change {
+            *address = self.view.network.network().interface(*id).map(|interface| interface.address);
+        }
+        self.network_changes.push(change);
+        Ok(())
+    }
+
     /// Generates a version 4 UUID.
     pub fn uuid(&mut self) -> String {
         let bits = self.rng.random::<u128>() & !(0xf << 76 | 0b11 << 62) | 4 << 76 | 0b10 << 62;
@@ -150,11 +182,20 @@ impl<'a> Transaction<'a> {
 
     /// Returns the command to propose, or `None` if the transaction changed nothing.
     #[must_use]
-    pub fn into_commit(self) -> Option<Commit> {
-        let Self { view, base, writes, level, .. } = self;
-        (!writes.is_empty()).then(|| {
-            let conditions = view.reads.into_inner().into_iter().map(|read| base.condition(read)).collect();
-            Commit { level, conditions, writes }
+    pub fn into_command(self) -> Option<Command> {
+        let Self { view, base, writes, network_changes: changes, level, .. } = self;
+        if writes.is_empty() && changes.is_empty() {
+            return None;
+        }
+        // Below `NETWORK_LEVEL`, the version never changes.
+        let is_conditional = view.has_read_network.into_inner() && view.feature_level >= NETWORK_LEVEL;
+        let version = is_conditional.then_some(view.network.network().version);
+        let conditions = view.reads.into_inner().into_iter().map(|read| base.condition(read)).collect();
+        let commit = Commit { level, conditions, writes };
+        Some(if changes.is_empty() && version.is_none() {
+            Command::Commit(commit)
+        } else {
+            Command::ChangeNetwork(ChangeNetwork { changes, version, commit })
         })
     }
 

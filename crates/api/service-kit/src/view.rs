@@ -3,12 +3,13 @@
 use crate::resource::{Resource, Sealed, Stored};
 use crate::store_error::StoreError;
 use barque_identity::Sealer;
-use barque_model::{ContainerInstance, Scope, Timestamp};
+use barque_model::{ContainerInstance, Network, Scope, SecurityGroup, SecurityGroupId, Timestamp};
 use barque_operations::{ErrorKind, OperationError, Operations};
-use barque_state::State;
+use barque_state::{NetworkTables, State};
 use barque_store::{Key, Row, Selector, Store, VersionedRow};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// A consistent snapshot of all resources.
@@ -25,6 +26,9 @@ pub struct View<'a> {
     instances: OnceLock<Vec<Arc<ContainerInstance>>>,
     /// Everything that was read, from which a transaction derives its conditions.
     pub(crate) reads: Mutex<BTreeSet<Selector>>,
+    pub(crate) network: NetworkTables,
+    /// Whether `network` was read, in which case a transaction depends on its version.
+    pub(crate) has_read_network: AtomicBool,
 }
 
 impl std::fmt::Debug for View<'_> {
@@ -40,7 +44,19 @@ impl<'a> View<'a> {
     pub fn new(state: &State, now: Timestamp, scope: &'a Scope, sealer: Option<&'a Sealer>) -> Self {
         let (store, feature_level) = (state.store().clone(), state.feature_level());
         let (now, instances, reads) = (now.max(state.now()), OnceLock::new(), Mutex::default());
-        Self { store, feature_level, now, scope, sealer, operations: None, instances, reads }
+        let (network, has_read_network) = (NetworkTables::of(state), AtomicBool::new(false));
+        Self {
+            store,
+            feature_level,
+            now,
+            scope,
+            sealer,
+            operations: None,
+            instances,
+            reads,
+            network,
+            has_read_network,
+        }
     }
 
     /// Returns the time at which the snapshot was taken.
@@ -66,10 +82,46 @@ impl<'a> View<'a> {
         self.instances.get_or_init(|| self.operations.map(load).unwrap_or_default())
     }
 
+    /// Runs `query` on the current state, which is at least as recent as the snapshot. A transaction does not
+    /// conflict with changes to what it reads. `query` blocks the state machine, so it must be short. A view from
+    /// [`View::new`] returns `None`.
+    pub fn with_state<T>(&self, query: impl FnOnce(&State) -> T) -> Option<T> {
+        self.operations.map(|operations| operations.replica().with_state(query))
+    }
+
+    /// Returns the VPCs with their subnets and the interfaces that belong to no task.
+    #[must_use]
+    pub fn network(&self) -> &Network {
+        self.read_network().network()
+    }
+
+    /// Returns a security group.
+    #[must_use]
+    pub fn security_group(&self, id: SecurityGroupId) -> Option<&Arc<SecurityGroup>> {
+        self.read_network().security_group(id)
+    }
+
+    /// Returns the security groups of all VPCs, sorted by ID.
+    pub fn security_groups(&self) -> impl Iterator<Item = &Arc<SecurityGroup>> {
+        self.read_network().security_groups()
+    }
+
+    fn read_network(&self) -> &NetworkTables {
+        self.has_read_network.store(true, Ordering::Relaxed);
+        &self.network
+    }
+
     /// Returns the `HOST:PORT` of the image registry. A view from [`View::new`] returns an empty string.
     #[must_use]
     pub fn registry_address(&self) -> &'a str {
         self.operations.map_or("", Operations::registry_address)
+    }
+
+    /// Returns the domain in which new load balancers get their DNS names.
+    #[must_use]
+    pub fn load_balancer_domain(&self) -> &'a str {
+        self.operations
+            .map_or(barque_operations::DEFAULT_LOAD_BALANCER_DOMAIN, Operations::load_balancer_domain)
     }
 
     /// Returns a resource by ID.

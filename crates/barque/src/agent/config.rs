@@ -8,8 +8,8 @@ use super::timeouts::TimeoutTable;
 use crate::config::FileError;
 use crate::logging::Level;
 use barque_agent::{
-    AgentConfig, AwsLogs, Gpu, OperatorPolicy, RequestRate, RoleCredentials, Secrets, StateLocation,
-    TaskPolicy, find_gpus,
+    AgentConfig, AwsLogs, Gpu, IngressAddress, OperatorPolicy, RequestRate, RoleCredentials, Secrets,
+    StateLocation, TaskPolicy, find_gpus,
 };
 use barque_image::{Proxies, PullOptions};
 use barque_model::container_definition::PortRange;
@@ -19,6 +19,7 @@ use barque_runtime_docker::DockerConfig;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 /// Runtime directory for task networks and mounts. Tasks must not mount it, because changing its contents
@@ -86,6 +87,16 @@ pub(crate) struct AgentFile {
     /// masters. `awsvpc` tasks communicate through UDP port 4789 of this address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Ipv4Addr>,
+    /// IP address at which this host accepts clients of load balancers, or `auto` for `address`. If it is
+    /// empty, the host runs no load balancer nodes.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) ingress_address: String,
+    /// Listen address of the DNS server to which the load balancers' domain is delegated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ingress_dns_addr: Option<SocketAddr>,
+    /// Number of threads of the proxy for load balancers and Service Connect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ingress_threads: Option<NonZeroUsize>,
     /// Whether `awsvpc` tasks are blocked from the cloud's instance metadata service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) block_instance_metadata: bool,
@@ -362,8 +373,8 @@ impl AgentFile {
         // Docker runtime is used.
         let socket = self.docker_config().ok().map(|engine| engine.socket);
         config.tasks.denied_paths.extend(socket);
-        config.address = self.address;
-        config.introspection = self.introspection()?;
+        (config.address, config.ingress_address) = (self.address, self.ingress_address()?);
+        (config.ingress_dns, config.introspection) = (self.ingress_dns_addr, self.introspection()?);
         config.metadata_files = self.metadata_files;
         if let Some([steady, burst]) = self.metadata_rate {
             if steady == 0 || burst == 0 {
@@ -407,6 +418,21 @@ impl AgentFile {
             config.attributes.push(attribute);
         }
         Ok(config)
+    }
+
+    fn ingress_address(&self) -> Result<Option<IngressAddress>, ConfigError> {
+        match (self.ingress_address.as_str(), self.ingress_address.parse::<Ipv4Addr>()) {
+            ("", _) => Ok(None),
+            ("auto", _) => Ok(Some(IngressAddress::Automatic)),
+            (_, Ok(address)) if !address.is_unspecified() && !address.is_multicast() => {
+                Ok(Some(IngressAddress::Fixed(address)))
+            }
+            (text, _) => Err(ConfigError::Value {
+                key: "ingress_address",
+                text: text.to_owned(),
+                expected: "an IPv4 address of this host, \"auto\" or \"\"",
+            }),
+        }
     }
 
     /// Returns the listen address of the introspection API. If several agents on a host use the default

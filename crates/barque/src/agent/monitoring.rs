@@ -1,13 +1,14 @@
 //! An agent's unauthenticated monitoring endpoints, on a listener that other hosts can reach.
 
 use super::{AgentFile, identity};
-use crate::metrics::{self, add_certificates, process};
+use crate::metrics::{self, add_certificates, process, proxy};
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::{MethodRouter, get};
 use barque_agent::AgentConfig;
 use barque_gateway::serve_router;
 use barque_identity::Credentials;
+use barque_proxy_api::ProxyLink;
 use barque_telemetry::metrics::{Catalog, install_agent};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -30,11 +31,11 @@ pub(super) fn router(config: &AgentFile, agent: &AgentConfig) -> Router {
     Router::new()
         .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(readyz))
-        .route("/metrics", start_metrics(config))
+        .route("/metrics", start_metrics(config, agent.proxy.clone().unwrap_or_default()))
 }
 
 /// Starts recording metrics, and returns the handler of `/metrics`.
-fn start_metrics(config: &AgentFile) -> MethodRouter {
+fn start_metrics(config: &AgentFile, link: ProxyLink) -> MethodRouter {
     let (identity, data_dir) = (identity::file(config), config.data_dir.clone());
     metrics::route(install_agent(), move || {
         let mut catalog = Catalog::default();
@@ -42,6 +43,7 @@ fn start_metrics(config: &AgentFile) -> MethodRouter {
             std::fs::read_to_string(&identity).ok().and_then(|pem| Credentials::from_pem(&pem).ok());
         add_certificates(&mut catalog, &[("agent", credentials.as_ref().map(Credentials::expires_at))]);
         process::add(&mut catalog, "agent", &data_dir);
+        proxy::add(&mut catalog, &link.status.borrow());
         catalog
     })
 }

@@ -5,12 +5,13 @@ use crate::error::Error;
 use barque_runtime::TaskKey;
 use std::collections::BTreeSet;
 
-/// Stops the containers and removes their sandboxes. Images stay. Returns the number of tasks.
+/// Stops the proxy and the containers, and removes their sandboxes. Images stay. Returns the number of tasks.
 ///
 /// # Errors
 ///
 /// Returns an error if the runtime cannot be opened or fails to remove a task.
 pub(crate) async fn remove_tasks(config: &AgentFile) -> Result<usize, Error> {
+    crate::proxy::stop(config).await;
     let (runtime, _) = driver(config).await?;
     let mut tasks: BTreeSet<TaskKey> =
         runtime.list().await?.into_iter().map(|container| container.id.task).collect();

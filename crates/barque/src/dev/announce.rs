@@ -42,22 +42,19 @@ pub(super) fn ready(layout: &Layout) {
     println!("\nCtrl-C stops everything, including containers. Run the same command again to resume.");
 }
 
-/// Prints the demo service's addresses, or why it failed. A failed demo does not affect the rest of the
+/// Prints the demo service's URL, or why it failed. A failed demo does not affect the rest of the
 /// installation.
 pub(super) fn demo(demo: &Result<Demo, Error>) {
     let demo = match demo {
         Ok(demo) => demo,
         Err(error) => return println!("\nFailed to deploy the demo: {error}"),
     };
-    if demo.is_simulated {
-        return println!(
-            "\nThe demo service `{}` uses simulated containers, so it does not serve requests.",
-            demo.service
-        );
-    }
-    println!("\nThe demo service `{}` is running:", demo.service);
-    for address in &demo.addresses {
-        println!("  curl {address}");
+    let service = demo.service;
+    match &demo.url {
+        Some(url) => println!("\nThe demo service `{service}` is running:\n  curl {url}"),
+        None => println!(
+            "\nThe demo service `{service}` uses simulated containers, so it does not serve requests."
+        ),
     }
 }
 

@@ -1,5 +1,5 @@
-//! `--demo`: deploys a web service of three tasks from an image built from this binary. Nothing is
-//! downloaded.
+//! `--demo`: deploys a web service of three tasks from an image built from this binary, behind a load
+//! balancer. Nothing is downloaded.
 
 use super::layout::Layout;
 use super::options::RuntimeName;
@@ -8,12 +8,13 @@ use crate::error::Error;
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{
-    CreateServiceRequest, GetServiceRequest, ListInstancesRequest, ListTasksRequest, LoadImageRequest,
+    CreateServiceRequest, GetServiceRequest, ListInstancesRequest, LoadImageRequest,
     RegisterTaskDefinitionRequest, UpdateServiceRequest,
 };
-use barque_proto::types::v1::{ContainerDefinition, PortMapping, TaskDefinitionSpec};
+use barque_proto::types::v1::{
+    ContainerDefinition, LoadBalancers, PortMapping, RoutingChange, TaskDefinitionSpec,
+};
 use bytes::Bytes;
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -21,7 +22,9 @@ use tonic::transport::Channel;
 /// Name of the service and of its task definition family.
 const SERVICE: &str = "demo";
 /// Container port of the web server.
-const PORT: u32 = 8080;
+const PORT: u16 = 8080;
+/// Offset of the load balancer's port from `--ports-from`, which makes it 7080 by default.
+const LISTENER_PORT_OFFSET: u16 = 70;
 /// Desired task count, one per zone.
 const DESIRED_COUNT: u32 = 3;
 /// Chunk size for uploading the image.
@@ -34,13 +37,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct Demo {
     pub(super) service: &'static str,
-    pub(super) addresses: Vec<String>,
-    pub(super) is_simulated: bool,
+    /// The URL of the load balancer. Simulated containers have none, because they do not serve requests.
+    pub(super) url: Option<String>,
 }
 
 /// Loads the image, registers the task definition, creates or updates the service and waits until its tasks
 /// are running.
-pub(super) async fn deploy(layout: &Layout) -> Result<Demo, Error> {
+pub(super) async fn deploy(layout: &Layout, ports_from: u16) -> Result<Demo, Error> {
     let channel = ready::channels(layout, TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
     if layout.runtime != RuntimeName::Sim {
         load_image(channel.clone()).await?;
@@ -50,11 +53,26 @@ pub(super) async fn deploy(layout: &Layout) -> Result<Demo, Error> {
         .register_task_definition(definition)
         .await
         .map_err(status_error)?;
-    create_or_update(channel.clone()).await?;
-    let addresses = tokio::time::timeout(TIMEOUT, wait_until_running(channel))
+    let mut request = CreateServiceRequest {
+        cluster: "default".into(),
+        name: SERVICE.into(),
+        task_definition: SERVICE.into(),
+        desired_count: DESIRED_COUNT,
+        ..CreateServiceRequest::default()
+    };
+    let url = if layout.runtime == RuntimeName::Sim {
+        None
+    } else {
+        Some(
+            barque_cli::publish(channel.clone(), &mut request, (ports_from + LISTENER_PORT_OFFSET, PORT))
+                .await?,
+        )
+    };
+    create_or_update(channel.clone(), request).await?;
+    tokio::time::timeout(TIMEOUT, wait_until_running(channel))
         .await
         .map_err(|_| "the demo tasks did not start: run `barque service show demo` for details")??;
-    Ok(Demo { service: SERVICE, addresses, is_simulated: layout.runtime == RuntimeName::Sim })
+    Ok(Demo { service: SERVICE, url })
 }
 
 fn definition() -> TaskDefinitionSpec {
@@ -68,7 +86,7 @@ fn definition() -> TaskDefinitionSpec {
             cpu_units: 64,
             essential: true,
             port_mappings: vec![PortMapping {
-                container_port: PORT,
+                container_port: PORT.into(),
                 host_port: 0,
                 protocol: "tcp".into(),
                 ..PortMapping::default()
@@ -80,7 +98,7 @@ fn definition() -> TaskDefinitionSpec {
 }
 
 async fn load_image(channel: Channel) -> Result<(), Error> {
-    let archive = tokio::task::spawn_blocking(|| demo_image::archive(PORT)).await??;
+    let archive = tokio::task::spawn_blocking(|| demo_image::archive(PORT.into())).await??;
     let archive = Bytes::from(archive);
     let mut client = InstancesClient::new(channel);
     let listed =
@@ -101,7 +119,7 @@ async fn load_image(channel: Channel) -> Result<(), Error> {
     Ok(())
 }
 
-async fn create_or_update(channel: Channel) -> Result<(), Error> {
+async fn create_or_update(channel: Channel, create: CreateServiceRequest) -> Result<(), Error> {
     let mut client = ServicesClient::new(channel);
     let request = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
     let exists = match client.get_service(request).await {
@@ -111,29 +129,25 @@ async fn create_or_update(channel: Channel) -> Result<(), Error> {
         Err(_) => false,
     };
     if exists {
+        let load_balancers = create.routing.map(|routing| LoadBalancers { items: routing.load_balancers });
         let update = UpdateServiceRequest {
             service: SERVICE.into(),
             task_definition: Some(SERVICE.into()),
             desired_count: Some(DESIRED_COUNT),
+            routing: Some(RoutingChange { load_balancers, ..RoutingChange::default() }),
+            settings: create.settings,
             ..UpdateServiceRequest::default()
         };
         client.update_service(update).await.map_err(status_error)?;
     } else {
-        let create = CreateServiceRequest {
-            name: SERVICE.into(),
-            task_definition: SERVICE.into(),
-            desired_count: DESIRED_COUNT,
-            ..CreateServiceRequest::default()
-        };
         client.create_service(create).await.map_err(status_error)?;
     }
     Ok(())
 }
 
-/// Waits until all tasks of the latest deployment are running and returns their URLs.
-async fn wait_until_running(channel: Channel) -> Result<Vec<String>, Error> {
-    let mut services = ServicesClient::new(channel.clone());
-    let mut tasks = TasksClient::new(channel);
+/// Waits until all tasks of the latest deployment are running.
+async fn wait_until_running(channel: Channel) -> Result<(), Error> {
+    let mut services = ServicesClient::new(channel);
     loop {
         let request = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
         let view = services
@@ -146,13 +160,7 @@ async fn wait_until_running(channel: Channel) -> Result<Vec<String>, Error> {
         let settled =
             view.running_count == DESIRED_COUNT && view.service.is_some_and(|s| s.deployments.len() == 1);
         if settled {
-            let request = ListTasksRequest { service: SERVICE.into(), ..ListTasksRequest::default() };
-            let listed = tasks.list_tasks(request).await.map_err(status_error)?.into_inner();
-            let bindings =
-                listed.tasks.into_iter().filter_map(|view| view.task).flat_map(|task| task.containers);
-            let ports =
-                bindings.flat_map(|container| container.network_bindings).map(|binding| binding.host_port);
-            return Ok(ports.map(|port| format!("http://127.0.0.1:{port}/")).collect());
+            return Ok(());
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

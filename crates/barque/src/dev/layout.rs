@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -67,6 +67,7 @@ pub(super) struct Master {
 pub(super) struct Agent {
     pub(super) name: String,
     pub(super) zone: String,
+    pub(super) ingress_address: String,
     pub(super) introspection_addr: String,
     pub(super) monitoring_addr: String,
     pub(super) data_dir: PathBuf,
@@ -158,7 +159,9 @@ impl Layout {
         let machines =
             MachinesConfig::Process { agent: template.clone(), dir: groups.clone(), zones: self.zones() };
         self.write_masters(options, &initial_masters, &machines)?;
-        self.write_agents(options, (&template, &agent(options, &groups, 0)))
+        // These agents come and go, and could not share an ingress address.
+        let launched = Agent { ingress_address: String::new(), ..agent(options, &groups, 0) };
+        self.write_agents(options, (&template, &launched))
     }
 
     fn write_masters(
@@ -176,6 +179,8 @@ impl Layout {
                 control_addr: master_config.control_addr,
                 aws_addr: master_config.aws_addr,
                 registry_address: None,
+                // Browsers and curl resolve every name below `localhost` to the first agent's ingress address.
+                load_balancer_domain: Some("localhost".into()),
                 listen: self.listen,
                 data_dir: master.data_dir.clone(),
                 authority: self.tls.as_ref().map(|tls| tls.authority.clone()),
@@ -248,6 +253,7 @@ impl Layout {
             // The agents and the capacity providers' machines share this configuration, so a task that no
             // machine could run is rejected before one is launched.
             attributes: BTreeMap::from([(attribute::MACHINE_TEMPLATE.to_owned(), String::new())]),
+            ingress_address: agent.ingress_address.clone(),
             introspection_addr: agent.introspection_addr.clone(),
             monitoring_addr: Some(agent.monitoring_addr.clone()),
             // Each agent offers all cores and an equal share of the memory.
@@ -328,6 +334,8 @@ fn agent(options: &DevOptions, data_dir: &Path, number: u16) -> Agent {
     let port = options.ports_from + 3 * PORTS_PER_KIND + number;
     Agent {
         zone: zone(&options.region, number),
+        // The first agent has 127.0.0.1, to which the names of load balancers below `localhost` resolve.
+        ingress_address: Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + u32::from(number)).to_string(),
         introspection_addr: format!("127.0.0.1:{port}"),
         // A second loopback address keeps the installation within its range of ports.
         monitoring_addr: format!("127.0.0.2:{port}"),

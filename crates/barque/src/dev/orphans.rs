@@ -1,4 +1,4 @@
-//! Stops masters and agents orphaned by an earlier `barque dev` that was killed.
+//! Stops masters, agents and proxies orphaned by an earlier `barque dev` that was killed.
 
 use crate::error::Error;
 use nix::sys::signal::{Signal, kill};
@@ -48,8 +48,7 @@ pub(super) async fn stop(data_dir: &Path) -> Result<(), Error> {
     }
 }
 
-/// Finds masters and agents whose configuration is in `data_dir`. Zombies have an empty command line and do
-/// not match.
+/// Finds the masters, agents and proxies of `data_dir`. Zombies have an empty command line and do not match.
 fn find(data_dir: &Path) -> Vec<Pid> {
     let processes = procfs::process::all_processes().into_iter().flatten().flatten();
     let ours =
@@ -57,10 +56,10 @@ fn find(data_dir: &Path) -> Vec<Pid> {
     ours.map(|process| Pid::from_raw(process.pid)).collect()
 }
 
-/// Returns whether `line` is the command line of a master or agent in `data_dir`.
+/// Returns whether `line` is the command line of a master, agent or proxy in `data_dir`.
 fn belongs_to_data_dir(arguments: &[String], data_dir: &Path) -> bool {
     let mut args = arguments.iter().skip(1);
-    let is_role = args.next().is_some_and(|role| role == "server" || role == "agent");
+    let is_role = args.next().is_some_and(|role| ["server", "agent", "proxy"].contains(&role.as_str()));
     is_role && args.any(|arg| Path::new(arg).starts_with(data_dir))
 }
 
@@ -76,6 +75,7 @@ mod tests {
         };
         assert!(is_ours("/bin/barque\0server\0--config\0/data/masters/master-1.toml\0", dir));
         assert!(is_ours("barque\0agent\0--config\0/data/agents/agent-1.toml\0--stop-with-stdin\0", dir));
+        assert!(is_ours("barque\0proxy\0--socket\0/data/agents/agent-1/proxy/0-b.sock\0", dir));
         assert!(!is_ours("barque\0agent\0--config\0/data2/agents/agent-1.toml\0", dir));
         assert!(!is_ours("barque\0dev\0--data-dir\0/data\0", dir));
         assert!(!is_ours("barque\0oci-shim\0--task-dir\0/data/agents/agent-1/oci/tasks/t\0", dir));

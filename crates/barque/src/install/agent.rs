@@ -75,6 +75,7 @@ impl AgentPlan {
         options.apply(&mut table, Stored::installed(Service::Master)?.as_ref())?;
         table.entry("cluster").or_insert("default".into());
         table.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.into())));
+        table.entry("ingress_address").or_insert("auto".into());
         // The task network uses only IPv4.
         let address = options.address.filter(IpAddr::is_ipv4);
         table.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));

@@ -30,6 +30,7 @@ fn sections() -> [(&'static str, Vec<Description>); 3] {
     MasterMetrics::register(&mut master);
     Sample::default().add_to(&mut master);
     AgentMetrics::register(&mut agent);
+    super::proxy::add(&mut agent, &barque_proxy_api::ProxyStatus::default());
     add_certificates(&mut both, &[]);
     process::add(&mut both, "master", Path::new("/"));
     [("Masters", master), ("Agents", agent), ("Masters and agents", both)].map(|(title, catalog)| {

@@ -9,7 +9,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
         "Set up hosts",
         &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"],
     ),
-    ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "image", "secret", "alarm"]),
+    ("Run workloads", &["run", "service", "task", "taskdef", "taskset", "lb", "image", "secret", "alarm"]),
     (
         "Inspect and debug",
         &[

@@ -37,6 +37,10 @@ pub(crate) struct ServerConfig {
     /// AWS port of any master. If unset, it is the `aws_addr` of the first entry of `masters`, or else this master's.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "registry_host")]
     pub(crate) registry_address: Option<String>,
+    /// The domain in which new load balancers get their DNS names, identical on all masters. If unset, it is
+    /// `barque.internal`.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "domain")]
+    pub(crate) load_balancer_domain: Option<String>,
     /// Local address to bind the three ports to, if it differs from the advertised one, as behind NAT or a
     /// proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -244,6 +248,11 @@ impl ServerConfig {
         self.registry_address.as_ref().unwrap_or(default).clone()
     }
 
+    /// Returns the domain of load balancers' DNS names.
+    pub(crate) fn load_balancer_domain(&self) -> &str {
+        self.load_balancer_domain.as_deref().unwrap_or(barque_operations::DEFAULT_LOAD_BALANCER_DOMAIN)
+    }
+
     /// Returns this master's name and addresses.
     pub(crate) fn master(&self) -> MasterConfig {
         MasterConfig {
@@ -313,6 +322,21 @@ fn registry_host<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Op
         return Err(serde::de::Error::custom("expected HOST:PORT, or a host name with a dot"));
     }
     Ok(Some(address))
+}
+
+/// Accepts a DNS name that leaves room for the name of a load balancer.
+fn domain<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    };
+    if name.len() > 190 || !name.split('.').all(is_label) {
+        return Err(serde::de::Error::custom(
+            "expected a domain name without a final dot, such as example.com",
+        ));
+    }
+    Ok(Some(name))
 }
 
 fn default_region() -> String {

@@ -3,8 +3,10 @@
 use super::ServerConfig;
 use super::machines::MachinesConfig;
 use crate::error::Error;
-use barque_controller::{Autopilot, Controller, FleetConfig, Fleets};
+use barque_controller::{Autopilot, Controller, FleetConfig, Fleets, ManualAlarms};
 use barque_replica::Replica;
+use barque_traffic::Traffic;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The control loops for services, machines and Raft membership.
@@ -15,13 +17,19 @@ pub(super) struct LeaderTasks {
 }
 
 impl LeaderTasks {
-    pub(super) fn start(config: &ServerConfig, replica: &Replica) -> Result<Self, Error> {
+    pub(super) fn start(config: &ServerConfig, replica: &Replica, traffic: &Traffic) -> Result<Self, Error> {
         let fleets = FleetConfig {
             machines: config.machines.as_ref().map(MachinesConfig::driver).transpose()?,
             deregister_after: config.deregister_after_s.map(Duration::from_secs),
         };
+        let traffic = Arc::new(traffic.clone());
         Ok(Self {
-            controller: Controller::start(replica.clone(), config.retention()),
+            controller: Controller::start_with(
+                replica.clone(),
+                config.retention(),
+                traffic,
+                Arc::new(ManualAlarms),
+            ),
             fleets: Fleets::start(replica.clone(), fleets),
             autopilot: Autopilot::start(replica.clone(), config.replace_masters_after()),
         })

@@ -12,6 +12,7 @@ mod master;
 mod network;
 mod policy;
 mod revocation;
+mod routing;
 mod security_group;
 mod service;
 mod store;
@@ -70,7 +71,10 @@ impl ToProto<Replicated> for Command {
             Self::ChangeTags(command) => Wire::ChangeTags(command.to_proto()),
             Self::SetAccountSetting(command) => Wire::SetAccountSetting(command.to_proto()),
             Self::ProtectTasks(command) => Wire::ProtectTasks(command.to_proto()),
+            Self::ReleaseDrain(command) => Wire::ReleaseDrain(command.to_proto()),
+            Self::SetTargetHealth(command) => Wire::SetTargetHealth(command.to_proto()),
             Self::SetNetworkRange(command) => Wire::SetNetworkRange(command.to_proto()),
+            Self::ChangeNetwork(command) => Wire::ChangeNetwork(command.to_proto()),
             Self::CreateSecurityGroup(command) => Wire::CreateSecurityGroup(command.to_proto()),
             Self::ChangeSecurityGroupRules(command) => Wire::ChangeSecurityGroupRules(command.to_proto()),
             Self::DeleteSecurityGroup(command) => Wire::DeleteSecurityGroup(command.to_proto()),
@@ -99,72 +103,67 @@ impl FromProto<Replicated> for Command {
     fn from_proto(proto: log::entry::Command) -> Result<Self, DecodeError> {
         use log::entry::Command as Wire;
         Ok(match proto {
-            Wire::CreateCluster(proto) => Self::CreateCluster(FromProto::from_proto(proto)?),
-            Wire::DeleteCluster(proto) => Self::DeleteCluster(FromProto::from_proto(proto)?),
-            Wire::RegisterTaskDefinition(proto) => {
-                Self::RegisterTaskDefinition(FromProto::from_proto(proto)?)
-            }
-            Wire::DeregisterTaskDefinition(proto) => {
-                Self::DeregisterTaskDefinition(FromProto::from_proto(proto)?)
-            }
-            Wire::DeleteTaskDefinition(proto) => Self::DeleteTaskDefinition(FromProto::from_proto(proto)?),
-            Wire::PurgeTaskDefinitions(proto) => Self::PurgeTaskDefinitions(FromProto::from_proto(proto)?),
-            Wire::RegisterInstance(proto) => Self::RegisterInstance(FromProto::from_proto(proto)?),
-            Wire::SetInstanceStatus(proto) => Self::SetInstanceStatus(FromProto::from_proto(proto)?),
-            Wire::SetInstancesConnected(proto) => Self::SetInstancesConnected(FromProto::from_proto(proto)?),
-            Wire::DeregisterInstance(proto) => Self::DeregisterInstance(FromProto::from_proto(proto)?),
-            Wire::StartTasks(proto) => Self::StartTasks(FromProto::from_proto(proto)?),
-            Wire::CompleteCall(proto) => Self::CompleteCall(FromProto::from_proto(proto)?),
-            Wire::PlaceTasks(proto) => Self::PlaceTasks(FromProto::from_proto(proto)?),
-            Wire::UpdateCluster(proto) => Self::UpdateCluster(FromProto::from_proto(proto)?),
-            Wire::CreateCapacityProvider(proto) => {
-                Self::CreateCapacityProvider(FromProto::from_proto(proto)?)
-            }
-            Wire::UpdateCapacityProvider(proto) => {
-                Self::UpdateCapacityProvider(FromProto::from_proto(proto)?)
-            }
-            Wire::DeleteCapacityProvider(proto) => {
-                Self::DeleteCapacityProvider(FromProto::from_proto(proto)?)
-            }
-            Wire::ScaleFleet(proto) => Self::ScaleFleet(FromProto::from_proto(proto)?),
-            Wire::PutAttributes(proto) => Self::PutAttributes(FromProto::from_proto(proto)?),
-            Wire::DeleteAttributes(proto) => Self::DeleteAttributes(FromProto::from_proto(proto)?),
-            Wire::StopTasks(proto) => Self::StopTasks(FromProto::from_proto(proto)?),
-            Wire::ReportTasks(proto) => Self::ReportTasks(FromProto::from_proto(proto)?),
-            Wire::PurgeStoppedTasks(proto) => Self::PurgeStoppedTasks(FromProto::from_proto(proto)?),
-            Wire::CreateService(proto) => Self::CreateService(FromProto::from_proto(proto)?),
-            Wire::UpdateService(proto) => Self::UpdateService(FromProto::from_proto(proto)?),
-            Wire::DeleteService(proto) => Self::DeleteService(FromProto::from_proto(proto)?),
-            Wire::AdvanceDeployment(proto) => Self::AdvanceDeployment(FromProto::from_proto(proto)?),
-            Wire::CloseService(proto) => Self::CloseService(FromProto::from_proto(proto)?),
-            Wire::RecordServiceEvents(proto) => Self::RecordServiceEvents(FromProto::from_proto(proto)?),
-            Wire::CreateTaskSet(proto) => Self::CreateTaskSet(FromProto::from_proto(proto)?),
-            Wire::ScaleTaskSet(proto) => Self::ScaleTaskSet(FromProto::from_proto(proto)?),
-            Wire::PromoteTaskSet(proto) => Self::PromoteTaskSet(FromProto::from_proto(proto)?),
-            Wire::DeleteTaskSet(proto) => Self::DeleteTaskSet(FromProto::from_proto(proto)?),
-            Wire::SetAlarmState(proto) => Self::SetAlarmState(FromProto::from_proto(proto)?),
-            Wire::ChangeTags(proto) => Self::ChangeTags(FromProto::from_proto(proto)?),
-            Wire::SetAccountSetting(proto) => Self::SetAccountSetting(FromProto::from_proto(proto)?),
-            Wire::ProtectTasks(proto) => Self::ProtectTasks(FromProto::from_proto(proto)?),
-            Wire::SetNetworkRange(proto) => Self::SetNetworkRange(FromProto::from_proto(proto)?),
-            Wire::CreateSecurityGroup(proto) => Self::CreateSecurityGroup(FromProto::from_proto(proto)?),
-            Wire::ChangeSecurityGroupRules(proto) => {
-                Self::ChangeSecurityGroupRules(FromProto::from_proto(proto)?)
-            }
-            Wire::DeleteSecurityGroup(proto) => Self::DeleteSecurityGroup(FromProto::from_proto(proto)?),
-            Wire::CreateUser(proto) => Self::CreateUser(FromProto::from_proto(proto)?),
-            Wire::DeleteUser(proto) => Self::DeleteUser(FromProto::from_proto(proto)?),
-            Wire::ChangeUserPolicies(proto) => Self::ChangeUserPolicies(FromProto::from_proto(proto)?),
-            Wire::CreateAccessKey(proto) => Self::CreateAccessKey(FromProto::from_proto(proto)?),
-            Wire::SetAccessKeyStatus(proto) => Self::SetAccessKeyStatus(FromProto::from_proto(proto)?),
-            Wire::DeleteAccessKey(proto) => Self::DeleteAccessKey(FromProto::from_proto(proto)?),
-            Wire::PutPolicy(proto) => Self::PutPolicy(FromProto::from_proto(proto)?),
-            Wire::DeletePolicy(proto) => Self::DeletePolicy(FromProto::from_proto(proto)?),
-            Wire::RevokeIdentity(proto) => Self::RevokeIdentity(FromProto::from_proto(proto)?),
-            Wire::RecordCalls(proto) => Self::RecordCalls(FromProto::from_proto(proto)?),
-            Wire::RecordMasterEvent(proto) => Self::RecordMasterEvent(FromProto::from_proto(proto)?),
-            Wire::Commit(proto) => Self::Commit(FromProto::from_proto(proto)?),
+            Wire::CreateCluster(proto) => Self::CreateCluster(decode(proto)?),
+            Wire::DeleteCluster(proto) => Self::DeleteCluster(decode(proto)?),
+            Wire::RegisterTaskDefinition(proto) => Self::RegisterTaskDefinition(decode(proto)?),
+            Wire::DeregisterTaskDefinition(proto) => Self::DeregisterTaskDefinition(decode(proto)?),
+            Wire::DeleteTaskDefinition(proto) => Self::DeleteTaskDefinition(decode(proto)?),
+            Wire::PurgeTaskDefinitions(proto) => Self::PurgeTaskDefinitions(decode(proto)?),
+            Wire::RegisterInstance(proto) => Self::RegisterInstance(decode(proto)?),
+            Wire::SetInstanceStatus(proto) => Self::SetInstanceStatus(decode(proto)?),
+            Wire::SetInstancesConnected(proto) => Self::SetInstancesConnected(decode(proto)?),
+            Wire::DeregisterInstance(proto) => Self::DeregisterInstance(decode(proto)?),
+            Wire::StartTasks(proto) => Self::StartTasks(decode(proto)?),
+            Wire::CompleteCall(proto) => Self::CompleteCall(decode(proto)?),
+            Wire::PlaceTasks(proto) => Self::PlaceTasks(decode(proto)?),
+            Wire::UpdateCluster(proto) => Self::UpdateCluster(decode(proto)?),
+            Wire::CreateCapacityProvider(proto) => Self::CreateCapacityProvider(decode(proto)?),
+            Wire::UpdateCapacityProvider(proto) => Self::UpdateCapacityProvider(decode(proto)?),
+            Wire::DeleteCapacityProvider(proto) => Self::DeleteCapacityProvider(decode(proto)?),
+            Wire::ScaleFleet(proto) => Self::ScaleFleet(decode(proto)?),
+            Wire::PutAttributes(proto) => Self::PutAttributes(decode(proto)?),
+            Wire::DeleteAttributes(proto) => Self::DeleteAttributes(decode(proto)?),
+            Wire::StopTasks(proto) => Self::StopTasks(decode(proto)?),
+            Wire::ReportTasks(proto) => Self::ReportTasks(decode(proto)?),
+            Wire::PurgeStoppedTasks(proto) => Self::PurgeStoppedTasks(decode(proto)?),
+            Wire::CreateService(proto) => Self::CreateService(decode(proto)?),
+            Wire::UpdateService(proto) => Self::UpdateService(decode(proto)?),
+            Wire::DeleteService(proto) => Self::DeleteService(decode(proto)?),
+            Wire::AdvanceDeployment(proto) => Self::AdvanceDeployment(decode(proto)?),
+            Wire::CloseService(proto) => Self::CloseService(decode(proto)?),
+            Wire::RecordServiceEvents(proto) => Self::RecordServiceEvents(decode(proto)?),
+            Wire::CreateTaskSet(proto) => Self::CreateTaskSet(decode(proto)?),
+            Wire::ScaleTaskSet(proto) => Self::ScaleTaskSet(decode(proto)?),
+            Wire::PromoteTaskSet(proto) => Self::PromoteTaskSet(decode(proto)?),
+            Wire::DeleteTaskSet(proto) => Self::DeleteTaskSet(decode(proto)?),
+            Wire::SetAlarmState(proto) => Self::SetAlarmState(decode(proto)?),
+            Wire::ChangeTags(proto) => Self::ChangeTags(decode(proto)?),
+            Wire::SetAccountSetting(proto) => Self::SetAccountSetting(decode(proto)?),
+            Wire::ProtectTasks(proto) => Self::ProtectTasks(decode(proto)?),
+            Wire::ReleaseDrain(proto) => Self::ReleaseDrain(decode(proto)?),
+            Wire::SetTargetHealth(proto) => Self::SetTargetHealth(decode(proto)?),
+            Wire::SetNetworkRange(proto) => Self::SetNetworkRange(decode(proto)?),
+            Wire::ChangeNetwork(proto) => Self::ChangeNetwork(decode(proto)?),
+            Wire::CreateSecurityGroup(proto) => Self::CreateSecurityGroup(decode(proto)?),
+            Wire::ChangeSecurityGroupRules(proto) => Self::ChangeSecurityGroupRules(decode(proto)?),
+            Wire::DeleteSecurityGroup(proto) => Self::DeleteSecurityGroup(decode(proto)?),
+            Wire::CreateUser(proto) => Self::CreateUser(decode(proto)?),
+            Wire::DeleteUser(proto) => Self::DeleteUser(decode(proto)?),
+            Wire::ChangeUserPolicies(proto) => Self::ChangeUserPolicies(decode(proto)?),
+            Wire::CreateAccessKey(proto) => Self::CreateAccessKey(decode(proto)?),
+            Wire::SetAccessKeyStatus(proto) => Self::SetAccessKeyStatus(decode(proto)?),
+            Wire::DeleteAccessKey(proto) => Self::DeleteAccessKey(decode(proto)?),
+            Wire::PutPolicy(proto) => Self::PutPolicy(decode(proto)?),
+            Wire::DeletePolicy(proto) => Self::DeletePolicy(decode(proto)?),
+            Wire::RevokeIdentity(proto) => Self::RevokeIdentity(decode(proto)?),
+            Wire::RecordCalls(proto) => Self::RecordCalls(decode(proto)?),
+            Wire::RecordMasterEvent(proto) => Self::RecordMasterEvent(decode(proto)?),
+            Wire::Commit(proto) => Self::Commit(decode(proto)?),
             Wire::RaiseFeatureLevel(proto) => Self::RaiseFeatureLevel(proto.level),
         })
     }
+}
+
+fn decode<T: FromProto<Replicated>>(proto: T::Proto) -> Result<T, DecodeError> {
+    T::from_proto(proto)
 }

@@ -25,12 +25,12 @@ use std::ops::RangeInclusive;
 use barque_model::{TaggedResource, Verbatim};
 use barque_model_codec::Release;
 use barque_state::command::{AdvanceDeployment, ChangeTags, DeploymentStep};
-use barque_state::store::STORE_LEVEL;
+use barque_state::store::{NETWORK_LEVEL, STORE_LEVEL};
 use barque_state::{Command, SCHEDULING_LEVEL};
 use thiserror::Error;
 
 /// The feature levels that this release supports.
-pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=6;
+pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=7;
 
 /// Returns whether this release supports `level`. A new state has level 0, which is treated as 1.
 #[must_use]
@@ -41,14 +41,25 @@ pub fn supports(level: u32) -> bool {
 /// Returns the lowest feature level at which `command` may be proposed.
 #[must_use]
 pub fn level_of(command: &Command) -> u32 {
-    if has_verbatim(command) {
-        return VERBATIM;
+    if has_routing(command) {
+        return NETWORK_LEVEL;
     }
+    if has_verbatim(command) { VERBATIM } else { command_level(command) }
+}
+
+/// Returns the level of a command that has neither routing nor verbatim members.
+fn command_level(command: &Command) -> u32 {
     match command {
         Command::AdvanceDeployment(AdvanceDeployment { step: DeploymentStep::Unplaced { .. }, .. }) => {
             SCHEDULING_LEVEL
         }
         Command::ChangeTags(ChangeTags { resource: TaggedResource::TaskSet(..), .. }) => TASK_SET_TAGS,
+        Command::ChangeNetwork(change) => change.commit.level.max(NETWORK_LEVEL),
+        Command::ChangeSecurityGroupRules(change)
+            if change.allowed.iter().chain(&change.revoked).any(|rule| rule.is_extended()) =>
+        {
+            NETWORK_LEVEL
+        }
         Command::CreateCluster(_)
         | Command::DeleteCluster(_)
         | Command::RegisterTaskDefinition(_)
@@ -102,6 +113,7 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::RecordCalls(_)
         | Command::RaiseFeatureLevel(_) => 1,
         Command::RecordMasterEvent(_) => 2,
+        Command::ReleaseDrain(_) | Command::SetTargetHealth(_) => NETWORK_LEVEL,
         Command::Commit(commit) => commit.level.max(STORE_LEVEL),
     }
 }
@@ -130,6 +142,16 @@ fn has_verbatim(command: &Command) -> bool {
         _ => return false,
     };
     !verbatim.is_empty()
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no such field")]
+fn has_routing(command: &Command) -> bool {
+    match command {
+        Command::CreateService(create) => !create.routing.is_empty(),
+        Command::UpdateService(update) => !update.changes.routing.is_empty(),
+        Command::CreateTaskSet(create) => !create.task_set.routing.is_empty(),
+        _ => false,
+    }
 }
 
 /// Removes the [`Verbatim`] members of `command` if `level` does not allow them yet. They have no effect, so

@@ -99,6 +99,7 @@ impl ToProto for ServiceRevision {
             created_at_ms: self.created_at.0,
             capacity_provider_strategy: self.capacity_provider_strategy.to_proto(),
             network: self.network.to_proto(),
+            routing: self.routing.to_proto(),
             image_digests: self.image_digests.clone(),
         }
     }
@@ -115,6 +116,7 @@ impl FromProto for ServiceRevision {
             created_at: Timestamp(proto.created_at_ms),
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             network: Option::from_proto(proto.network)?,
+            routing: FromProto::from_proto(proto.routing)?,
             image_digests: proto.image_digests,
         })
     }

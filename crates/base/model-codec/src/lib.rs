@@ -33,6 +33,7 @@ pub mod release;
 mod report;
 mod resource;
 mod rollout;
+mod routing;
 mod security_group;
 mod service;
 pub mod task;
@@ -40,6 +41,7 @@ mod task_definition;
 pub mod task_set;
 mod user;
 mod volume;
+pub mod vpc;
 
 pub use convert::{FromProto, ToProto};
 pub use error::DecodeError;

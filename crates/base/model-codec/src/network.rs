@@ -1,12 +1,12 @@
-use std::net::Ipv4Addr;
-use std::str::FromStr;
-
-use barque_model::{Network, NetworkConfiguration, NetworkInterface, SubnetId};
+use barque_model::{
+    ManagedInterface, Network, NetworkConfiguration, NetworkInterface, Subnet, SubnetId, Vpc,
+};
 use barque_proto::types::v1 as wire;
 
 use crate::convert::{FromProto, ToProto};
 use crate::error::DecodeError;
 use crate::id::{id, ids, to_strings};
+use crate::vpc::{address, optional_vpc, optional_vpc_text};
 
 impl ToProto for NetworkConfiguration {
     type Proto = wire::NetworkConfiguration;
@@ -41,6 +41,7 @@ impl ToProto for NetworkInterface {
             address: self.address.to_string(),
             network: self.network.to_string(),
             released: self.is_released,
+            vpc: optional_vpc_text(self.vpc),
         }
     }
 }
@@ -54,6 +55,7 @@ impl FromProto for NetworkInterface {
             address: address(&proto.address, "address")?,
             network: id(&proto.network, "network")?,
             is_released: proto.released,
+            vpc: optional_vpc(&proto.vpc)?,
         })
     }
 }
@@ -66,7 +68,14 @@ impl ToProto for Network {
             zone: subnet.zone.clone(),
             last_given: subnet.last_allocated.to_string(),
         });
-        wire::Network { range: self.range().to_string(), subnets: subnets.collect() }
+        wire::Network {
+            range: self.range().to_string(),
+            subnets: subnets.collect(),
+            vpcs: self.created_vpcs.values().map(ToProto::to_proto).collect(),
+            vpc_subnets: self.created_subnets.values().map(ToProto::to_proto).collect(),
+            interfaces: self.interfaces().map(ToProto::to_proto).collect(),
+            version: self.version,
+        }
     }
 }
 
@@ -80,10 +89,13 @@ impl FromProto for Network {
         for subnet in &proto.subnets {
             network.record_allocation(SubnetId::of(&subnet.zone), address(&subnet.last_given, "last_given")?);
         }
+        let (vpcs, subnets) =
+            (Vec::<Vpc>::from_proto(proto.vpcs)?, Vec::<Subnet>::from_proto(proto.vpc_subnets)?);
+        let interfaces = Vec::<ManagedInterface>::from_proto(proto.interfaces)?;
+        network.created_vpcs = vpcs.into_iter().map(|vpc| (vpc.id, vpc)).collect();
+        network.created_subnets = subnets.into_iter().map(|subnet| (subnet.id, subnet)).collect();
+        network.interfaces = interfaces.into_iter().map(|interface| (interface.id, interface)).collect();
+        network.version = proto.version;
         Ok(network)
     }
-}
-
-fn address(text: &str, field: &'static str) -> Result<Ipv4Addr, DecodeError> {
-    Ipv4Addr::from_str(text).map_err(|invalid| DecodeError::corrupt(field, invalid))
 }

@@ -1,12 +1,13 @@
 use std::collections::BTreeSet;
 
-use barque_model::security_group::{Direction, PortRange, Traffic};
+use barque_model::security_group::{Direction, PortRange, RuleDetails, Traffic};
 use barque_model::{SecurityGroup, SecurityGroupRule, Timestamp};
 use barque_proto::types::v1 as wire;
 
-use crate::convert::{FromProto, ToProto};
+use crate::convert::{FromProto, ToProto, required};
 use crate::error::DecodeError;
 use crate::id::id;
+use crate::vpc::{optional_vpc, optional_vpc_text};
 
 impl ToProto for SecurityGroup {
     type Proto = wire::SecurityGroup;
@@ -18,6 +19,8 @@ impl ToProto for SecurityGroup {
             description: self.description.clone(),
             rules: self.rules.iter().map(ToProto::to_proto).collect(),
             created_at_ms: self.created_at.0,
+            vpc: optional_vpc_text(self.vpc),
+            details: self.details.iter().map(|(rule, details)| (*rule, details.clone()).to_proto()).collect(),
         }
     }
 }
@@ -33,6 +36,10 @@ impl FromProto for SecurityGroup {
             name: proto.name,
             description: proto.description,
             rules,
+            vpc: optional_vpc(&proto.vpc)?,
+            details: Vec::<(SecurityGroupRule, RuleDetails)>::from_proto(proto.details)?
+                .into_iter()
+                .collect(),
             created_at: Timestamp(proto.created_at_ms),
         })
     }
@@ -45,7 +52,7 @@ impl ToProto for SecurityGroupRule {
         let ports = self.traffic.ports().unwrap_or(PortRange { first: 0, last: 0 });
         wire::SecurityGroupRule {
             egress: self.direction == Direction::Egress,
-            protocol: self.traffic.protocol().to_owned(),
+            protocol: self.traffic.protocol(),
             first_port: ports.first.into(),
             last_port: ports.last.into(),
             peer: self.peer.to_string(),
@@ -63,5 +70,27 @@ impl FromProto for SecurityGroupRule {
             traffic: traffic.map_err(|invalid| DecodeError::corrupt("protocol", invalid))?,
             peer: id(&proto.peer, "peer")?,
         })
+    }
+}
+
+impl ToProto for (SecurityGroupRule, RuleDetails) {
+    type Proto = wire::DescribedRule;
+
+    fn to_proto(&self) -> wire::DescribedRule {
+        let (rule, RuleDetails { id, description }) = self;
+        wire::DescribedRule {
+            rule: Some(rule.to_proto()),
+            id: id.to_string(),
+            description: description.clone(),
+        }
+    }
+}
+
+impl FromProto for (SecurityGroupRule, RuleDetails) {
+    type Proto = wire::DescribedRule;
+
+    fn from_proto(proto: wire::DescribedRule) -> Result<Self, DecodeError> {
+        let details = RuleDetails { id: id(&proto.id, "id")?, description: proto.description };
+        Ok((required(proto.rule, "rule")?, details))
     }
 }

@@ -38,6 +38,7 @@ impl ToProto for Service {
             history: self.history.to_proto(),
             controller: self.controller.as_str().to_owned(),
             network: self.network.to_proto(),
+            routing: self.routing.to_proto(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -73,6 +74,7 @@ impl FromProto for Service {
             revisions: Vec::from_proto(proto.revisions)?,
             history: Vec::from_proto(proto.history)?,
             network: Option::from_proto(proto.network)?,
+            routing: FromProto::from_proto(proto.routing)?,
             verbatim: Verbatim(proto.verbatim),
         })
     }

@@ -1,9 +1,10 @@
 use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
 use barque_model::{
-    ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementRules, StopCode, Task,
-    TaskOverride, TaskStatus, Timestamp, Verbatim,
+    ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementRules, Routing, StopCode,
+    Task, TaskOverride, TaskStatus, Timestamp, Verbatim,
 };
 use barque_proto::types::v1 as wire;
+use std::sync::Arc;
 
 use crate::convert::{FromProto, ToProto, parse_enum, required, same_fields, time_from_proto, time_to_proto};
 use crate::error::DecodeError;
@@ -58,6 +59,9 @@ impl ToProto for Task {
             enable_execute_command: self.enable_execute_command,
             network: self.network.to_proto(),
             interface: self.interface.to_proto(),
+            routing: self.routing.as_ref().and_then(|routing| routing.to_proto()),
+            target_health: self.target_health.to_proto(),
+            drain: self.drain.to_proto(),
         }
     }
 }
@@ -108,6 +112,11 @@ impl FromProto for Task {
             devices: Vec::from_proto(proto.devices)?,
             network: Option::from_proto(proto.network)?,
             interface: Option::from_proto(proto.interface)?,
+            routing: Some(Routing::from_proto(proto.routing)?)
+                .filter(|given| !given.is_empty())
+                .map(Arc::new),
+            target_health: FromProto::from_proto(proto.target_health)?,
+            drain: Option::from_proto(proto.drain)?,
         })
     }
 }

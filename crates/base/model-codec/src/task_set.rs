@@ -8,8 +8,16 @@ impl ToProto for TaskSet {
     type Proto = wire::TaskSet;
 
     fn to_proto(&self) -> wire::TaskSet {
-        let Self { external_id, scale, launch_type, capacity_provider_strategy, network, tags, verbatim } =
-            self;
+        let Self {
+            external_id,
+            scale,
+            launch_type,
+            capacity_provider_strategy,
+            network,
+            tags,
+            verbatim,
+            routing,
+        } = self;
         wire::TaskSet {
             external_id: external_id.clone(),
             scale_thousandths: scale.thousandths(),
@@ -18,6 +26,7 @@ impl ToProto for TaskSet {
             tags: tags.to_proto(),
             network_configuration: network.to_proto(),
             verbatim: verbatim.0.clone(),
+            routing: routing.to_proto(),
         }
     }
 }
@@ -34,6 +43,7 @@ impl FromProto for TaskSet {
             network: Option::from_proto(proto.network_configuration)?,
             tags: Vec::from_proto(proto.tags)?,
             verbatim: Verbatim(proto.verbatim),
+            routing: FromProto::from_proto(proto.routing)?,
         })
     }
 }

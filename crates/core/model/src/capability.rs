@@ -31,6 +31,9 @@ const TASK_ROLE_ON_HOST: &str = "com.amazonaws.ecs.capability.task-iam-role-netw
 /// The host enforces security groups for `awsvpc` tasks.
 pub const SECURITY_GROUPS: &str = "barque.capability.security-groups";
 
+/// The host isolates VPCs other than the default one, and can hold interfaces that belong to no task.
+pub const VPCS: &str = "barque.capability.vpcs";
+
 /// An attribute name and a predicate that returns whether it is required.
 type Requirement<T> = (&'static str, fn(&T) -> bool);
 

@@ -4,6 +4,7 @@ use crate::capacity_provider::StrategyItem;
 use crate::id::{DeploymentId, TaskDefinitionId};
 use crate::network::NetworkConfiguration;
 use crate::rollout::Progress;
+use crate::routing::Routing;
 use crate::service::DeploymentConfiguration;
 use crate::status::{LaunchType, ServiceDeploymentStatus, ThresholdType};
 use crate::time::Timestamp;
@@ -81,6 +82,8 @@ pub struct ServiceRevision {
     pub image_digests: BTreeMap<String, String>,
     /// Creation time.
     pub created_at: Timestamp,
+    /// Load balancers, registries and Service Connect.
+    pub routing: Routing,
 }
 
 /// The record of a deployment: its source and target revisions and its outcome.

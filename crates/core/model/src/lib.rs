@@ -16,7 +16,7 @@
 //! - Tasks: [`task_definition`], [`container_definition`], [`volume`], [`task`], [`on_disconnect`].
 //! - Services: [`service`], [`deployment`], [`rollout`], [`task_set`], [`rebalancing`], [`healthy_after`],
 //!   [`alarm`].
-//! - Networking: [`network`], [`security_group`].
+//! - Networking: [`network`], [`routing`], [`vpc`], [`security_group`].
 //! - Properties: [`placement`], [`resource`], [`device`], [`share`], [`attribute`], [`capability`], [`tag`],
 //!   [`status`], [`verbatim`].
 //! - Accounts and access: [`account_setting`], [`user`], [`revocation`], [`audit`].
@@ -70,6 +70,7 @@ pub mod report;
 pub mod resource;
 pub mod revocation;
 pub mod rollout;
+pub mod routing;
 pub mod security_group;
 pub mod service;
 pub mod share;
@@ -82,6 +83,7 @@ pub mod time;
 pub mod user;
 pub mod verbatim;
 pub mod volume;
+pub mod vpc;
 
 pub use account_setting::{AccountSetting, AccountSettingName};
 pub use alarm::Alarm;
@@ -99,7 +101,10 @@ pub use id::{
     CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, ServiceName, TaskDefinitionId,
     TaskId,
 };
-pub use network::{Network, NetworkConfiguration, NetworkInterface, SecurityGroupId, Subnet, SubnetId};
+pub use network::{
+    InterfaceId, Network, NetworkConfiguration, NetworkInterface, SecurityGroupId, SecurityGroupRuleId,
+    Subnet, SubnetId, VpcId,
+};
 pub use on_disconnect::OnDisconnect;
 pub use past_event::PastEvent;
 pub use placement::{PlacementConstraint, PlacementRules, PlacementStrategy};
@@ -107,6 +112,7 @@ pub use report::{ContainerReport, TaskReport};
 pub use resource::{Port, Protocol, Resources};
 pub use revocation::Revocation;
 pub use rollout::{AlarmGuard, EarlySuccess, LifecycleHook, Pause, Progress, Rollout, RolloutChange, Steps};
+pub use routing::{Routing, RoutingChange, TargetGroup, TargetHealth};
 pub use security_group::{SecurityGroup, SecurityGroupRule};
 pub use service::{
     Deployment, DeploymentConfiguration, DeploymentConfigurationChange, Service, ServiceEvent,
@@ -128,3 +134,4 @@ pub use time::Timestamp;
 pub use user::{AccessKey, Policy, PolicyName, User, UserName};
 pub use verbatim::Verbatim;
 pub use volume::{Volume, VolumeSource};
+pub use vpc::{Egress, ManagedInterface, Vpc};

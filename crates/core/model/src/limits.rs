@@ -73,6 +73,12 @@ pub const WAITING_TASK_MS_MAX: u64 = 15 * 60 * 1000;
 pub const SUBNETS_MAX: usize = 16;
 /// `awsvpcConfiguration.securityGroups`: up to 5.
 pub const SECURITY_GROUPS_MAX: usize = 5;
+/// VPCs besides the default one.
+pub const VPCS_MAX: usize = 200;
+/// Subnets of a VPC: EC2 allows 200.
+pub const SUBNETS_PER_VPC_MAX: usize = 200;
+/// Network interfaces that belong to no task: EC2 allows 5000 interfaces per region.
+pub const MANAGED_INTERFACES_MAX: usize = 5000;
 /// Total number of security groups: EC2 allows 2500 per region.
 pub const SECURITY_GROUPS_TOTAL_MAX: usize = 2500;
 /// Rules of a security group in each direction: EC2 allows 60.

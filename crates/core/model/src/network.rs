@@ -1,11 +1,13 @@
-//! Networking of `awsvpc` tasks: one address range, divided into a subnet per zone.
+//! Networking of `awsvpc` tasks: address ranges, subnets and task interfaces. See also [`vpc`](crate::vpc).
 //!
 //! As in AWS, the first four addresses and the last address of a subnet are reserved.
 
 use crate::error::Invalid;
 use crate::id::TaskId;
 use crate::limits;
+use crate::vpc::{Egress, ManagedInterface, Vpc};
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -133,18 +135,43 @@ named_id!(
     SecurityGroupId, "sg-", "security group", "security group", "InvalidGroup"
 );
 
+named_id!(
+    /// Id of a security group rule: `sgr-` and 17 hexadecimal digits.
+    SecurityGroupRuleId, "sgr-", "rule", "security group rule ID", "InvalidSecurityGroupRuleId"
+);
+named_id!(
+    /// Id of a VPC: `vpc-` and 17 hexadecimal digits.
+    VpcId, "vpc-", "VPC", "vpc ID", "InvalidVpcID"
+);
+named_id!(
+    /// Id of a network interface: `eni-` and 17 hexadecimal digits.
+    InterfaceId, "eni-", "network interface", "networkInterface ID", "InvalidNetworkInterfaceID"
+);
+
+impl SecurityGroupId {
+    /// Returns the ID of the group of this name in a VPC.
+    #[must_use]
+    pub fn in_vpc(vpc: VpcId, name: &str) -> Self {
+        if vpc == VpcId::DEFAULT { Self::of(name) } else { Self::of(&format!("{vpc}/{name}")) }
+    }
+}
+
 /// Returns the 64-bit FNV-1a hash (Fowler, Noll, Vo).
-pub(crate) fn fnv1a(text: &str) -> u64 {
-    text.bytes()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+pub(crate) const fn fnv1a(text: &str) -> u64 {
+    let (mut hash, mut bytes) = (0xcbf2_9ce4_8422_2325_u64, text.as_bytes());
+    while let [byte, rest @ ..] = bytes {
+        hash = (hash ^ *byte as u64).wrapping_mul(0x0100_0000_01b3);
+        bytes = rest;
+    }
+    hash
 }
 
 /// The network configuration of `awsvpc` tasks (`awsvpcConfiguration`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkConfiguration {
-    /// Allowed subnets; empty means all, including future ones.
+    /// Allowed subnets; empty means all of the default VPC, including future ones.
     pub subnets: Vec<SubnetId>,
-    /// Security groups; empty means the default group.
+    /// Security groups; empty means the default group of the VPC.
     pub security_groups: Vec<SecurityGroupId>,
     /// `assignPublicIp`.
     pub assign_public_ip: bool,
@@ -180,11 +207,15 @@ impl NetworkConfiguration {
     }
 }
 
-/// The part of the network that tasks in one zone get their addresses from.
+/// A part of a VPC from which interfaces in one zone get their addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subnet {
-    /// Subnet ID, derived from the zone.
+    /// Subnet ID. In the default VPC, it is derived from the zone.
     pub id: SubnetId,
+    /// The VPC.
+    pub vpc: VpcId,
+    /// Where the default route leads.
+    pub egress: Egress,
     /// Availability zone; empty for instances without one.
     pub zone: String,
     /// CIDR block.
@@ -195,9 +226,11 @@ pub struct Subnet {
 }
 
 impl Subnet {
-    fn new(zone: &str, range: AddressRange) -> Self {
+    /// Creates a subnet in which no address has been allocated.
+    #[must_use]
+    pub fn new(id: SubnetId, vpc: VpcId, zone: &str, range: AddressRange, egress: Egress) -> Self {
         let last_allocated = Ipv4Addr::from_bits(range.first.to_bits() + 3);
-        Self { id: SubnetId::of(zone), zone: zone.to_owned(), range, last_allocated }
+        Self { id, vpc, egress, zone: zone.to_owned(), range, last_allocated }
     }
 
     /// Returns every address available to tasks, in allocation order.
@@ -211,22 +244,39 @@ impl Subnet {
 /// Number of prefix bits that distinguish the subnets of a network.
 const SUBNET_BITS: u8 = 4;
 
-/// The network of all tasks in mode `awsvpc`.
+/// All VPCs with their subnets, and the interfaces that belong to no task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Network {
+    /// The range of the default VPC.
     range: AddressRange,
+    /// The subnets of the default VPC.
     subnets: Vec<Subnet>,
+    /// The VPCs other than the default one.
+    pub created_vpcs: BTreeMap<VpcId, Vpc>,
+    /// The subnets of those VPCs.
+    pub created_subnets: BTreeMap<SubnetId, Subnet>,
+    /// The interfaces that belong to no task.
+    pub interfaces: BTreeMap<InterfaceId, ManagedInterface>,
+    /// The number of `ChangeNetwork` commands that have changed something. Transactions detect conflicts by it.
+    pub version: u64,
 }
 
 impl Default for Network {
     /// `10.178.0.0/16`: 4091 tasks in each of 16 zones, in a rarely used private range.
     fn default() -> Self {
-        Self { range: AddressRange { first: Ipv4Addr::new(10, 178, 0, 0), prefix: 16 }, subnets: Vec::new() }
+        Self {
+            range: AddressRange { first: Ipv4Addr::new(10, 178, 0, 0), prefix: 16 },
+            subnets: Vec::new(),
+            created_vpcs: BTreeMap::new(),
+            created_subnets: BTreeMap::new(),
+            interfaces: BTreeMap::new(),
+            version: 0,
+        }
     }
 }
 
 impl Network {
-    /// Creates a network with subnets for `zones`, in order.
+    /// Creates a default VPC with subnets for `zones`, in order.
     ///
     /// # Errors
     ///
@@ -237,32 +287,42 @@ impl Network {
             let message = format!("The range of the task network must be a /8 to /24, not {range}.");
             return Err(Invalid::parameter(message));
         }
-        let mut network = Self { range, subnets: Vec::new() };
+        let mut network = Self { range, ..Self::default() };
         for zone in zones {
             network.add_zone(zone);
         }
         Ok(network)
     }
 
-    /// Returns the network's CIDR block.
+    /// Returns this network with another range for the default VPC, whose subnets keep their IDs and zones.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Network::new`].
+    pub fn with_range(&self, range: AddressRange) -> Result<Self, Invalid> {
+        let subnets = Self::new(range, self.subnets.iter().map(|subnet| subnet.zone.as_str()))?.subnets;
+        Ok(Self { range, subnets, ..self.clone() })
+    }
+
+    /// Returns the CIDR block of the default VPC.
     #[must_use]
     pub fn range(&self) -> AddressRange {
         self.range
     }
 
-    /// Returns the subnets in the order in which their zones were added.
+    /// Returns the subnets of the default VPC in the order in which their zones were added.
     #[must_use]
     pub fn subnets(&self) -> &[Subnet] {
         &self.subnets
     }
 
-    /// Returns the subnet with the given ID.
+    /// Returns a subnet of any VPC.
     #[must_use]
     pub fn subnet(&self, id: SubnetId) -> Option<&Subnet> {
-        self.subnets.iter().find(|subnet| subnet.id == id)
+        self.subnets.iter().find(|subnet| subnet.id == id).or_else(|| self.created_subnets.get(&id))
     }
 
-    /// Returns the subnet of a zone.
+    /// Returns the default VPC's subnet in a zone.
     #[must_use]
     pub fn subnet_for_zone(&self, zone: &str) -> Option<&Subnet> {
         self.subnets.iter().find(|subnet| subnet.zone == zone)
@@ -276,13 +336,15 @@ impl Network {
         }
         let prefix = self.range.prefix + SUBNET_BITS;
         let first = Ipv4Addr::from_bits(self.range.first.to_bits() + (number << (32 - prefix)));
-        self.subnets.push(Subnet::new(zone, AddressRange { first, prefix }));
+        let range = AddressRange { first, prefix };
+        self.subnets.push(Subnet::new(SubnetId::of(zone), VpcId::DEFAULT, zone, range, Egress::Nat));
         true
     }
 
-    /// Records that `address` in `subnet` was allocated to a task.
+    /// Records that `address` in `subnet` was allocated.
     pub fn record_allocation(&mut self, subnet: SubnetId, address: Ipv4Addr) {
-        for subnet in self.subnets.iter_mut().filter(|candidate| candidate.id == subnet) {
+        let default = self.subnets.iter_mut().filter(|candidate| candidate.id == subnet);
+        for subnet in default.chain(self.created_subnets.get_mut(&subnet)) {
             subnet.last_allocated = address;
         }
     }
@@ -291,19 +353,26 @@ impl Network {
     #[must_use]
     pub fn zones(&self, configuration: Option<&NetworkConfiguration>) -> Option<Vec<String>> {
         let configuration = configuration.filter(|configuration| !configuration.subnets.is_empty())?;
-        let allowed = self.subnets.iter().filter(|subnet| configuration.allows(subnet.id));
-        Some(allowed.map(|subnet| subnet.zone.clone()).collect())
+        let mut zones = Vec::new();
+        for subnet in self.allowed_subnets(Some(configuration)) {
+            if !zones.contains(&subnet.zone) {
+                zones.push(subnet.zone.clone());
+            }
+        }
+        Some(zones)
     }
 }
 
-/// A task's interface in the task network.
+/// A task's network interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NetworkInterface {
+    /// The VPC of the subnet.
+    pub vpc: VpcId,
     /// The subnet of the address.
     pub subnet: SubnetId,
     /// The address, exclusive to the task until it is released.
     pub address: Ipv4Addr,
-    /// The whole task network, which is reachable without a router.
+    /// The range of the VPC, which is reachable without a router.
     pub network: AddressRange,
     /// Whether the agent has reported the task as fully removed, which frees the address for reuse.
     pub is_released: bool,
@@ -313,16 +382,13 @@ impl NetworkInterface {
     /// Returns the MAC address, derived from the IP address.
     #[must_use]
     pub const fn mac(&self) -> [u8; 6] {
-        let [a, b, c, d] = self.address.octets();
-        // The second bit of the first byte marks a locally administered address.
-        [0x0a, 0x58, a, b, c, d]
+        mac(self.address)
     }
 
     /// Returns the MAC address in colon notation.
     #[must_use]
     pub fn mac_string(&self) -> String {
-        let [a, b, c, d, e, f] = self.mac();
-        format!("{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{f:02x}")
+        mac_string(self.address)
     }
 
     /// Returns the task's host name, such as `ip-10-178-0-4`.
@@ -340,6 +406,17 @@ impl NetworkInterface {
             _ => format!("{}.{region}.compute.internal", self.host_name()),
         }
     }
+}
+
+const fn mac(address: Ipv4Addr) -> [u8; 6] {
+    let [a, b, c, d] = address.octets();
+    // The second bit of the first byte marks a locally administered address.
+    [0x0a, 0x58, a, b, c, d]
+}
+
+pub(crate) fn mac_string(address: Ipv4Addr) -> String {
+    let [a, b, c, d, e, f] = mac(address);
+    format!("{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{f:02x}")
 }
 
 /// Returns the ID of a task's interface: `eni-` and 17 hexadecimal digits.

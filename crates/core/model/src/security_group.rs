@@ -3,20 +3,24 @@
 //! As in EC2, rules only allow traffic: a task gets the union of its groups' rules, and return traffic is
 //! always allowed.
 
+mod block;
+
+pub use block::{AddressBlock, Ipv6Block};
+
 use crate::error::Invalid;
 use crate::limits;
-use crate::network::{NetworkConfiguration, SecurityGroupId};
+use crate::network::{NetworkConfiguration, SecurityGroupId, SecurityGroupRuleId, VpcId};
 use crate::time::Timestamp;
-use alloc::collections::BTreeSet;
+use crate::vpc::{NetworkError, NetworkErrorCode};
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
-use core::net::Ipv4Addr;
 use core::str::FromStr;
 
-/// Name of the group used by tasks that specify none. It always exists and initially allows all traffic.
+/// Name of the group used by tasks that specify none. Every VPC has one.
 pub const DEFAULT_SECURITY_GROUP: &str = "default";
 
 /// Punctuation allowed in names, as in EC2.
@@ -25,20 +29,33 @@ const NAME_PUNCTUATION: &str = " ._-:/()#,@[]+=&;{}!$*";
 /// A security group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecurityGroup {
-    /// ID, derived from the name.
+    /// ID, derived from the VPC and the name.
     pub id: SecurityGroupId,
-    /// Unique name.
+    /// The VPC.
+    pub vpc: VpcId,
+    /// Name, unique in the VPC.
     pub name: String,
     /// User-supplied description of the group.
     pub description: String,
     /// The rules.
     pub rules: BTreeSet<SecurityGroupRule>,
+    /// IDs and descriptions of the rules that were added with them.
+    pub details: BTreeMap<SecurityGroupRule, RuleDetails>,
     /// Creation time.
     pub created_at: Timestamp,
 }
 
+/// The properties of a rule that have no effect on traffic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RuleDetails {
+    /// Rule ID.
+    pub id: SecurityGroupRuleId,
+    /// User-supplied description.
+    pub description: String,
+}
+
 impl SecurityGroup {
-    /// Creates a group that allows all egress and no ingress.
+    /// Creates a group in the default VPC that allows all egress and no ingress.
     ///
     /// # Errors
     ///
@@ -56,16 +73,50 @@ impl SecurityGroup {
             return Err(Invalid::parameter("A security group description can have at most 255 characters."));
         }
         let rules = BTreeSet::from([SecurityGroupRule::allow_all(Direction::Egress)]);
-        let (id, name) = (SecurityGroupId::of(name), name.into());
-        Ok(Self { id, name, description: description.into(), rules, created_at })
+        let (id, name, description) = (SecurityGroupId::of(name), name.into(), description.into());
+        Ok(Self { id, vpc: VpcId::DEFAULT, name, description, rules, details: BTreeMap::new(), created_at })
     }
 
-    /// Returns the default group in its initial state.
+    /// Returns this new group as a group of `vpc`.
+    #[must_use]
+    pub fn in_vpc(self, vpc: VpcId) -> Self {
+        Self { id: SecurityGroupId::in_vpc(vpc, &self.name), vpc, ..self }
+    }
+
+    /// Returns the default group of a new VPC. As in EC2, it allows all egress, and ingress from its members.
+    #[must_use]
+    pub fn default_of(vpc: VpcId, created_at: Timestamp) -> Self {
+        let group = Self::initial().in_vpc(vpc);
+        let from_members = SecurityGroupRule {
+            direction: Direction::Ingress,
+            traffic: Traffic::All,
+            peer: Peer::Group(group.id),
+        };
+        let rules = [from_members, SecurityGroupRule::allow_all(Direction::Egress)].into();
+        Self { description: "default VPC security group".into(), rules, created_at, ..group }
+    }
+
+    /// Returns the ID of a rule. For a rule that was added without one, it is derived from the rule.
+    #[must_use]
+    pub fn rule_id(&self, rule: &SecurityGroupRule) -> SecurityGroupRuleId {
+        let derived = || SecurityGroupRuleId::of(&format!("{} {rule}", self.id));
+        self.details.get(rule).map_or_else(derived, |details| details.id)
+    }
+
+    /// Returns the description of a rule, which may be empty.
+    #[must_use]
+    pub fn rule_description(&self, rule: &SecurityGroupRule) -> &str {
+        self.details.get(rule).map_or("", |details| &details.description)
+    }
+
+    /// Returns the default group of the default VPC in its initial state, which allows all traffic.
     #[must_use]
     pub fn initial() -> Self {
         Self {
             id: SecurityGroupId::of(DEFAULT_SECURITY_GROUP),
+            vpc: VpcId::DEFAULT,
             name: DEFAULT_SECURITY_GROUP.into(),
+            details: BTreeMap::new(),
             description: "Tasks that name no security group".into(),
             rules: [Direction::Ingress, Direction::Egress].map(SecurityGroupRule::allow_all).into(),
             created_at: Timestamp::default(),
@@ -76,28 +127,30 @@ impl SecurityGroup {
     ///
     /// # Errors
     ///
-    /// Returns `InvalidParameterException` for a duplicate rule, a missing rule or too many rules. The group
-    /// may then be partly modified and must be discarded.
+    /// Fails for a duplicate rule, a missing rule or too many rules. The group may then be partly modified and
+    /// must be discarded.
     pub fn change_rules(
         &mut self,
         allowed: &[SecurityGroupRule],
         revoked: &[SecurityGroupRule],
-    ) -> Result<(), Invalid> {
+    ) -> Result<(), NetworkError> {
         for rule in revoked {
+            self.details.remove(rule);
             if !self.rules.remove(rule) {
                 let message = format!("The specified rule does not exist in this security group: {rule}");
-                return Err(Invalid::parameter(message));
+                return Err(NetworkErrorCode::RuleNotFound.error(message));
             }
         }
         for rule in allowed {
             if !self.rules.insert(*rule) {
-                return Err(Invalid::parameter(format!("The specified rule already exists: {rule}")));
+                let message = format!("The specified rule already exists: {rule}");
+                return Err(NetworkErrorCode::RuleDuplicate.error(message));
             }
         }
         for direction in [Direction::Ingress, Direction::Egress] {
             let count = self.rules.iter().filter(|rule| rule.direction == direction).count();
             if count > limits::SECURITY_GROUP_RULES_MAX {
-                return Err(Invalid::parameter(
+                return Err(NetworkErrorCode::RuleLimit.error(
                     "The maximum number of rules per security group has been reached: 60 in each direction.",
                 ));
             }
@@ -109,17 +162,17 @@ impl SecurityGroup {
     pub fn peers(&self) -> impl Iterator<Item = SecurityGroupId> + '_ {
         self.rules.iter().filter_map(|rule| match rule.peer {
             Peer::Group(group) => Some(group),
-            Peer::Addresses(_) => None,
+            Peer::Addresses(_) | Peer::Ipv6Addresses(_) => None,
         })
     }
 }
 
-/// Returns the security groups of tasks with this configuration.
+/// Returns the security groups of tasks with this configuration in `vpc`.
 #[must_use]
-pub fn groups_of(network: Option<&NetworkConfiguration>) -> Vec<SecurityGroupId> {
+pub fn groups_of(vpc: VpcId, network: Option<&NetworkConfiguration>) -> Vec<SecurityGroupId> {
     match network {
         Some(network) if !network.security_groups.is_empty() => network.security_groups.clone(),
-        Some(_) | None => vec![SecurityGroupId::of(DEFAULT_SECURITY_GROUP)],
+        Some(_) | None => vec![SecurityGroupId::in_vpc(vpc, DEFAULT_SECURITY_GROUP)],
     }
 }
 
@@ -139,6 +192,13 @@ impl SecurityGroupRule {
     #[must_use]
     pub const fn allow_all(direction: Direction) -> Self {
         Self { direction, traffic: Traffic::All, peer: Peer::Addresses(AddressBlock::ALL) }
+    }
+
+    /// Returns whether the rule uses a kind of traffic or peer that was introduced together with VPCs.
+    #[must_use]
+    pub const fn is_extended(&self) -> bool {
+        matches!(self.traffic, Traffic::IcmpType { .. } | Traffic::Protocol(_))
+            || matches!(self.peer, Peer::Ipv6Addresses(_))
     }
 }
 
@@ -172,10 +232,20 @@ pub enum Traffic {
     Udp(PortRange),
     /// ICMP.
     Icmp,
+    /// ICMP messages of one type.
+    IcmpType {
+        /// The message type.
+        kind: u8,
+        /// The code; `None` matches all.
+        code: Option<u8>,
+    },
+    /// The IP protocol with this number.
+    Protocol(u8),
 }
 
 impl Traffic {
-    /// Parses a protocol and port range. For protocols without ports, both ports must be 0.
+    /// Parses a [protocol name](Self::protocol) and port range. For protocols without ports, both ports must be
+    /// 0.
     ///
     /// # Errors
     ///
@@ -190,20 +260,34 @@ impl Traffic {
             }
             "icmp" => Ok(Self::Icmp),
             "all" => Ok(Self::All),
-            _ => Err(Invalid::parameter(format!(
-                "Invalid value '{protocol}' for IP protocol: must be tcp, udp, icmp or all."
-            ))),
+            _ => Self::parse_numeric(protocol).filter(|_| (first, last) == (0, 0)).ok_or_else(|| {
+                let expected = "tcp, udp, icmp or all";
+                Invalid::parameter(format!("Invalid value '{protocol}' for IP protocol: must be {expected}."))
+            }),
         }
     }
 
-    /// Returns the protocol name.
+    fn parse_numeric(protocol: &str) -> Option<Self> {
+        let Some(icmp) = protocol.strip_prefix("icmp:") else {
+            return protocol.parse().ok().map(Self::Protocol);
+        };
+        Some(match icmp.split_once(':') {
+            Some((kind, code)) => Self::IcmpType { kind: kind.parse().ok()?, code: Some(code.parse().ok()?) },
+            None => Self::IcmpType { kind: icmp.parse().ok()?, code: None },
+        })
+    }
+
+    /// Returns the protocol name: `all`, `tcp`, `udp`, `icmp`, `icmp:TYPE`, `icmp:TYPE:CODE` or a number.
     #[must_use]
-    pub const fn protocol(self) -> &'static str {
+    pub fn protocol(self) -> String {
         match self {
-            Self::All => "all",
-            Self::Tcp(_) => "tcp",
-            Self::Udp(_) => "udp",
-            Self::Icmp => "icmp",
+            Self::All => "all".into(),
+            Self::Tcp(_) => "tcp".into(),
+            Self::Udp(_) => "udp".into(),
+            Self::Icmp => "icmp".into(),
+            Self::IcmpType { kind, code: None } => format!("icmp:{kind}"),
+            Self::IcmpType { kind, code: Some(code) } => format!("icmp:{kind}:{code}"),
+            Self::Protocol(number) => format!("{number}"),
         }
     }
 
@@ -212,7 +296,7 @@ impl Traffic {
     pub const fn ports(self) -> Option<PortRange> {
         match self {
             Self::Tcp(ports) | Self::Udp(ports) => Some(ports),
-            Self::All | Self::Icmp => None,
+            Self::All | Self::Icmp | Self::IcmpType { .. } | Self::Protocol(_) => None,
         }
     }
 }
@@ -220,7 +304,7 @@ impl Traffic {
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.ports() {
-            None | Some(PortRange::ALL) => f.write_str(self.protocol()),
+            None | Some(PortRange::ALL) => f.write_str(&self.protocol()),
             Some(ports) if ports.first == ports.last => write!(f, "{} {}", self.protocol(), ports.first),
             Some(ports) => write!(f, "{} {}-{}", self.protocol(), ports.first, ports.last),
         }
@@ -253,8 +337,10 @@ impl PortRange {
 pub enum Peer {
     /// Any address in this block.
     Addresses(AddressBlock),
-    /// The tasks of a group, on any host.
+    /// The interfaces of a group, on any host.
     Group(SecurityGroupId),
+    /// Any address in this block. The rule matches nothing, because interfaces have no IPv6 addresses.
+    Ipv6Addresses(Ipv6Block),
 }
 
 impl fmt::Display for Peer {
@@ -262,6 +348,7 @@ impl fmt::Display for Peer {
         match self {
             Self::Addresses(block) => block.fmt(f),
             Self::Group(id) => id.fmt(f),
+            Self::Ipv6Addresses(block) => block.fmt(f),
         }
     }
 }
@@ -272,58 +359,10 @@ impl FromStr for Peer {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         if text.starts_with("sg-") {
             text.parse().map(Self::Group)
+        } else if text.contains(':') {
+            text.parse().map(Self::Ipv6Addresses)
         } else {
             text.parse().map(Self::Addresses)
         }
-    }
-}
-
-/// An IPv4 CIDR block, from all addresses (`0.0.0.0/0`) to a single one (`/32`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct AddressBlock {
-    first: Ipv4Addr,
-    prefix: u8,
-}
-
-impl AddressBlock {
-    /// Every address.
-    pub const ALL: Self = Self { first: Ipv4Addr::UNSPECIFIED, prefix: 0 };
-
-    /// Returns the block that contains `address`, or `None` if `prefix` exceeds 32.
-    #[must_use]
-    pub fn containing(address: Ipv4Addr, prefix: u8) -> Option<Self> {
-        let host_bits = 32_u32.checked_sub(u32::from(prefix))?;
-        let mask = u32::MAX.checked_shl(host_bits).unwrap_or_default();
-        Some(Self { first: Ipv4Addr::from_bits(address.to_bits() & mask), prefix })
-    }
-
-    /// Returns the first address.
-    #[must_use]
-    pub const fn first(self) -> Ipv4Addr {
-        self.first
-    }
-
-    /// Returns the prefix length in bits.
-    #[must_use]
-    pub const fn prefix(self) -> u8 {
-        self.prefix
-    }
-}
-
-impl fmt::Display for AddressBlock {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.first, self.prefix)
-    }
-}
-
-/// As in EC2, host bits are ignored and a single address needs an explicit `/32`.
-impl FromStr for AddressBlock {
-    type Err = Invalid;
-
-    fn from_str(text: &str) -> Result<Self, Invalid> {
-        let parts = text.split_once('/');
-        let block =
-            parts.and_then(|(address, prefix)| Self::containing(address.parse().ok()?, prefix.parse().ok()?));
-        block.ok_or_else(|| Invalid::parameter(format!("CIDR block {text} is malformed")))
     }
 }

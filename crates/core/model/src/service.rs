@@ -9,6 +9,7 @@ use crate::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use crate::network::NetworkConfiguration;
 use crate::placement::{PlacementConstraint, PlacementStrategy};
 use crate::rollout::{Progress, Rollout, RolloutChange};
+use crate::routing::Routing;
 use crate::share::Share;
 use crate::status::{
     DeploymentController, DeploymentStatus, LaunchType, LifecycleStage, PropagateTags, RolloutState,
@@ -70,6 +71,8 @@ pub struct Service {
     pub created_by: String,
     /// Request members that the AWS API returns as given.
     pub verbatim: Verbatim,
+    /// Load balancers, registries and Service Connect of the primary deployment.
+    pub routing: Routing,
 }
 
 impl Service {
@@ -132,6 +135,13 @@ impl Service {
     #[must_use]
     pub fn revision(&self, id: DeploymentId) -> Option<&ServiceRevision> {
         self.revisions.iter().find(|revision| revision.id == id)
+    }
+
+    /// Returns the routing of a revision or task set.
+    #[must_use]
+    pub fn routing_of(&self, id: DeploymentId) -> Option<&Routing> {
+        let task_set = || self.deployments.iter().find(|entry| entry.id == id)?.task_set.as_ref();
+        self.revision(id).map(|revision| &revision.routing).or_else(|| Some(&task_set()?.routing))
     }
 
     /// Returns the revision of the last completed deployment other than `failed`.

@@ -6,9 +6,11 @@ use crate::device::DeviceShare;
 use crate::id::{
     CapacityProviderName, ClusterName, DeploymentId, InstanceId, ServiceName, TaskDefinitionId, TaskId,
 };
-use crate::network::{NetworkConfiguration, NetworkInterface};
+use crate::network::{NetworkConfiguration, NetworkInterface, SecurityGroupId};
 use crate::placement::PlacementRules;
 use crate::resource::{Port, Protocol, Resources};
+use crate::routing::{Drain, Routing, TargetHealth};
+use crate::security_group::groups_of;
 use crate::status::{DesiredStatus, HealthStatus, LaunchType, StopCode, TaskStatus};
 use crate::tag::Tag;
 use crate::task_definition::TaskDefinitionSpec;
@@ -16,12 +18,16 @@ use crate::time::Timestamp;
 use crate::verbatim::Verbatim;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::Ipv4Addr;
 
 /// ECS's stop reason for a service task whose health checks fail. The circuit breaker counts tasks with this
 /// reason.
 pub const FAILED_HEALTH_CHECKS_REASON: &str = "Task failed container health checks";
+
+/// The start of ECS's stop reason for a service task whose load balancer health checks fail.
+pub const FAILED_ELB_HEALTH_CHECKS_REASON: &str = "Task failed ELB health checks in";
 
 /// The start of ECS's stop reason for a task whose task role or execution role cannot be assumed.
 pub const UNASSUMABLE_ROLE_REASON: &str = "ECS was unable to assume the role";
@@ -95,6 +101,12 @@ pub struct Task {
     pub network: Option<NetworkConfiguration>,
     /// Network interface of an `awsvpc` task, once it is placed.
     pub interface: Option<NetworkInterface>,
+    /// Load balancers, registries and Service Connect of the task's revision or task set, if it has any.
+    pub routing: Option<Arc<Routing>>,
+    /// The result of load balancer health checks.
+    pub target_health: TargetHealth,
+    /// Set from the request to stop the task until the stop is sent to its agent.
+    pub drain: Option<Drain>,
 }
 
 impl Task {
@@ -110,6 +122,19 @@ impl Task {
         self.desired_status == DesiredStatus::Stopped || self.last_status > TaskStatus::Running
     }
 
+    /// Returns whether the task's container or load balancer health checks fail.
+    #[must_use]
+    pub fn is_unhealthy(&self) -> bool {
+        self.health == HealthStatus::Unhealthy || self.target_status() == Some(HealthStatus::Unhealthy)
+    }
+
+    /// Returns whether the task was stopped because its container or load balancer health checks failed.
+    #[must_use]
+    pub fn failed_health_checks(&self) -> bool {
+        self.stopped_reason == FAILED_HEALTH_CHECKS_REASON
+            || self.has_targets() && self.stopped_reason.starts_with(FAILED_ELB_HEALTH_CHECKS_REASON)
+    }
+
     /// Returns whether the task is protected from scale-in and deployments at `now`.
     #[must_use]
     pub fn is_protected(&self, now: Timestamp) -> bool {
@@ -120,6 +145,13 @@ impl Task {
     #[must_use]
     pub fn held_address(&self) -> Option<Ipv4Addr> {
         self.interface.filter(|interface| !interface.is_released).map(|interface| interface.address)
+    }
+
+    /// Returns the security groups of the task's interface; none if it has no interface.
+    #[must_use]
+    pub fn security_groups(&self) -> Vec<SecurityGroupId> {
+        let groups = |interface: NetworkInterface| groups_of(interface.vpc, self.network.as_ref());
+        self.interface.map(groups).unwrap_or_default()
     }
 
     /// Returns the host ports that were assigned dynamically.

@@ -2,6 +2,7 @@
 
 use crate::capacity_provider::StrategyItem;
 use crate::network::NetworkConfiguration;
+use crate::routing::Routing;
 use crate::share::Share;
 use crate::status::LaunchType;
 use crate::tag::Tag;
@@ -27,4 +28,6 @@ pub struct TaskSet {
     pub tags: Vec<Tag>,
     /// Request members that the AWS API returns as given.
     pub verbatim: Verbatim,
+    /// Load balancers and registries.
+    pub routing: Routing,
 }

@@ -9,7 +9,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use barque_model::placement::{PlacementConstraint, PlacementStrategy, SpreadField};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
-use barque_model::{Attribute, InstanceId, Port, Resources, TaskOverride, attribute, capability};
+use barque_model::{Attribute, InstanceId, Port, Resources, TaskOverride, VpcId, attribute, capability};
 use barque_query::{Expr, ParseError};
 
 /// A batch of identical tasks to place.
@@ -128,6 +128,15 @@ impl Request {
     pub fn with_security_group_filter(mut self, is_filtered: bool) -> Self {
         if is_filtered && self.interfaces > 0 {
             self.attributes.push(Attribute { name: capability::SECURITY_GROUPS.into(), value: None });
+        }
+        self
+    }
+
+    /// Restricts `awsvpc` tasks of a VPC other than the default one to instances that isolate VPCs.
+    #[must_use]
+    pub fn with_vpc(mut self, vpc: VpcId) -> Self {
+        if vpc != VpcId::DEFAULT && self.interfaces > 0 {
+            self.attributes.push(Attribute { name: capability::VPCS.into(), value: None });
         }
         self
     }

@@ -1,7 +1,6 @@
 //! Failed tasks and the retry backoff of their replacements, derived entirely from the stopped tasks in the
 //! state.
 
-use barque_model::task::FAILED_HEALTH_CHECKS_REASON;
 use barque_model::{InstanceId, StopCode, Task, Timestamp};
 
 /// A task that exits within this time of starting has failed. One that exits later is replaced without delay.
@@ -35,9 +34,7 @@ impl<'a> Failure<'a> {
         let (instance, at) = (task.instance?, task.times.stopping_at?);
         let limit_ms = match task.stop_code? {
             StopCode::TaskFailedToStart | StopCode::EssentialContainerExited => STABLE_AFTER_MS,
-            StopCode::ServiceSchedulerInitiated
-                if task.is_stopped() && task.stopped_reason == FAILED_HEALTH_CHECKS_REASON =>
-            {
+            StopCode::ServiceSchedulerInitiated if task.is_stopped() && task.failed_health_checks() => {
                 CHECKED_AFTER_MS
             }
             StopCode::ServiceSchedulerInitiated | StopCode::UserInitiated | StopCode::TerminationNotice => {

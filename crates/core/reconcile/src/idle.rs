@@ -31,8 +31,10 @@ pub(crate) fn is_idle(state: &State, service: &Service, now: Timestamp) -> bool 
     };
     let (has_health_check, after_ms) = (has_health_check(definition), service.healthy_after_ms());
     let is_healthy = |task: &TaskSummary| match task.health {
+        _ if task.target_health.is_some_and(|health| health != HealthStatus::Healthy) => false,
         HealthStatus::Healthy => true,
         HealthStatus::Unhealthy => false,
+        HealthStatus::Unknown if task.target_health.is_some() => !has_health_check,
         HealthStatus::Unknown => {
             !has_health_check
                 && (after_ms == 0 || now >= task.started_at.unwrap_or_default().plus_ms(after_ms))

@@ -6,8 +6,8 @@
 //!
 //! [`plan()`] compares a service with its desired state and returns commands and a wake-up time. It is
 //! level-triggered: nothing is carried between plans, so a new leader continues where the old one stopped.
-//! [`affected`] returns the services that an event affects, [`plan_cleanup`] purges old stopped tasks, and
-//! [`capacity`] places waiting tasks and sizes fleets.
+//! [`affected`] returns the services that an event affects, [`plan_cleanup`] purges old stopped tasks,
+//! [`plan_drains`] ends drains at their deadlines, and [`capacity`] places waiting tasks and sizes fleets.
 //!
 //! **Invariants**
 //! - Once a plan's commands are applied and nothing else has changed, the next plan is empty. Convergence
@@ -37,7 +37,7 @@
 //!   services with one task per instance.
 //! - Failures: `failures` and `throttle` handle tasks that keep failing, `stall` explains missing progress,
 //!   and `lost` replaces tasks of disconnected agents.
-//! - Other concerns: `rebalance`, `drain`, `close`, `cleanup`, and `message` for service event texts.
+//! - Other concerns: `rebalance`, `drain`, `release`, `close`, `cleanup`, and `message` for service events.
 //! - Support: [`view`] builds placement views, `view_cache` caches them, `workload` describes GPU demand, and
 //!   `wake` maps events to services.
 //!
@@ -80,6 +80,7 @@ mod lost;
 mod message;
 pub mod plan;
 mod rebalance;
+mod release;
 mod rng;
 mod service;
 mod service_tasks;
@@ -100,11 +101,12 @@ pub use lost::{LOSS_WINDOW_MS, MASS_LOSS_INSTANCES_MIN};
 pub use message::is_steady;
 pub use plan::{Note, Plan, Report};
 pub use rebalance::{Move, moves};
+pub use release::{affects_drains, plan_drains};
 pub use service::{plan, plan_full, plan_with};
 pub use stall::report_failure;
 pub use task_counts::{Reservation, TaskCounts, reservation, task_counts};
 pub use task_set::stability;
-pub use traffic::TrafficShift;
+pub use traffic::{RuleWeights, TrafficShift};
 pub use view_cache::{TENTATIVE_CHARGE_MS, ViewCache};
 pub use wake::affected;
 pub use workload::with_gpu_workload;

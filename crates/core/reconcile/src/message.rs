@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, InstanceId, ServiceKey, TaskId};
 use barque_model::task::{UNASSUMABLE_ROLE_REASON, UNREADABLE_SECRETS_REASON};
-use barque_model::{LifecycleStage, Service, Task, Timestamp};
+use barque_model::{LifecycleStage, Service, TargetHealth, Task, Timestamp};
 use barque_placement::{FilterFailure, PlacementFailure};
 use barque_state::State;
 use barque_state::command::NewTask;
@@ -51,17 +51,37 @@ pub(crate) fn stopped(key: &ServiceKey, tasks: &[TaskId]) -> String {
     format!("(service {}) has stopped {} running tasks:{}.", key.name, tasks.len(), task_list(tasks))
 }
 
+/// Reports a task that fails the health check of a load balancer. Returns `None` for other tasks.
+pub(crate) fn unhealthy_target(key: &ServiceKey, task: &Task) -> Option<String> {
+    let TargetHealth::Unhealthy(failure) = &task.target_health else { return None };
+    let target = match task.instance.filter(|_| task.interface.is_none()) {
+        Some(instance) => format!("(instance {instance})"),
+        None => format!("(task {})", task.id),
+    };
+    Some(format!(
+        "(service {}) {target} (port {}) is unhealthy in {} due to (reason {}).",
+        key.name, failure.port, failure.group, failure.reason
+    ))
+}
+
 /// Appears in the messages that report the start of rebalancing and the completion of a move.
 const REBALANCING: &str = "AZ Rebalancing";
 
+/// Returns the latest event other than those that the state adds when targets are registered or deregistered.
+fn latest_decision(service: &Service) -> Option<&str> {
+    let markers = [") registered ", ") deregistered ", ") has begun draining connections "];
+    let mut messages = service.events.iter().map(|event| event.message.as_str());
+    messages.find(|message| !markers.iter().any(|marker| message.contains(marker)))
+}
+
 /// Returns whether the latest event is about rebalancing, including tasks started or stopped for it.
 pub(crate) fn is_rebalancing(service: &Service) -> bool {
-    service.events.first().is_some_and(|newest| newest.message.contains("AZ Rebalanc"))
+    latest_decision(service).is_some_and(|message| message.contains("AZ Rebalanc"))
 }
 
 /// Returns whether the latest event reports the start of rebalancing or the completion of a move.
 pub(crate) fn should_continue_rebalancing(service: &Service) -> bool {
-    service.events.first().is_some_and(|newest| newest.message.contains(REBALANCING))
+    latest_decision(service).is_some_and(|message| message.contains(REBALANCING))
 }
 
 pub(crate) fn unbalanced<'z>(key: &ServiceKey, zones: impl Iterator<Item = (&'z str, u32)>) -> String {
@@ -245,7 +265,9 @@ pub(crate) fn slow(key: &ServiceKey, action: &str, task: &Task) -> String {
     };
     format!(
         "(service {}) is waiting for tasks to {action}.{DETAIL}(task {}) is {} {location}.",
-        key.name, task.id, task.last_status
+        key.name,
+        task.id,
+        task.visible_status()
     )
 }
 

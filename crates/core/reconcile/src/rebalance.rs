@@ -25,7 +25,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use barque_model::{ContainerInstance, HealthStatus, RolloutState, Service, SubnetId, Task, Timestamp};
+use barque_model::{ContainerInstance, RolloutState, Service, SubnetId, Task, Timestamp};
 use barque_state::State;
 use spread::Spread;
 use trial::Trial;
@@ -83,7 +83,7 @@ fn may_rebalance(service: &Service) -> bool {
 /// Stops surplus tasks, and reports them as rebalanced if that completes moves. Stopping a new task that
 /// failed its health checks does not complete a move.
 pub(crate) fn stop(plan: &mut Plan, state: &State, service: &Service, tasks: &[&Task]) {
-    let has_failed = tasks.iter().any(|task| task.health == HealthStatus::Unhealthy);
+    let has_failed = tasks.iter().any(|task| task.is_unhealthy());
     if tasks.is_empty() || has_failed || !message::is_rebalancing(service) {
         return stop::emit(plan, service, tasks);
     }

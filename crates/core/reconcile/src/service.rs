@@ -50,6 +50,12 @@ pub fn plan_full(placer: &dyn Placer, state: &State, service: &Service, now: Tim
             let steps = steps.into_iter().map(Command::AdvanceDeployment);
             plan.commands = steps.chain(core::mem::take(&mut plan.commands)).collect();
             plan.traffic = TrafficShift::pending(service);
+            let changes_rules = plan.traffic.as_ref().is_some_and(|shift| !shift.rules.is_empty());
+            if changes_rules && service.side_by_side_deployment().is_none() {
+                // Traffic is shifted last, and a target group must keep its tasks until then.
+                let first_stop = plan.commands.iter().position(|next| matches!(next, Command::StopTasks(_)));
+                plan.commands.truncate(first_stop.unwrap_or(usize::MAX));
+            }
             if let Some(deadline) = step::wake_at(service, now) {
                 plan.wake_by(deadline);
             }

@@ -13,7 +13,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use barque_model::{
     Attribute, CapacityProviderName, Deployment, InstanceId, NetworkConfiguration, PlacementRules,
-    PropagateTags, Service, Tag, Task, TaskOverride, Timestamp, attribute, tag,
+    PropagateTags, Service, Subnet, Tag, Task, TaskOverride, Timestamp, attribute, tag,
 };
 use barque_placement::{Placed, PlacementFailure, Request, service_strategies};
 use barque_state::command::{NewTask, StartTasks};
@@ -37,6 +37,8 @@ pub(crate) struct Start {
     pub(crate) failure: Option<PlacementFailure>,
     /// The tags applied to each task.
     tags: Vec<Tag>,
+    /// The subnets among which waiting tasks are restricted to a zone.
+    subnets: Vec<Subnet>,
 }
 
 impl Start {
@@ -66,7 +68,8 @@ impl Start {
         };
         let BatchAssignment { assignments, unplaced } =
             assign(placer, state, &service.key.cluster, &request, shares, seed);
-        Self { request, assignments, failure: unplaced, tags }
+        let subnets = state.network().allowed_subnets(network_of(service, deployment)).cloned().collect();
+        Self { request, assignments, failure: unplaced, tags, subnets }
     }
 
     /// Creates a batch from tasks that are already placed.
@@ -83,6 +86,7 @@ impl Start {
             assignments: placed.map(|placed| TaskAssignment::on(placed.instance)).collect(),
             failure,
             tags,
+            subnets: Vec::new(),
         }
     }
 
@@ -134,7 +138,7 @@ impl Start {
     ) {
         let build_task = |assignment: &TaskAssignment| NewTask {
             tags: self.tags.clone(),
-            ..new_task(service, deployment, &self.request, assignment, rng)
+            ..new_task(service, deployment, (&self.request, &self.subnets), assignment, rng)
         };
         for tasks in batch::split(self.assignments.iter().map(build_task)) {
             let messages = format_messages(&tasks);
@@ -172,6 +176,7 @@ pub(crate) fn request(
     let network = network_of(service, deployment);
     let request = request
         .with_zones(state.network().zones(network))
+        .with_vpc(state.network().vpc_of(network))
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(service_strategies(&service.placement_strategy)))
 }
@@ -219,7 +224,7 @@ fn task_tags(state: &State, service: &Service, deployment: &Deployment) -> Vec<T
 fn new_task(
     service: &Service,
     deployment: &Deployment,
-    request: &Request,
+    (request, subnets): (&Request, &[Subnet]),
     assignment: &TaskAssignment,
     rng: &mut Rng,
 ) -> NewTask {
@@ -240,6 +245,6 @@ fn new_task(
         tags: Vec::new(),
         enable_execute_command: service.settings.enable_execute_command,
         distinct_instance: request.distinct_instance,
-        network: assignment.network(network_of(service, deployment)),
+        network: assignment.network(subnets, network_of(service, deployment)),
     }
 }

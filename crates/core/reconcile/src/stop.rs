@@ -7,8 +7,8 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use barque_model::task::FAILED_HEALTH_CHECKS_REASON;
-use barque_model::{HealthStatus, Service, StopCode, Task, TaskId};
+use barque_model::task::{FAILED_ELB_HEALTH_CHECKS_REASON, FAILED_HEALTH_CHECKS_REASON};
+use barque_model::{HealthStatus, Service, StopCode, TargetHealth, Task, TaskId};
 use barque_state::Command;
 use barque_state::command::StopTasks;
 
@@ -27,6 +27,8 @@ pub(crate) fn emit_with_message(
     tasks: &[&Task],
     format_message: impl Fn(&[TaskId]) -> String,
 ) {
+    let unhealthy = tasks.iter().filter_map(|task| message::unhealthy_target(&service.key, task));
+    plan.record(&service.key, unhealthy.collect());
     let mut by_reason: BTreeMap<String, Vec<TaskId>> = BTreeMap::new();
     for task in tasks {
         by_reason.entry(reason(task)).or_default().push(task.id);
@@ -49,9 +51,12 @@ pub(crate) fn emit_with_message(
 
 /// Returns the stop reason in ECS's wording.
 fn reason(task: &Task) -> String {
-    match deployment_of(task) {
+    match (&task.target_health, deployment_of(task)) {
         _ if task.health == HealthStatus::Unhealthy => FAILED_HEALTH_CHECKS_REASON.into(),
-        Some(deployment) => format!("Scaling activity initiated by (deployment {deployment})"),
-        None => "Scaling activity initiated by the service scheduler".into(),
+        (TargetHealth::Unhealthy(failure), _) => {
+            format!("{FAILED_ELB_HEALTH_CHECKS_REASON} {}", failure.group)
+        }
+        (_, Some(deployment)) => format!("Scaling activity initiated by (deployment {deployment})"),
+        (_, None) => "Scaling activity initiated by the service scheduler".into(),
     }
 }

@@ -14,7 +14,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
-use barque_model::{Deployment, HealthStatus, InstanceId, RolloutState, Service, Task, Timestamp};
+use barque_model::{Deployment, InstanceId, RolloutState, Service, Task, Timestamp};
 use barque_state::State;
 
 /// Number of failure rounds on one instance that makes it a suspect.
@@ -91,7 +91,7 @@ impl<'a> Throttle<'a> {
         failures.sort_by_key(|failure| failure.task.times.created_at);
         let (mut anywhere, mut local) = (Successes::default(), BTreeMap::<InstanceId, Successes>::new());
         for task in tasks().filter(|task| task.times.started_at.is_some() && Failure::of(task).is_none()) {
-            let Some(instance) = task.instance.filter(|_| task.health != HealthStatus::Unhealthy) else {
+            let Some(instance) = task.instance.filter(|_| !task.is_unhealthy()) else {
                 continue;
             };
             anywhere.add(task, now);

@@ -87,7 +87,9 @@ fn affected_by_alarm(alarm: &String, state: &State) -> Vec<ServiceKey> {
 /// Returns the services that use a security group, because their eligible instances may have changed.
 fn affected_by_security_group(group: SecurityGroupId, state: &State) -> Vec<ServiceKey> {
     let uses_group = |service: &&Arc<Service>| {
-        service.status == ServiceStatus::Active && groups_of(service.network.as_ref()).contains(&group)
+        let network = service.network.as_ref();
+        service.status == ServiceStatus::Active
+            && groups_of(state.network().vpc_of(network), network).contains(&group)
     };
     state.services().filter(uses_group).map(|service| service.key.clone()).collect()
 }

@@ -20,8 +20,10 @@ mod tag;
 mod task;
 mod task_definition;
 mod user;
+mod vpc;
 
 pub use service::after_step;
+pub use vpc::NetworkTables;
 
 use crate::command::{Command, RecordMasterEvent};
 use crate::digest;
@@ -114,7 +116,10 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
         Command::ChangeTags(command) => tag::change(change, command),
         Command::SetAccountSetting(command) => account_setting::set(change, command),
         Command::ProtectTasks(command) => Ok(task::protect(change, command)),
+        Command::ReleaseDrain(command) => Ok(task::release_drain(change, command)),
+        Command::SetTargetHealth(command) => Ok(task::set_target_health(change, command)),
         Command::SetNetworkRange(command) => network::set_range(change, command),
+        Command::ChangeNetwork(command) => vpc::change(change, command),
         Command::CreateSecurityGroup(command) => security_group::create(change, command),
         Command::ChangeSecurityGroupRules(command) => security_group::change_rules(change, command),
         Command::DeleteSecurityGroup(command) => security_group::delete(change, command),

@@ -16,6 +16,10 @@
 //! The builder panics on a rejection, which indicates a broken fixture. To test a rejection, use
 //! [`Builder::apply`].
 
+mod routing;
+
+pub use routing::{load_balanced, target_group_arn, timed_out};
+
 use crate::command::{
     Command, CreateCapacityProvider, CreateCluster, CreateService, NewTask, RegisterInstance,
     RegisterTaskDefinition, ReportTasks, SetInstanceStatus, SetInstancesConnected, StartTasks, StopTasks,
@@ -34,8 +38,8 @@ use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     Attribute, CapacityProviderName, ClusterName, ContainerDefinition, ContainerReport,
     DeploymentConfiguration, DeploymentId, Family, HealthStatus, InstanceId, InstanceStatus, LaunchType,
-    PlacementRules, Resources, SchedulingStrategy, ServiceName, ServiceSettings, StopCode, TaskDefinitionId,
-    TaskId, TaskOverride, TaskReport, TaskStatus, Timestamp, Verbatim, attribute,
+    PlacementRules, Resources, Routing, SchedulingStrategy, ServiceName, ServiceSettings, StopCode,
+    TaskDefinitionId, TaskId, TaskOverride, TaskReport, TaskStatus, Timestamp, Verbatim, attribute,
 };
 
 /// A state with a clock and a default cluster, which all helper methods use.
@@ -236,6 +240,7 @@ impl Builder {
             deployment: DeploymentId::from_entropy(self.state.last_applied() + 1),
             created_by: String::from("test"),
             token: None,
+            routing: Routing::default(),
             verbatim: Verbatim::default(),
         }
     }

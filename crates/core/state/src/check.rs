@@ -119,14 +119,17 @@ fn check_device_capacity(state: &State, violations: &mut Vec<String>) {
 }
 
 fn check_unique_addresses(state: &State, violations: &mut Vec<String>) {
-    let mut owners: BTreeMap<_, TaskId> = BTreeMap::new();
-    for task in state.tasks() {
-        let Some(address) = task.held_address() else { continue };
-        if let Some(other) = owners.insert(address, task.id) {
-            violations.push(format!("address {address} belongs to {other} and {}", task.id));
+    let of_tasks = state
+        .tasks()
+        .filter_map(|task| Some((task.interface?.vpc, task.held_address()?, task.id.to_string())));
+    let managed = state.network.interfaces().map(|each| (each.vpc, each.address, each.id.to_string()));
+    let mut owners = BTreeMap::new();
+    for (vpc, address, owner) in of_tasks.chain(managed) {
+        if !state.network.vpc(vpc).is_some_and(|vpc| vpc.range.contains(address)) {
+            violations.push(format!("address {address} of {owner} is outside {vpc}"));
         }
-        if !state.network.range().contains(address) {
-            violations.push(format!("address {address} of {} is outside the task network", task.id));
+        if let Some(other) = owners.insert((vpc, address), owner.clone()) {
+            violations.push(format!("address {address} belongs to {other} and {owner}"));
         }
     }
 }
@@ -135,7 +138,8 @@ fn check_security_group_references(state: &State, violations: &mut Vec<String>) 
     let task_networks = state.tasks().filter(|task| !task.is_stopped()).map(|task| task.network.as_ref());
     let services = state.services().filter(|service| service.status != ServiceStatus::Inactive);
     for network in task_networks.chain(services.map(|service| service.network.as_ref())) {
-        for group in groups_of(network).into_iter().filter(|id| state.security_group(*id).is_none()) {
+        let groups = groups_of(state.network.vpc_of(network), network);
+        for group in groups.into_iter().filter(|id| state.security_group(*id).is_none()) {
             violations.push(format!("security group {group} is in use but does not exist"));
         }
     }

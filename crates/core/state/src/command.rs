@@ -13,6 +13,7 @@ pub mod master;
 pub mod network;
 pub mod policy;
 pub mod revocation;
+pub mod routing;
 pub mod security_group;
 pub mod service;
 pub mod tag;
@@ -32,9 +33,10 @@ pub use capacity_provider::{
 pub use cluster::{CreateCluster, DeleteCluster, UpdateCluster};
 pub use instance::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
 pub use master::RecordMasterEvent;
-pub use network::SetNetworkRange;
+pub use network::{ChangeNetwork, NetworkChange, SetNetworkRange};
 pub use policy::{DeletePolicy, PutPolicy};
 pub use revocation::RevokeIdentity;
+pub use routing::{ReleaseDrain, SetTargetHealth};
 pub use security_group::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
 pub use service::{
     AdvanceDeployment, CloseService, CreateService, DeleteService, DeploymentStep, RecordServiceEvents,
@@ -130,8 +132,14 @@ pub enum Command {
     SetAccountSetting(SetAccountSetting),
     /// See [`ProtectTasks`].
     ProtectTasks(ProtectTasks),
+    /// See [`ReleaseDrain`].
+    ReleaseDrain(ReleaseDrain),
+    /// See [`SetTargetHealth`].
+    SetTargetHealth(SetTargetHealth),
     /// See [`SetNetworkRange`].
     SetNetworkRange(SetNetworkRange),
+    /// See [`ChangeNetwork`].
+    ChangeNetwork(ChangeNetwork),
     /// See [`CreateSecurityGroup`].
     CreateSecurityGroup(CreateSecurityGroup),
     /// See [`ChangeSecurityGroupRules`].

@@ -227,6 +227,20 @@ impl Fold {
         for subnet in state.network.subnets() {
             self.write_u64(subnet.id.0);
         }
+        for vpc in state.network.created_vpcs.values() {
+            self.write_u64(vpc.id.0);
+            self.write_u64(u64::from(vpc.vni));
+        }
+        for subnet in state.network.created_subnets.values() {
+            self.write_u64(subnet.id.0);
+            self.write_u64(u64::from(subnet.range.first().to_bits()) << 8 | u64::from(subnet.range.prefix()));
+            self.text(subnet.egress.as_str());
+        }
+        for interface in state.network.interfaces() {
+            self.write_u64(interface.id.0);
+            self.write_u64(u64::from(interface.address.to_bits()));
+            interface.security_groups.iter().for_each(|group| self.write_u64(group.0));
+        }
     }
 
     fn security_group(&mut self, state: &State, id: SecurityGroupId) {

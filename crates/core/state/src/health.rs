@@ -6,7 +6,7 @@ use barque_model::{ContainerInstance, HealthStatus, OnDisconnect, Service, Task,
 /// The effective health of a RUNNING task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Health {
-    /// The health checks pass, or the task has none and has run long enough.
+    /// The container and load balancer health checks pass, or the task has none and has run long enough.
     Healthy,
     /// Not determined yet. `Some` is the time at which it will be, without a further report.
     Pending(Option<Timestamp>),
@@ -23,17 +23,26 @@ pub fn evaluate(
     service: &Service,
     now: Timestamp,
 ) -> Health {
-    evaluate_status((task.health, task.times.started_at), definition, service, now)
+    evaluate_status((task.health, task.target_status(), task.times.started_at), definition, service, now)
 }
 
-/// Evaluates a task given only its health status and the time at which it became RUNNING.
+/// Evaluates a task given only the health of its containers and of its targets, and the time at which it
+/// became RUNNING.
 pub(crate) fn evaluate_status(
-    (health, started_at): (HealthStatus, Option<Timestamp>),
+    (health, target_health, started_at): (HealthStatus, Option<HealthStatus>, Option<Timestamp>),
     definition: Option<&TaskDefinition>,
     service: &Service,
     now: Timestamp,
 ) -> Health {
     let started_at = started_at.unwrap_or_default();
+    let health = match (health, target_health) {
+        (HealthStatus::Unhealthy, _) | (_, Some(HealthStatus::Unhealthy)) => HealthStatus::Unhealthy,
+        (_, Some(HealthStatus::Unknown)) => return Health::Pending(None),
+        (HealthStatus::Unknown, Some(HealthStatus::Healthy)) if !definition.is_some_and(has_health_check) => {
+            HealthStatus::Healthy
+        }
+        (health, Some(HealthStatus::Healthy) | None) => health,
+    };
     match health {
         HealthStatus::Healthy => Health::Healthy,
         HealthStatus::Unhealthy => {

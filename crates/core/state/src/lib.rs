@@ -16,9 +16,11 @@
 //!   violated, and the scheduler never leaves a service fewer healthy tasks than `minimumHealthyPercent`
 //!   requires. From [`EARLY_RELEASE_LEVEL`], a stopping task's successor may be assigned before it has
 //!   stopped; see [`State::claimed_usage`].
-//! - An address in the task network belongs to at most one task, until its agent reports the task as fully
-//!   removed.
+//! - An address in a VPC belongs to at most one interface. A task holds its address until its agent reports
+//!   the task as fully removed.
 //! - A task's `last_status` never decreases, STOPPED is final, and `stopped_reason` is set once.
+//! - From [`NETWORK_LEVEL`](store::NETWORK_LEVEL), a request to stop a running service task that clients can
+//!   find starts a drain. The task's assignment does not change until the drain ends.
 //! - Indexes always match a full scan ([`State::check`]).
 //! - The digest covers every applied entry: masters at the same index have the same digest.
 //!
@@ -78,11 +80,12 @@ pub mod health;
 pub mod iam;
 pub mod rejection;
 pub mod request;
+mod routing;
 mod state;
 mod subject;
 mod table;
 
-pub use apply::after_step;
+pub use apply::{NetworkTables, after_step};
 pub use barque_store as store;
 pub use capture::Capture;
 pub use command::Command;

@@ -14,12 +14,12 @@ use alloc::vec::Vec;
 use barque_model::id::{
     CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, ServiceKey, TaskDefinitionId, TaskId,
 };
-use barque_model::network::AddressRange;
+use barque_model::security_group::groups_of;
 use barque_model::{
     AccessKey, AccountSetting, AccountSettingName, Alarm, AuditHead, CapacityProvider, Cluster,
     ContainerInstance, LaunchType, Network, NetworkConfiguration, Policy, PolicyName, Revocation,
-    SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, SubnetId, Task,
-    TaskDefinition, TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
+    SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, Subnet, Task, TaskDefinition,
+    TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
 };
 use barque_store::{Store, VersionedRow};
 
@@ -49,7 +49,7 @@ pub struct State {
     /// Instances that re-registered with less than their tasks reserve: the only ones that may be
     /// oversubscribed.
     pub(crate) shrunk: BTreeSet<InstanceId>,
-    pub(crate) network: Network,
+    pub(crate) network: Arc<Network>,
     pub(crate) security_groups: SecurityGroups,
     pub(crate) users: Users,
     pub(crate) policies: BTreeMap<PolicyName, Arc<Policy>>,
@@ -259,12 +259,20 @@ impl State {
     /// accept tasks. The count is 0 for `FARGATE`, whose instances are launched on demand.
     pub fn available_zones_of<'a>(&'a self, service: &Service) -> impl Iterator<Item = (&'a str, u32)> {
         let network = service.network.as_ref();
-        let is_allowed = move |zone: &str| network.is_none_or(|network| network.allows(SubnetId::of(zone)));
+        let allowed = self.network.zones(network);
         let is_fargate = service.launch_type == LaunchType::Fargate;
-        let subnets = self.network.subnets().iter().filter(move |_| is_fargate);
+        let mut on_demand: Vec<&str> = Vec::new();
+        let vpc = self.network.vpc_of(network);
+        for subnet in is_fargate.then(|| self.network.subnets_of(vpc)).into_iter().flatten() {
+            if !on_demand.contains(&subnet.zone.as_str()) {
+                on_demand.push(&subnet.zone);
+            }
+        }
         let available = self.instances.available_zones(&service.key.cluster).filter(move |_| !is_fargate);
-        let zones = subnets.map(|subnet| (subnet.zone.as_str(), 0)).chain(available);
-        zones.filter(move |(zone, _)| is_allowed(zone))
+        let zones = on_demand.into_iter().map(|zone| (zone, 0)).chain(available);
+        zones.filter(move |(zone, _)| {
+            allowed.as_ref().is_none_or(|zones| zones.iter().any(|each| each == zone))
+        })
     }
 
     /// Returns a task's instance, or `None` if the task is unplaced or the instance was deregistered.
@@ -441,13 +449,14 @@ impl State {
         self.account_settings.get(&(name, principal.to_owned())).map(String::as_str)
     }
 
-    /// Returns the number of addresses in `range` that tasks hold.
+    /// Returns the number of addresses in a subnet that tasks and other interfaces hold.
     #[must_use]
-    pub fn allocated_address_count(&self, range: AddressRange) -> u32 {
-        self.tasks.addresses_in(range)
+    pub fn allocated_address_count(&self, subnet: &Subnet) -> u32 {
+        let managed = self.network.interfaces().filter(|interface| interface.subnet == subnet.id);
+        self.tasks.addresses_in(subnet.vpc, subnet.range) + managed.map(|_| 1).sum::<u32>()
     }
 
-    /// Returns the network of `awsvpc` tasks.
+    /// Returns the VPCs.
     #[must_use]
     pub fn network(&self) -> &Network {
         &self.network
@@ -468,7 +477,7 @@ impl State {
     /// instances must be able to filter it.
     #[must_use]
     pub fn restricts_traffic(&self, network: Option<&NetworkConfiguration>) -> bool {
-        self.security_groups.restrict_traffic(network)
+        self.security_groups.restrict_traffic(&groups_of(self.network.vpc_of(network), network))
     }
 
     /// Returns an alarm.
@@ -558,7 +567,7 @@ impl State {
             tokens: Vec::new(),
             requests: Vec::new(),
             account_settings: self.account_settings.iter().map(account_setting).collect(),
-            network: self.network.clone(),
+            network: Network::clone(&self.network),
             alarms: self.alarms.values().cloned().collect(),
             security_groups: self.security_groups.non_initial(),
             users: self.users.iter().cloned().collect(),
@@ -578,7 +587,7 @@ impl State {
             feature_level: parts.feature_level,
             digest: parts.digest,
             deleted_capacity_providers: parts.deleted_capacity_providers,
-            network: parts.network,
+            network: Arc::new(parts.network),
             audit: parts.audit,
             store: parts.rows.into_iter().collect(),
             ..Self::default()

@@ -2,6 +2,7 @@
 
 mod instance;
 mod request;
+mod routing;
 mod security_group;
 mod service;
 mod sharded_map;

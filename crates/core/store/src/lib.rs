@@ -38,3 +38,6 @@ pub const STORE_LEVEL: u32 = 5;
 
 /// The feature level that introduces the resources of IAM, Secrets Manager, Run Command and ECR.
 pub const IAM_LEVEL: u32 = 6;
+
+/// The feature level that introduces VPCs, load balancers and service discovery.
+pub const NETWORK_LEVEL: u32 = 7;

@@ -14,7 +14,7 @@
 //! - No nightly compiler or external tool is required.
 //!
 //! # Not here
-//! Parsers that Barque does not have (cron expressions, load balancers) and parsers inside dependencies
+//! Parsers that Barque does not have (cron expressions) and parsers inside dependencies
 //! (registry responses in `oci-client`). The binary's own tests cover master and agent configuration.
 //! Malicious connections are tested in `/chaos-tests`.
 //!
@@ -44,7 +44,7 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 21] = [
+pub const TARGETS: [Target; 22] = [
     Target {
         name: "query",
         about: "the cluster query language: parsing, evaluation and printing",
@@ -156,6 +156,13 @@ pub const TARGETS: [Target; 21] = [
         form: Form::Text,
         iterations: 1000,
         run: target::endpoint::endpoint,
+    },
+    Target {
+        name: "http",
+        about: "what a client and a target send to a load balancer: no request bypasses the rules",
+        form: Form::Text,
+        iterations: 500,
+        run: target::proxy::http,
     },
     Target {
         name: "aws",

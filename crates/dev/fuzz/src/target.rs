@@ -10,6 +10,7 @@ pub mod identity;
 pub mod log;
 pub mod master;
 mod placeholder;
+pub mod proxy;
 pub mod registry;
 mod request;
 pub mod text;

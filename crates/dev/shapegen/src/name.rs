@@ -40,7 +40,7 @@ pub fn pascal(wire: &str) -> String {
 
 /// Rust keywords that can occur as wire names.
 const KEYWORDS: &[&str] =
-    &["type", "ref", "match", "move", "use", "in", "loop", "enum", "impl", "where", "static"];
+    &["type", "ref", "match", "move", "use", "in", "loop", "enum", "impl", "where", "static", "return"];
 
 /// A new word starts at an upper case letter that follows a lower case letter or a digit, and at the last
 /// letter of a run of upper case letters when a lower case letter follows (`ECSManaged` is `ecs`, `managed`).

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::Error;
-use crate::services::{DROPPED_PATTERNS, Service, Style};
+use crate::services::{ADDED_VALUES, DROPPED_PATTERNS, Service, Style};
 use crate::table::{Kind, Operation, Shape, Table};
 
 /// The relevant part of `service-2.json`. Other fields, notably the documentation, are dropped during
@@ -45,6 +45,7 @@ struct ModelOperation {
 struct Reference {
     shape: String,
     location_name: Option<String>,
+    query_name: Option<String>,
     #[serde(default)]
     flattened: bool,
 }
@@ -128,6 +129,8 @@ pub fn reduce(service: &'static Service, model: &Model) -> Result<Table, Error> 
         );
         let mut reduced = reduce_shape(model, shape);
         reduced.pattern.take_if(|_| DROPPED_PATTERNS.contains(&(service.name, name)));
+        let added = ADDED_VALUES.iter().filter(|(owner, shape, _)| (*owner, *shape) == (service.name, name));
+        reduced.values.extend(added.map(|(.., value)| (*value).to_owned()));
         shapes.insert(name.to_owned(), reduced);
     }
     let Metadata { signing_name, endpoint_prefix, protocol, protocols, .. } = &model.metadata;
@@ -147,6 +150,8 @@ fn reduce_shape(model: &Model, shape: &ModelShape) -> Shape {
     let parts = parts.into_iter().filter_map(|(part, reference)| Some((part, reference.as_ref()?)));
     let references = shape.members.iter().map(|(wire, reference)| (wire.as_str(), reference)).chain(parts);
     let xml_names = references.filter_map(|(wire, r)| Some((wire.to_owned(), r.location_name.clone()?)));
+    let query_names =
+        shape.members.iter().filter_map(|(wire, r)| Some((wire.clone(), r.query_name.clone()?)));
     let is_flattened =
         |r: &Reference| r.flattened || model.shapes.get(&r.shape).is_some_and(|to| to.flattened);
     let name = |reference: &Option<Reference>| reference.as_ref().map(|r| r.shape.clone());
@@ -155,6 +160,7 @@ fn reduce_shape(model: &Model, shape: &ModelShape) -> Shape {
         members: shape.members.iter().map(|(wire, r)| (wire.clone(), r.shape.clone())).collect(),
         required: shape.required.clone(),
         xml_names: xml_names.collect(),
+        query_names: query_names.collect(),
         flattened: shape
             .members
             .iter()

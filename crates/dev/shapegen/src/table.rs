@@ -19,7 +19,7 @@ pub struct Table {
     /// XML namespace of the responses of query services.
     #[serde(default)]
     pub xml_namespace: String,
-    /// Protocols that clients use, in botocore's names: `json`, `query`.
+    /// Protocols that clients use, in botocore's names: `json`, `query`, `ec2`.
     pub protocols: Vec<String>,
     /// All operations of the service. Only served ones have an input and an output.
     pub operations: BTreeMap<String, Operation>,
@@ -56,6 +56,9 @@ pub struct Shape {
     /// Names in forms and XML that differ from the default, by member, or by `member`, `key` and `value`.
     #[serde(default, rename = "xmlNames", skip_serializing_if = "BTreeMap::is_empty")]
     pub xml_names: BTreeMap<String, String>,
+    /// Structures: names in ec2Query forms that are not the capitalized XML name, by member.
+    #[serde(default, rename = "queryNames", skip_serializing_if = "BTreeMap::is_empty")]
+    pub query_names: BTreeMap<String, String>,
     /// Structures: list and map members whose entries have no enclosing element in forms and XML.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub flattened: Vec<String>,

@@ -8,8 +8,8 @@ use barque_model::id::{ServiceKey, TaskDefinitionId};
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     ClusterName, ContainerDefinition, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
-    Family, LaunchType, PlacementConstraint, SchedulingStrategy, ServiceName, ServiceSettings, StopCode,
-    Verbatim,
+    Family, LaunchType, PlacementConstraint, Routing, SchedulingStrategy, ServiceName, ServiceSettings,
+    StopCode, Verbatim,
 };
 use barque_replica::{Consistency, Replica};
 use barque_rng::Random;
@@ -240,6 +240,7 @@ fn next_command(state: &State) -> Option<Command> {
             created_by: USER.to_owned(),
             token: None,
             verbatim: Verbatim::default(),
+            routing: Routing::default(),
         }));
     }
     change(state, key, definition, desired_count)

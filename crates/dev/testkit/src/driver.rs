@@ -5,7 +5,7 @@ use crate::master::Purpose;
 use crate::world::{Event, World};
 use barque_model::id::ServiceKey;
 use barque_model::{InstanceId, ServiceStatus, Timestamp};
-use barque_reconcile::{Retention, affected, plan, plan_cleanup};
+use barque_reconcile::{Retention, affected, affects_drains, plan, plan_cleanup, plan_drains};
 use barque_state::command::SetInstancesConnected;
 use barque_state::{Applied, Command};
 use std::collections::{BTreeMap, VecDeque};
@@ -24,6 +24,7 @@ const SESSION_TIMEOUT_MS: u64 = 6000;
 pub(crate) enum Job {
     Service(ServiceKey),
     Cleanup,
+    Drains,
 }
 
 /// The leader's in-memory state, which is not transferred on failover.
@@ -72,6 +73,7 @@ impl World {
             }
             driver.has_started = true;
             driver.due.insert(Job::Cleanup, now);
+            driver.due.insert(Job::Drains, now);
             for service in master.state.services() {
                 driver.due.insert(Job::Service(service.key.clone()), now);
             }
@@ -91,6 +93,7 @@ impl World {
         let plan = match &job {
             Job::Service(key) => plan(&master.state, key, now, seed),
             Job::Cleanup => plan_cleanup(&master.state, now, Retention::default()),
+            Job::Drains => plan_drains(&master.state, now),
         };
         let Some(driver) = &mut master.driver else { return };
         driver.due.remove(&job);
@@ -100,7 +103,7 @@ impl World {
             return;
         }
         let mut commands = VecDeque::from(plan.commands);
-        // Simulated services have no load balancer, so traffic shifts complete immediately.
+        // The simulated load balancer has no weights, so traffic shifts complete immediately.
         commands.extend(plan.traffic.map(|shift| shift.completion_command()));
         let active = ActivePlan { commands, wake_at: plan.wake_at };
         driver.busy.insert(job.clone(), active);
@@ -141,6 +144,9 @@ impl World {
         let master = &mut self.masters[master_index];
         let Some(driver) = &mut master.driver else { return };
         for event in &applied.events {
+            if affects_drains(event, &master.state) {
+                driver.due.insert(Job::Drains, now);
+            }
             for service in affected(event, &master.state) {
                 driver.due.insert(Job::Service(service), now);
             }
@@ -151,6 +157,7 @@ impl World {
     pub(crate) fn report_liveness(&mut self) {
         self.schedule(1000, Event::ReportLiveness);
         let Some(leader) = self.leader else { return };
+        self.run_balancer(leader);
         let now = self.now;
         let mut reports = Vec::new();
         for (master_index, master) in

@@ -25,13 +25,14 @@
 //! **Modules**
 //! - `world` drives time and events; `fault` schedules faults.
 //! - `log`, `master` and `driver` are the control plane; `agent` and `machine` are the instances.
-//! - `user` and `watch` generate requests.
+//! - `user` and `watch` generate requests, and `balancer` is the load balancer.
 //! - `ledger`, `oracle` and `guarantees` check the invariants of the log, machines and services.
 //!
 //! The seeded defects that the simulation must find are in `chaos-tests/mutants`. `barque-buggify` makes rare
 //! code paths frequent.
 
 mod agent;
+mod balancer;
 mod driver;
 mod fault;
 mod guarantees;

@@ -348,7 +348,11 @@ impl World {
 
 /// Returns the instance whose assignments a change may affect.
 fn instance_of(change: &Change) -> Option<InstanceId> {
-    if let Change::TaskStarted(task) | Change::TaskStopRequested(task) | Change::TaskStopped(task) = change {
+    if let Change::TaskStarted(task)
+    | Change::TaskStopRequested(task)
+    | Change::TaskUpdated(task)
+    | Change::TaskStopped(task) = change
+    {
         return task.instance;
     }
     None

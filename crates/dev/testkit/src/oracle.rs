@@ -4,8 +4,7 @@
 use crate::machine::{Container, Machine};
 use crate::world::World;
 use barque_model::{
-    DesiredStatus, HealthStatus, InstanceStatus, Port, Resources, RolloutState, Task, TaskId, TaskStatus,
-    Timestamp,
+    DesiredStatus, InstanceStatus, Port, Resources, RolloutState, Task, TaskId, TaskStatus, Timestamp,
 };
 use barque_state::State;
 use barque_task_engine::ObservedState;
@@ -200,5 +199,5 @@ pub(crate) fn is_healthy(state: &State, task: &Task) -> bool {
     let is_connected =
         task.instance.and_then(|id| state.instance(id)).is_some_and(|instance| instance.connected);
     let runs = task.last_status == TaskStatus::Running && task.desired_status == DesiredStatus::Running;
-    is_connected && runs && task.health != HealthStatus::Unhealthy
+    is_connected && runs && !task.is_unhealthy()
 }

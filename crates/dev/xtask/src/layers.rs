@@ -11,7 +11,7 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 60] = [
+pub const LAYERS: [(&str, u8); 69] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -61,6 +61,15 @@ pub const LAYERS: [(&str, u8); 60] = [
     ("barque-secrets-manager", 8),
     ("barque-ssm", 8),
     ("barque-sts", 8),
+    ("barque-proxy-api", 3),
+    ("barque-proxy-http", 5),
+    ("barque-proxy", 5),
+    ("barque-routing", 7),
+    ("barque-acm", 8),
+    ("barque-cloud-map", 8),
+    ("barque-ec2", 8),
+    ("barque-elb", 8),
+    ("barque-traffic", 8),
     ("barque-services", 9),
     ("barque", 9),
     ("barque-bench", 10),

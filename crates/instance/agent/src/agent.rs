@@ -14,6 +14,7 @@ use crate::machine;
 use crate::names::{self, Names};
 use crate::naming;
 use crate::origin::{self, Origin};
+use crate::proxy::ProxySync;
 use crate::security_groups;
 use crate::session::{self, MasterList, Session};
 use crate::session_view::{Connections, SessionView};
@@ -133,11 +134,8 @@ impl Agent {
         let mut components = Components::default();
         components.start("task supervisor", supervisor.run(commands_rx, config.timing.list_interval));
         components.start("session", session.run());
-        components.start("garbage collector", cleaner.run());
-        components.start_background_components(&config, &shared);
-        if let Some(endpoint) = endpoint {
-            components.start_container_services(&config, &shared, &view, connected.clone(), endpoint);
-        }
+        components.start_background_components(&config, &shared, &view, &connected, cleaner);
+        components.start_container_services(&config, &shared, &view, connected.clone(), endpoint).await;
         if let Some(listener) = listener {
             let pages = Introspection::new(&config, shared.views.clone(), view);
             components.start("introspection", introspection::serve(listener, pages, connected, stop.clone()));
@@ -218,8 +216,20 @@ impl Components {
         self.running.spawn(component.map(move |result| (name, result)));
     }
 
-    /// Starts the components that need only the shared state.
-    fn start_background_components(&mut self, config: &AgentConfig, shared: &Arc<Shared>) {
+    /// Starts the components that no other component depends on.
+    fn start_background_components(
+        &mut self,
+        config: &AgentConfig,
+        shared: &Arc<Shared>,
+        session: &Arc<Mutex<SessionView>>,
+        connections: &watch::Receiver<Option<Connections>>,
+        cleaner: Arc<GarbageCollector>,
+    ) {
+        self.start("garbage collector", cleaner.run());
+        if let Some(link) = config.proxy.clone() {
+            let sync = ProxySync { link, connections: connections.clone(), session: Arc::clone(session) };
+            self.start("proxy configuration watcher", sync.run(Arc::clone(shared)));
+        }
         self.start("security group watcher", security_groups::sync_to_runtime(Arc::clone(shared)));
         self.start("log delivery", log_delivery::run(Arc::clone(shared)));
         self.start("task network watcher", task_network::sync_to_runtime(Arc::clone(shared)));
@@ -231,16 +241,46 @@ impl Components {
         }
     }
 
-    /// Starts the metadata endpoint and the DNS service for containers.
-    fn start_container_services(
+    /// Starts the subscription to DNS zones, if containers or outside resolvers can query them.
+    async fn start_dns(
+        &mut self,
+        config: &AgentConfig,
+        shared: &Shared,
+        connections: &watch::Receiver<Option<Connections>>,
+        serves_containers: bool,
+    ) -> Arc<Names> {
+        let proxy = config.proxy.as_ref().map(|link| link.status.subscribe());
+        let (names, address) = (Arc::new(Names::new(shared.views.clone(), proxy)), config.ingress_dns);
+        if serves_containers || address.is_some() {
+            let data_dir = config.state.mountable_dir();
+            let sync = names::ZoneSync::restore(
+                Arc::clone(&names),
+                connections.clone(),
+                data_dir,
+                address.is_some(),
+            );
+            self.start("DNS zone watcher", sync.await.run(shared.stop.clone()));
+        }
+        if let Some(address) = address {
+            self.start(
+                "ingress DNS server",
+                names::serve_resolvers(Arc::clone(&names), address, shared.stop.clone()),
+            );
+        }
+        names
+    }
+
+    /// Starts DNS and, if the runtime supports it, the metadata endpoint.
+    async fn start_container_services(
         &mut self,
         config: &AgentConfig,
         shared: &Shared,
         session: &Arc<Mutex<SessionView>>,
         connections: watch::Receiver<Option<Connections>>,
-        endpoint_setup: EndpointSetup,
+        endpoint_setup: Option<EndpointSetup>,
     ) {
-        let names = Arc::new(Names::default());
+        let names = self.start_dns(config, shared, &connections, endpoint_setup.is_some()).await;
+        let Some(endpoint_setup) = endpoint_setup else { return };
         let watch = names::Watch { names: Arc::clone(&names), connections: connections.clone() };
         self.start("service name watcher", watch.run(shared.stop.clone()));
         let endpoint = Endpoint {

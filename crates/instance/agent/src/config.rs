@@ -15,6 +15,7 @@ use crate::role::RoleCredentials;
 use crate::secret::Secrets;
 use barque_identity::Security;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag};
+use barque_proxy_api::ProxyLink;
 use barque_runtime::PullBehavior;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -43,6 +44,10 @@ pub struct AgentConfig {
     /// The address at which other hosts reach this one, for `awsvpc` tasks. `None` uses the source address of
     /// the route to the masters.
     pub address: Option<Ipv4Addr>,
+    /// The address at which the host accepts clients of load balancers. Without one, it hosts no nodes.
+    pub ingress_address: Option<IngressAddress>,
+    /// The address at which outside resolvers can query the names of load balancers.
+    pub ingress_dns: Option<SocketAddr>,
     /// The resources offered to tasks. `None` detects them from the kernel.
     pub resources: Option<Resources>,
     /// Memory in MiB that is withheld from tasks when resources are detected (`ECS_RESERVED_MEMORY`).
@@ -77,6 +82,9 @@ pub struct AgentConfig {
     pub operators: OperatorPolicy,
     /// The agent's own binary. Without it, the agent cannot be updated remotely.
     pub program: Option<Arc<dyn AgentBinary>>,
+    /// The channels to the supervisor of the proxy. Without them, the instance serves neither load balancers
+    /// nor Service Connect.
+    pub proxy: Option<ProxyLink>,
     /// Cancelled when a master first accepts the agent.
     pub welcomed: CancellationToken,
     /// Updated by the agent as sessions begin and end.
@@ -120,6 +128,15 @@ pub struct AgentConfig {
     pub runtime_version: String,
     /// Session timeouts and intervals.
     pub timing: Timing,
+}
+
+/// The address at which a host accepts clients of load balancers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IngressAddress {
+    /// The address at which other hosts reach this one.
+    Automatic,
+    /// An address of this host.
+    Fixed(Ipv4Addr),
 }
 
 /// Timeouts and intervals of the session with a master.
@@ -185,6 +202,8 @@ impl AgentConfig {
             masters,
             security: Security::plain(),
             address: None,
+            ingress_address: None,
+            ingress_dns: None,
             resources: None,
             reserved_memory_mib: 0,
             gpus: Vec::new(),
@@ -204,6 +223,7 @@ impl AgentConfig {
             secrets: Secrets::default(),
             operators: OperatorPolicy::default(),
             program: None,
+            proxy: None,
             welcomed: CancellationToken::new(),
             readiness: Readiness::default(),
             discovered_masters: tokio::sync::watch::Sender::default(),

@@ -28,6 +28,7 @@
 //! - Task inputs: `task_secrets`, `builtin_registry` and `task_client` from the masters; `secret`,
 //!   `environment_file`, `registry` and `role` from the host.
 //! - Networking: `task_network`, `security_groups`, and `names` for DNS service discovery.
+//! - Load balancing: `proxy` exchanges the proxy's configuration and status with the masters.
 //! - Logs: `log_delivery`, `firelens`.
 //! - Local HTTP APIs: `endpoint` for task metadata, `introspection`, and `naming` for the names that they
 //!   expose.
@@ -60,6 +61,7 @@ mod operator;
 mod origin;
 mod outbox;
 mod policy;
+mod proxy;
 mod readiness;
 mod registry;
 mod role;
@@ -73,6 +75,7 @@ mod task_client;
 mod task_network;
 mod task_secrets;
 mod usage;
+mod vpcs;
 
 pub use crate::checkpoint::StateLocation;
 pub use agent::Agent;
@@ -80,7 +83,8 @@ pub use binary::{AgentBinary, Candidate};
 pub use checkpoint::MemoryCheckpoint;
 pub use cleanup::Cleanup;
 pub use config::{
-    AgentConfig, AwsLogs, ImageLoader, LoadedImage, RESERVED_PORTS_DEFAULT, RequestRate, Timing,
+    AgentConfig, AwsLogs, ImageLoader, IngressAddress, LoadedImage, RESERVED_PORTS_DEFAULT, RequestRate,
+    Timing,
 };
 pub use error::{AgentError, ProviderError};
 pub use gpu::{Gpu, find as find_gpus};

@@ -1,13 +1,14 @@
 //! Detects the host's resources and attributes.
 
-use crate::config::AgentConfig;
+use crate::config::{AgentConfig, IngressAddress};
 use crate::endpoint::EndpointLocator;
 use crate::firelens::LogRouters;
 use crate::log_delivery;
-use crate::task_network::source_address;
+use crate::task_network::{host_address, source_address};
 use barque_model::container_definition::ResourceType;
 use barque_model::device::Device;
 use barque_model::{Attribute, Resources, attribute};
+use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_runtime::Runtime;
 
 /// CPU units of one core.
@@ -95,6 +96,13 @@ pub(crate) fn attributes(
         config.address.or_else(|| source_address(&config.security.next_hops(&config.masters)))
     {
         add(with_value(attribute::ADDRESS, &address.to_string()));
+    }
+    if let Some(ingress) = config.ingress_address.filter(|_| config.proxy.is_some()) {
+        let address = match ingress {
+            IngressAddress::Automatic => host_address(config),
+            IngressAddress::Fixed(address) => address,
+        };
+        add(with_value(INGRESS_ADDRESS_ATTRIBUTE, &address.to_string()));
     }
     for name in locator.into_iter().flat_map(EndpointLocator::capabilities) {
         add(Attribute { name: name.to_owned(), value: None });

@@ -17,11 +17,18 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// Applies an update from a master to the known security groups.
 pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::SecurityGroups) {
     if update.complete {
-        *known = SecurityGroups::default();
+        // The VPCs are always replaced as a whole.
+        known.rules.clear();
+        known.members.clear();
+    }
+    if let Some(vpcs) = update.vpcs
+        && let Err(error) = crate::vpcs::apply_update(known, vpcs)
+    {
+        tracing::warn!(%error, "ignoring an invalid update of the VPCs");
     }
     for group in update.groups {
         let rules = group.rules.into_iter().filter_map(|rule| match SecurityGroupRule::from_proto(rule) {
-            Ok(rule) => Some(to_traffic_rule(rule)),
+            Ok(rule) => to_traffic_rule(rule),
             // The rule is from a newer release. Skipping it is safe because rules only allow traffic.
             Err(error) => {
                 tracing::warn!(group = group.id, %error, "ignoring an unsupported security group rule");
@@ -44,21 +51,25 @@ pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::SecurityGro
     }
 }
 
-fn to_traffic_rule(rule: SecurityGroupRule) -> TrafficRule {
+/// Returns `None` for a rule that cannot match, because interfaces have no IPv6 addresses.
+fn to_traffic_rule(rule: SecurityGroupRule) -> Option<TrafficRule> {
     let ports = |protocol, ports: model::PortRange| Traffic::Ports(protocol, ports.first, ports.last);
-    TrafficRule {
+    Some(TrafficRule {
         is_egress: rule.direction == Direction::Egress,
         traffic: match rule.traffic {
             model::Traffic::All => Traffic::All,
             model::Traffic::Icmp => Traffic::Icmp,
+            model::Traffic::IcmpType { kind, code } => Traffic::IcmpType(kind, code),
+            model::Traffic::Protocol(number) => Traffic::Protocol(number),
             model::Traffic::Tcp(range) => ports(Protocol::Tcp, range),
             model::Traffic::Udp(range) => ports(Protocol::Udp, range),
         },
         peer: match rule.peer {
             model::Peer::Addresses(block) => TrafficPeer::Addresses(block.first(), block.prefix()),
             model::Peer::Group(id) => TrafficPeer::Group(id.to_string()),
+            model::Peer::Ipv6Addresses(_) => return None,
         },
-    }
+    })
 }
 
 /// Applies every change to the runtime until the agent stops.
@@ -125,6 +136,7 @@ mod tests {
             &mut known,
             wire::SecurityGroups {
                 is_partial: false,
+                vpcs: None,
                 complete: true,
                 groups: vec![group(WEB, &rules)],
                 members: vec![members(WEB, true, &[1, 2], &[])],
@@ -134,6 +146,7 @@ mod tests {
             &mut known,
             wire::SecurityGroups {
                 is_partial: false,
+                vpcs: None,
                 complete: false,
                 groups: vec![group(DB, &[])],
                 members: vec![members(WEB, false, &[3], &[1])],

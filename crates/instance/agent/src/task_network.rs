@@ -17,7 +17,12 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
     let range: AddressRange = update.range.parse().ok()?;
     let machines = update.machines.iter().map(|address| Ipv4Addr::from_bits(*address)).collect();
-    Some(TaskNetwork { address: range.first(), prefix: range.prefix(), hosts: machines })
+    Some(TaskNetwork {
+        address: range.first(),
+        prefix: range.prefix(),
+        hosts: machines,
+        is_used: update.is_used,
+    })
 }
 
 /// Applies every change to the runtime until the agent stops.
@@ -73,7 +78,11 @@ mod tests {
 
     #[test]
     fn decodes_host_addresses_from_integers() {
-        let update = wire::TaskNetwork { range: "10.178.0.0/16".to_owned(), machines: vec![0xc000_0201] };
+        let update = wire::TaskNetwork {
+            range: "10.178.0.0/16".to_owned(),
+            machines: vec![0xc000_0201],
+            is_used: false,
+        };
         let network = from_proto(&update).unwrap();
         assert_eq!((network.prefix, network.hosts), (16, vec![Ipv4Addr::new(192, 0, 2, 1)]));
         assert_eq!(from_proto(&wire::TaskNetwork::default()), None);

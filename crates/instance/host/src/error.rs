@@ -100,6 +100,11 @@ pub enum NetworkError {
     /// The task has security groups, but the agent has not received their rules.
     #[error("timed out waiting for a master to send the rules of the task's security groups")]
     SecurityGroupsUnknown,
+    /// The agent has not received the VXLAN ID and routes of the task's VPC, or cannot enforce them.
+    #[error(
+        "failed to connect to the task's VPC: no master has sent its settings, or this host cannot filter traffic"
+    )]
+    VpcUnknown,
     /// The kernel lacks the module that passes bridged packets to nftables.
     #[error("the kernel module br_netfilter is not available")]
     MissingBridgeNetfilter,

@@ -136,3 +136,13 @@ pub(crate) fn ignore_exists(result: Result<(), Error>) -> Result<(), Error> {
         other => other,
     }
 }
+
+/// Removes an interface and its veth peer. A missing interface is not an error.
+pub(crate) async fn remove_link(handle: &Handle, name: &str) -> Result<(), NetworkError> {
+    let Some(link) = link_index(handle, name).await? else { return Ok(()) };
+    let removed = handle.link().del(link).execute().await;
+    match (removed, link_index(handle, name).await?) {
+        (Err(err), Some(_)) => Err(NetworkError::netlink(format!("remove interface {name}"))(err)),
+        (Ok(()) | Err(_), _) => Ok(()),
+    }
+}

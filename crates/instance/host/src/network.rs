@@ -13,23 +13,31 @@
 //! task --+-- every packet between two ports ----- +
 //! task --+   passes through its rules (`filter`)  +-- others: VXLAN to other hosts (`overlay`)
 //! ```
+//!
+//! Each VPC has such a switch. The uplink of the default VPC leads to the host, which also has a port for
+//! reaching tasks on other hosts (`host_access`). The uplinks of the others lead to a `router`.
 
+mod aliases;
 mod bridge;
 mod config;
 mod filter;
 mod firewall;
+mod host_access;
 mod interface;
 mod lease;
+mod namespace;
 mod nat;
 mod outbound;
 mod overlay;
 pub(crate) mod redirect;
+mod router;
 mod switch;
 mod tasks;
 mod teardown;
 #[cfg(test)]
 mod testing;
 
+pub use aliases::{alias_listen_port, redirect_aliases};
 pub use bridge::Bridge;
 
 pub use config::BridgeConfig;

@@ -282,6 +282,7 @@ impl Runtime for DockerRuntime {
             (self.has_all_linux_capabilities, capability::PRIVILEGED.to_owned()),
             (has_networks, capability::TASK_INTERFACE.to_owned()),
             (is_filtering, capability::barque("security-groups")),
+            (is_filtering, capability::barque(capability::VPCS)),
         ];
         capabilities
             .extend(optional.into_iter().filter(|(is_supported, _)| *is_supported).map(|(_, name)| name));
@@ -332,6 +333,10 @@ impl Runtime for DockerRuntime {
 
     async fn apply_security_groups(&self, groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
         self.pause_containers.apply_security_groups(groups).await
+    }
+
+    fn interface_namespace(&self, id: &str) -> Option<std::path::PathBuf> {
+        self.pause_containers.interface_namespace(id)
     }
 
     async fn create_container(&self, container: &ContainerSpec) -> Result<(), RuntimeError> {

@@ -26,6 +26,8 @@ pub(super) const LABEL_PAUSE: &str = "dev.barque.holder";
 /// The task's network interface (`10.178.0.5 10.178.0.0/16`) and its comma-separated security groups.
 const LABEL_INTERFACE: &str = "dev.barque.interface";
 const LABEL_SECURITY_GROUPS: &str = "dev.barque.security-groups";
+/// The VPC ID of an `awsvpc` task; absent for the default VPC.
+const LABEL_VPC: &str = "dev.barque.vpc";
 /// The task's PID and IPC namespace modes, if they are not private to each container.
 const LABEL_PID_MODE: &str = "dev.barque.processes";
 const LABEL_IPC_MODE: &str = "dev.barque.ipc";
@@ -93,8 +95,9 @@ fn task_labels(owner: &str, sandbox: &SandboxSpec) -> HashMap<String, String> {
         let value = SHARING_VALUES.iter().find(|(_, candidate)| *candidate == sharing);
         labels.extend(value.map(|(text, _)| (key.to_owned(), (*text).to_owned())));
     }
-    if let NetworkMode::Awsvpc(Interface { address, network, prefix }) = sandbox.network_mode {
+    if let NetworkMode::Awsvpc(Interface { address, network, prefix, vpc }) = sandbox.network_mode {
         labels.insert(LABEL_INTERFACE.to_owned(), format!("{address} {network}/{prefix}"));
+        labels.extend(vpc.map(|vpc| (LABEL_VPC.to_owned(), format!("vpc-{vpc:017x}"))));
         labels.insert(LABEL_SECURITY_GROUPS.to_owned(), sandbox.security_groups.join(","));
     }
     labels
@@ -199,6 +202,7 @@ fn network_mode(labels: &HashMap<String, String>) -> Option<NetworkMode> {
         let (address, range) = labels.get(LABEL_INTERFACE)?.split_once(' ')?;
         let (network, prefix) = range.split_once('/')?;
         Some(NetworkMode::Awsvpc(Interface {
+            vpc: labels.get(LABEL_VPC).and_then(|id| u64::from_str_radix(id.strip_prefix("vpc-")?, 16).ok()),
             address: address.parse().ok()?,
             network: network.parse().ok()?,
             prefix: prefix.parse().ok()?,
@@ -265,7 +269,7 @@ mod tests {
 
         let (address, network) = ("10.178.0.5".parse().unwrap(), "10.178.0.0".parse().unwrap());
         let awsvpc = SandboxSpec {
-            network_mode: NetworkMode::Awsvpc(Interface { address, network, prefix: 16 }),
+            network_mode: NetworkMode::Awsvpc(Interface { address, network, prefix: 16, vpc: Some(0xab) }),
             security_groups: vec!["sg-1".into(), "sg-2".into()],
             pid_mode: NamespaceMode::Task,
             ..web

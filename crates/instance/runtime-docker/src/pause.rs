@@ -127,6 +127,10 @@ impl PauseContainers {
         Ok(())
     }
 
+    pub(super) fn interface_namespace(&self, id: &str) -> Option<PathBuf> {
+        self.networks.as_ref()?.interface_namespace(id)
+    }
+
     pub(super) async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {
         match &self.networks {
             Some(networks) => networks.join_network(network).await.map_err(unavailable),

@@ -144,6 +144,10 @@ impl Runtime for OciRuntime {
                 self.host.task_networks.as_ref().is_some_and(TaskNetworks::is_filtering),
                 capability::barque("security-groups"),
             ),
+            (
+                self.host.task_networks.as_ref().is_some_and(TaskNetworks::is_filtering),
+                capability::barque(capability::VPCS),
+            ),
             (is_root && is_apparmor_enabled(), capability::APPARMOR.to_owned()),
             (
                 is_root && cdi::has_gpus(&self.host.config.cdi_directories),
@@ -431,6 +435,10 @@ impl Runtime for OciRuntime {
             Some(networks) => networks.apply_security_groups(groups).await.map_err(unavailable),
             None => Ok(()),
         }
+    }
+
+    fn interface_namespace(&self, id: &str) -> Option<PathBuf> {
+        self.host.task_networks.as_ref()?.interface_namespace(id)
     }
 
     async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {

@@ -50,8 +50,11 @@ pub fn common_capabilities(api_minors: RangeInclusive<usize>) -> Vec<String> {
 }
 
 /// Capabilities that depend on the host's kernel or Docker Engine.
-pub const HOST_DEPENDENT: [&str; 6] =
-    [BLOCKING_LOGS, "security-groups", "swap", "swappiness", "task-namespaces", "volume-options"];
+pub const HOST_DEPENDENT: [&str; 7] =
+    [BLOCKING_LOGS, "security-groups", "swap", "swappiness", "task-namespaces", "volume-options", VPCS];
+
+/// VPCs other than the default one, and interfaces that belong to no task.
+pub const VPCS: &str = "vpcs";
 
 /// GPU containers, if the host has GPUs.
 pub const GPU: &str = "gpu";

@@ -38,10 +38,10 @@ pub use port::{Duplex, PortStream};
 pub use registry::RegistryCredentials;
 pub use spec::{
     ContainerId, ContainerSpec, Device, ExecSpec, Gpu, HostPort, ImageInfo, Interface, Link, LinuxSettings,
-    LogLine, LogPosition, LogQuery, LogSettings, LogSource, Mount, MountSource, NameSettings, NamespaceMode,
-    NetworkMode, PortMapping, Protocol, PullBehavior, PulledImage, ResourceLimits, SandboxSpec,
-    SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Tmpfs, Traffic, TrafficPeer, TrafficRule, Ulimit,
-    Volume, VolumeScope, VolumesFrom, parse_bytes,
+    LocalVpc, LogLine, LogPosition, LogQuery, LogSettings, LogSource, ManagedInterface, Mount, MountSource,
+    NameSettings, NamespaceMode, NetworkMode, PortMapping, Protocol, PullBehavior, PulledImage,
+    ResourceLimits, SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Tmpfs, Traffic,
+    TrafficPeer, TrafficRule, Ulimit, Volume, VolumeScope, VolumesFrom, parse_bytes,
 };
 
 pub use stats::{BlockCounter, ContainerStats, NetworkStats, StatsDetails};
@@ -140,10 +140,18 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Applies security group rules. Called at startup and after every change. The rules are in effect for
+    /// Applies security group rules, and creates and removes the interfaces that belong to no task.
+    ///
+    /// Called at startup and after every change. The rules are in effect for
     /// running tasks when this returns; new tasks wait for the first call.
     async fn apply_security_groups(&self, _groups: Arc<SecurityGroups>) -> Result<(), RuntimeError> {
         Ok(())
+    }
+
+    /// Returns the path of the network namespace of a [`ManagedInterface`], once it is connected. The namespace
+    /// outlives the agent.
+    fn interface_namespace(&self, _id: &str) -> Option<std::path::PathBuf> {
+        None
     }
 
     /// Removes all resources of a task: containers (killed if still running), network, logs and directories.

@@ -10,7 +10,7 @@ pub use linux::{Device, Gpu, LinuxSettings, NamespaceMode, Ulimit};
 pub use logs::{LogSettings, parse_bytes};
 pub use names::{Link, NameSettings};
 pub use storage::{Mount, MountSource, Tmpfs, Volume, VolumeScope, VolumesFrom};
-pub use traffic::{SecurityGroups, Traffic, TrafficPeer, TrafficRule};
+pub use traffic::{LocalVpc, ManagedInterface, SecurityGroups, Traffic, TrafficPeer, TrafficRule};
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -74,6 +74,9 @@ pub struct Interface {
     pub network: Ipv4Addr,
     /// The prefix length of the subnet.
     pub prefix: u8,
+    /// The number in the ID of the VPC; `None` for the default VPC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vpc: Option<u64>,
 }
 
 /// The network of all `awsvpc` tasks, across hosts.
@@ -85,6 +88,8 @@ pub struct TaskNetwork {
     pub prefix: u8,
     /// The addresses at which the participating hosts reach each other.
     pub hosts: Vec<Ipv4Addr>,
+    /// Whether an address of the range has ever been allocated.
+    pub is_used: bool,
 }
 
 /// Transport protocol of a port.

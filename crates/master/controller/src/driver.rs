@@ -8,7 +8,7 @@ use crate::wake_queue::WakeQueue;
 use barque_model::id::ServiceKey;
 use barque_model::{ServiceStatus, Timestamp};
 use barque_reconcile::capacity::{is_affected_by, plan_capacity};
-use barque_reconcile::{Note, Plan, Retention, plan_cleanup, plan_with};
+use barque_reconcile::{Note, Plan, Retention, affects_drains, plan_cleanup, plan_drains, plan_with};
 use barque_replica::{Consistency, Replica};
 use barque_telemetry::metrics::Scheduler;
 use futures::FutureExt;
@@ -103,6 +103,8 @@ pub(crate) enum Job {
     Cleanup,
     /// Places tasks that are waiting for capacity, and sizes fleets.
     Capacity,
+    /// Ends the drains that have reached their deadlines.
+    Drains,
 }
 
 struct Driver {
@@ -195,6 +197,7 @@ impl Driver {
             self.queue.wake(Job::Service(service));
         }
         self.queue.wake(Job::Cleanup);
+        self.queue.wake(Job::Drains);
         self.queue.wake(Job::Capacity);
     }
 
@@ -213,6 +216,9 @@ impl Driver {
             let events = changes.iter().flat_map(|change| change.events.iter());
             if events.clone().any(is_affected_by) {
                 self.queue.wake(Job::Capacity);
+            }
+            if self.replica.with_state(|state| events.clone().any(|event| affects_drains(event, state))) {
+                self.queue.wake(Job::Drains);
             }
             for service in self.replica.with_state(|state| affected_services(events, state)) {
                 self.queue.wake(Job::Service(service));
@@ -270,13 +276,14 @@ impl Driver {
         let scheduler = match job {
             Job::Service(_) => Some(Scheduler::Service),
             Job::Capacity => Some(Scheduler::Capacity),
-            Job::Cleanup => None,
+            Job::Cleanup | Job::Drains => None,
         };
         let _timer = scheduler.map(Scheduler::timer);
         let plan = catch_unwind(AssertUnwindSafe(|| {
             self.replica.with_state(|state| match job {
                 Job::Service(key) => plan_with(&self.replica, state, key, now, rand::random()),
                 Job::Cleanup => plan_cleanup(state, now, self.retention),
+                Job::Drains => plan_drains(state, now),
                 Job::Capacity => plan_capacity(&self.replica, state, now, rand::random()),
             })
         }));

@@ -1,10 +1,9 @@
 //! Computes the assignment sets sent to an agent from the applied state.
 
 use barque_model::id::{ServiceKey, ServiceName};
-use barque_model::security_group::groups_of;
 use barque_model::{InstanceId, SecurityGroup, SecurityGroupId, Service, Task, TaskDefinition, TaskId};
 use barque_model_codec::{ToProto, batch};
-use barque_proto::agent::v1::{Assignment, AssignmentSet, assignment_set::Kind};
+use barque_proto::agent::v1::{Assignment, AssignmentSet, LocalVpcs, assignment_set::Kind};
 use barque_proto::types::v1 as wire;
 use barque_state::State;
 use barque_telemetry::RequestId;
@@ -29,6 +28,8 @@ pub(crate) struct AssignmentDelta {
     /// Security groups of all of the instance's tasks that have their own interface, including unchanged
     /// tasks.
     pub(crate) security_groups: Vec<Arc<SecurityGroup>>,
+    /// The instance's part of the VPCs, if it supports them.
+    pub(crate) vpcs: Option<LocalVpcs>,
 }
 
 impl AssignmentDelta {
@@ -71,7 +72,7 @@ impl SentAssignments {
     /// runs for every task change on a host that may have hundreds, so only the generation of unchanged tasks
     /// is read.
     pub(crate) fn delta(&self, state: &State, instance: InstanceId) -> Option<AssignmentDelta> {
-        state.instance(instance)?;
+        let vpcs = crate::vpcs::local_vpcs(state, state.instance(instance)?);
         let is_changed = |id: &TaskId, generation: u64| match self.tasks.get(id) {
             Some(sent_task) => sent_task.generation != generation,
             None => true,
@@ -87,8 +88,10 @@ impl SentAssignments {
         let mut groups: BTreeSet<_> =
             known.flat_map(|(_, sent_task)| sent_task.security_groups.iter().copied()).collect();
         groups.extend(tasks.iter().flat_map(AssignedTask::security_groups));
+        let managed = state.network().interfaces().filter(|interface| interface.instance == instance);
+        groups.extend(managed.flat_map(|interface| &interface.security_groups));
         let security_groups = groups.into_iter().filter_map(|id| state.security_group(id).cloned()).collect();
-        Some(AssignmentDelta { index: state.last_applied(), tasks, removed, security_groups })
+        Some(AssignmentDelta { index: state.last_applied(), tasks, removed, security_groups, vpcs })
     }
 
     /// Returns whether the last set deferred assignments to later sets.
@@ -143,8 +146,7 @@ impl AssignedTask {
     }
 
     fn security_groups(&self) -> Vec<SecurityGroupId> {
-        let is_connected = self.task.interface.is_some();
-        if is_connected { groups_of(self.task.network.as_ref()) } else { Vec::new() }
+        self.task.security_groups()
     }
 }
 
@@ -157,12 +159,28 @@ fn placeholder(task: TaskId) -> Assignment {
     }
 }
 
+/// Encodes a task for its agent, which must keep running a draining task and so does not see its stop.
+fn for_agent(task: &Task) -> wire::Task {
+    let encoded = task.to_proto();
+    if task.drain.is_none() {
+        return encoded;
+    }
+    wire::Task {
+        desired_status: barque_model::DesiredStatus::Running.as_str().to_owned(),
+        stop_code: String::new(),
+        stopped_reason: String::new(),
+        stopping_at_ms: 0,
+        drain: None,
+        ..encoded
+    }
+}
+
 fn assignment(AssignedTask { task, definition, service, request }: &AssignedTask) -> Assignment {
     let deployment = task.service.as_ref().map(|(_, deployment)| *deployment);
     let revision = service.as_ref().zip(deployment).and_then(|(service, id)| service.revision(id));
     Assignment {
         generation: task.generation,
-        task: Some(task.to_proto()),
+        task: Some(for_agent(task)),
         definition: Some(definition.to_proto()),
         image_digests: revision.map(|revision| revision.image_digests.clone()).unwrap_or_default(),
         request_id: request.map(|request| request.to_bytes().to_vec().into()).unwrap_or_default(),
@@ -225,6 +243,28 @@ mod tests {
             .and_then(|delta| sent.next_set(&delta))
             .expect("the first set is always sent");
         expect!["Complete 0..10 [d RUNNING g8] removed []"].assert_eq(&line(&again));
+    }
+
+    #[test]
+    fn stop_is_withheld_until_the_drain_is_released() {
+        let mut world = Builder::new("default");
+        world.accept(barque_state::Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL));
+        let instance = world.instance(1, "a", 2048, 4096);
+        let server = world.server_definition("server");
+        world.service("site", &server, 1);
+        let task = world.service_task(11, "site", instance);
+        let next_set = |sent: &mut SentAssignments, world: &Builder| {
+            let delta = sent.delta(world.state(), instance).expect("the instance is registered");
+            sent.next_set(&delta).map_or_else(|| "nothing".to_owned(), |set| line(&set))
+        };
+        let mut sent = SentAssignments::default();
+        expect!["Complete 0..6 [b RUNNING g6] removed []"].assert_eq(&next_set(&mut sent, &world));
+        world.report(task, TaskStatus::Running).stop(task);
+        expect!["nothing"].assert_eq(&next_set(&mut sent, &world));
+        let reconnected = next_set(&mut SentAssignments::default(), &world);
+        expect!["Complete 0..8 [b RUNNING g6] removed []"].assert_eq(&reconnected);
+        world.wait_ms(barque_model::routing::NAME_DRAIN_MS).release_drain(task);
+        expect!["Incremental 6..9 [b STOPPED g9] removed []"].assert_eq(&next_set(&mut sent, &world));
     }
 
     #[test]

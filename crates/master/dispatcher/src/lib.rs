@@ -63,6 +63,7 @@ pub mod simulation;
 mod streams;
 mod subscriber;
 mod task_network;
+mod vpcs;
 
 pub use admission::is_cluster_available;
 pub use config::DispatcherConfig;

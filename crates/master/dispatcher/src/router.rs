@@ -4,7 +4,7 @@
 use crate::sessions::Sessions;
 use barque_model::InstanceId;
 use barque_replica::Replica;
-use barque_state::Event;
+use barque_state::{Event, State};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +21,10 @@ pub(crate) async fn run(replica: Replica, sessions: Arc<Sessions>, stop: Cancell
         match replica.changes_after(after, BATCH_CHANGES_MAX) {
             Ok(changes) => {
                 let events = || changes.iter().flat_map(|change| change.events.iter());
-                let affected: BTreeSet<InstanceId> = events().filter_map(instance_of).collect();
+                let mut affected: BTreeSet<InstanceId> = events().filter_map(instance_of).collect();
+                replica.with_state(|state| {
+                    affected.extend(events().filter_map(|event| released(event, state, after)))
+                });
                 for instance in affected {
                     sessions.wake(instance);
                 }
@@ -48,10 +51,16 @@ pub(crate) async fn run(replica: Replica, sessions: Arc<Sessions>, stop: Cancell
     }
 }
 
-/// Returns whether an event may affect any instance. Security group rules change rarely, so all sessions are
+/// Returns whether an event may affect any instance. Security groups and VPCs change rarely, so all sessions are
 /// woken.
 fn affects_all(event: &Event) -> bool {
-    matches!(event, Event::SecurityGroupChanged(_))
+    matches!(event, Event::SecurityGroupChanged(_) | Event::NetworkChanged)
+}
+
+/// Returns the instance of an updated task whose drain has ended since the log index `after`.
+fn released(event: &Event, state: &State, after: u64) -> Option<InstanceId> {
+    let Event::TaskUpdated(reference) = event else { return None };
+    state.task(reference.task).filter(|task| task.is_terminating() && task.generation > after)?.instance
 }
 
 /// Returns the instance whose agent an event affects.

@@ -7,10 +7,9 @@
 //! the group's size.
 
 use crate::subscriber::Publisher;
-use barque_model::security_group::groups_of;
-use barque_model::{SecurityGroup, SecurityGroupId, Task, TaskId};
+use barque_model::{InterfaceId, SecurityGroup, SecurityGroupId, TaskId};
 use barque_model_codec::{ToProto, batch};
-use barque_proto::agent::v1::{SecurityGroupMembers, SecurityGroups};
+use barque_proto::agent::v1::{LocalVpcs, SecurityGroupMembers, SecurityGroups};
 use barque_state::{Event, State};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,14 +35,21 @@ pub(crate) struct MembershipUpdate {
     changes: BTreeMap<SecurityGroupId, BTreeMap<u32, bool>>,
 }
 
+/// The holder of an address. A group and the rules that refer to it are in one VPC, so the address identifies it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Member {
+    Task(TaskId),
+    Interface(InterfaceId),
+}
+
 #[derive(Debug, Default)]
 struct MembershipIndex {
     /// Sequence number of the last update.
     number: u64,
-    /// The address and groups of each task that has an address.
-    tasks: BTreeMap<TaskId, (u32, Vec<SecurityGroupId>)>,
-    /// The addresses in each group, with the task that holds each.
-    groups: BTreeMap<SecurityGroupId, BTreeMap<u32, TaskId>>,
+    /// The address and groups of each member.
+    members: BTreeMap<Member, (u32, Vec<SecurityGroupId>)>,
+    /// The addresses in each group, with the member that holds each.
+    groups: BTreeMap<SecurityGroupId, BTreeMap<u32, Member>>,
 }
 
 impl Default for Members {
@@ -60,22 +66,28 @@ impl Members {
 }
 
 impl Publisher for Members {
-    type Subject = TaskId;
+    type Subject = Member;
 
-    fn all_subjects(&self, state: &State) -> BTreeSet<TaskId> {
+    fn all_subjects(&self, state: &State) -> BTreeSet<Member> {
         let index = self.index.lock();
-        index.tasks.keys().copied().chain(state.tasks().map(|task| task.id)).collect()
+        let tasks = state.tasks().map(|task| Member::Task(task.id));
+        index.members.keys().copied().chain(tasks).chain(interfaces(state)).collect()
     }
 
-    fn affected_subjects(&self, _state: &State, event: &Event) -> Vec<TaskId> {
-        affected_task(event).into_iter().collect()
+    fn affected_subjects(&self, state: &State, event: &Event) -> Vec<Member> {
+        if *event != Event::NetworkChanged {
+            return affected_task(event).map(Member::Task).into_iter().collect();
+        }
+        let index = self.index.lock();
+        let published = index.members.range(Member::Interface(InterfaceId(0))..).map(|(member, _)| *member);
+        published.chain(interfaces(state)).collect()
     }
 
-    fn publish(&self, state: &State, tasks: impl IntoIterator<Item = TaskId>) {
+    fn publish(&self, state: &State, members: impl IntoIterator<Item = Member>) {
         let mut index = self.index.lock();
         let mut changes = BTreeMap::new();
-        for id in tasks {
-            index.update_task(id, state.task(id).and_then(membership), &mut changes);
+        for member in members {
+            index.update(member, membership(state, member), &mut changes);
         }
         if changes.is_empty() {
             return;
@@ -88,17 +100,17 @@ impl Publisher for Members {
 }
 
 impl MembershipIndex {
-    /// Records a task's current address and groups, adding the differences to `changes`.
-    fn update_task(
+    /// Records a member's current address and groups, adding the differences to `changes`.
+    fn update(
         &mut self,
-        id: TaskId,
+        id: Member,
         current: Option<(u32, Vec<SecurityGroupId>)>,
         changes: &mut BTreeMap<SecurityGroupId, BTreeMap<u32, bool>>,
     ) {
-        if self.tasks.get(&id) == current.as_ref() {
+        if self.members.get(&id) == current.as_ref() {
             return;
         }
-        if let Some((address, groups)) = self.tasks.remove(&id) {
+        if let Some((address, groups)) = self.members.remove(&id) {
             for group in groups {
                 let Some(members) = self.groups.get_mut(&group) else { continue };
                 // Another task of the group may have taken over the address.
@@ -116,13 +128,26 @@ impl MembershipIndex {
             self.groups.entry(*group).or_default().insert(address, id);
             changes.entry(*group).or_default().insert(address, true);
         }
-        self.tasks.insert(id, (address, groups));
+        self.members.insert(id, (address, groups));
     }
 }
 
-/// Returns a task's address and groups while it holds the address exclusively.
-fn membership(task: &Arc<Task>) -> Option<(u32, Vec<SecurityGroupId>)> {
-    Some((task.held_address()?.to_bits(), groups_of(task.network.as_ref())))
+fn interfaces(state: &State) -> impl Iterator<Item = Member> {
+    state.network().interfaces().map(|interface| Member::Interface(interface.id))
+}
+
+/// Returns a member's address and groups while it holds the address exclusively.
+fn membership(state: &State, member: Member) -> Option<(u32, Vec<SecurityGroupId>)> {
+    match member {
+        Member::Task(id) => {
+            let task = state.task(id)?;
+            Some((task.held_address()?.to_bits(), task.security_groups()))
+        }
+        Member::Interface(id) => {
+            let interface = state.network().interface(id)?;
+            Some((interface.address.to_bits(), interface.security_groups.clone()))
+        }
+    }
 }
 
 /// Returns the task that may have acquired or released its address.
@@ -166,6 +191,7 @@ pub(crate) struct SentGroups {
     /// Groups referenced by the rules, each with the sequence number of the last update that the agent has
     /// for it.
     peers: BTreeMap<SecurityGroupId, u64>,
+    vpcs: Option<LocalVpcs>,
 }
 
 impl SentGroups {
@@ -174,7 +200,12 @@ impl SentGroups {
         &mut self,
         members: &Members,
         groups: &[Arc<SecurityGroup>],
+        vpcs: Option<&LocalVpcs>,
     ) -> Option<SecurityGroups> {
+        let vpcs = vpcs.filter(|vpcs| self.vpcs.as_ref() != Some(vpcs)).cloned();
+        if vpcs.is_some() {
+            self.vpcs.clone_from(&vpcs);
+        }
         let new = groups.iter().filter(|group| self.groups.get(&group.id) != Some(*group));
         let new: Vec<_> = new.map(|group| group.to_proto()).collect();
         let peers: BTreeSet<SecurityGroupId> = groups.iter().flat_map(|group| group.peers()).collect();
@@ -194,11 +225,11 @@ impl SentGroups {
                 left: Vec::new(),
             });
         }
-        if new.is_empty() && joined.is_empty() {
+        if new.is_empty() && joined.is_empty() && vpcs.is_none() {
             return None;
         }
         let complete = !std::mem::replace(&mut self.has_sent_first, true);
-        Some(SecurityGroups { complete, groups: new, members: joined, is_partial: false })
+        Some(SecurityGroups { complete, groups: new, members: joined, is_partial: false, vpcs })
     }
 
     /// Returns the part of an update that affects the instance, if any.
@@ -226,17 +257,22 @@ pub(crate) fn split(update: SecurityGroups) -> Vec<SecurityGroups> {
     if batch::element_bytes(&update) <= PART_BYTES_MAX {
         return vec![update];
     }
-    let part = |groups, members| SecurityGroups { complete: false, groups, members, is_partial: true };
+    let part =
+        |groups, members| SecurityGroups { complete: false, groups, members, is_partial: true, vpcs: None };
     let members =
         batch::split(update.members, PART_BYTES_MAX).into_iter().map(|members| part(Vec::new(), members));
     let groups =
         batch::split(update.groups, PART_BYTES_MAX).into_iter().map(|groups| part(groups, Vec::new()));
     let mut parts: Vec<_> = members.chain(groups).collect();
+    if update.vpcs.is_some() {
+        parts.push(part(Vec::new(), Vec::new()));
+    }
     if let Some(first) = parts.first_mut() {
         first.complete = update.complete;
     }
     if let Some(last) = parts.last_mut() {
         last.is_partial = false;
+        last.vpcs = update.vpcs;
     }
     parts
 }

@@ -362,7 +362,7 @@ impl Session<'_> {
         delta: &AssignmentDelta,
         groups: &mut security_groups::SentGroups,
     ) -> Result<(), SessionEnd> {
-        match groups.groups(&self.inner.members, &delta.security_groups) {
+        match groups.groups(&self.inner.members, &delta.security_groups, delta.vpcs.as_ref()) {
             Some(delta) => self.send_groups(delta),
             None => Ok(()),
         }

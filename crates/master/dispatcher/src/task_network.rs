@@ -35,5 +35,11 @@ fn from_state(state: &State) -> TaskNetwork {
     let mut machines: Vec<u32> = addresses.map(Ipv4Addr::to_bits).collect();
     machines.sort_unstable();
     machines.dedup();
-    TaskNetwork { range: state.network().range().to_string(), machines }
+    // The first four addresses of a subnet are reserved.
+    let is_used = state
+        .network()
+        .subnets()
+        .iter()
+        .any(|subnet| subnet.last_allocated.to_bits() - subnet.range.first().to_bits() >= 4);
+    TaskNetwork { range: state.network().range().to_string(), machines, is_used }
 }

@@ -93,7 +93,7 @@ pub(crate) fn from_rejection(
         | Rejection::TooManyTaskSets(_)
         | Rejection::TokenConflict(_)
         | Rejection::FeatureLevelTooLow(_)
-        | Rejection::Network(NetworkRejection::InUse)
+        | Rejection::Network(NetworkRejection::InUse | NetworkRejection::Change(_))
         | Rejection::Access(_)
         | Rejection::Store(_)
         | Rejection::Capacity(_) => "REFUSED",

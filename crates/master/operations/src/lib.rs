@@ -44,6 +44,7 @@ pub mod policy;
 pub mod rate;
 pub mod revocation;
 pub mod role_session;
+pub mod routing;
 pub mod run_task;
 pub mod security_group;
 pub mod service;
@@ -116,13 +117,18 @@ pub struct Operations {
     blobs: Option<Arc<dyn object_store::ObjectStore>>,
     blob_setting: blobs::BlobSetting,
     registry_address: Arc<str>,
+    load_balancer_domain: Arc<str>,
     removal_guard: Option<Arc<dyn blobs::RemovalGuard>>,
     user_store: Option<Arc<dyn user_store::UserStore>>,
+    routing_validator: Option<Arc<dyn routing::RoutingValidator>>,
     /// This master's binary, if the master runs as a standalone executable.
     binary: Option<Arc<dyn upgrade::MasterBinary>>,
     /// Serializes binary updates.
     update_permit: Arc<Semaphore>,
 }
+
+/// The domain of load balancers' DNS names, unless [`Operations::with_load_balancer_domain`] sets another.
+pub const DEFAULT_LOAD_BALANCER_DOMAIN: &str = "barque.internal";
 
 impl std::fmt::Debug for Operations {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -147,11 +153,25 @@ impl Operations {
             blobs: None,
             blob_setting: blobs::BlobSetting::default(),
             registry_address: blobs::DEFAULT_REGISTRY_ADDRESS.into(),
+            load_balancer_domain: DEFAULT_LOAD_BALANCER_DOMAIN.into(),
             removal_guard: None,
             user_store: None,
+            routing_validator: None,
             binary: None,
             update_permit: Arc::new(Semaphore::new(1)),
         }
+    }
+
+    /// Sets the domain in which new load balancers get their DNS names.
+    #[must_use]
+    pub fn with_load_balancer_domain(self, domain: impl Into<String>) -> Self {
+        Self { load_balancer_domain: domain.into().into(), ..self }
+    }
+
+    /// Returns the domain in which new load balancers get their DNS names.
+    #[must_use]
+    pub fn load_balancer_domain(&self) -> &str {
+        &self.load_balancer_domain
     }
 
     /// Sets the sealer that encrypts secret access keys. Access keys cannot be created without one.

@@ -4,16 +4,20 @@ use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
 use barque_model::network::AddressRange;
 use barque_model::task_definition::NetworkMode;
-use barque_model::{LaunchType, NetworkConfiguration, SecurityGroupId, Subnet, SubnetId, TaskDefinition};
+use barque_model::{
+    LaunchType, NetworkConfiguration, SecurityGroupId, Subnet, SubnetId, TaskDefinition, Vpc,
+};
 use barque_state::command::SetNetworkRange;
 use barque_state::{Command, State};
 
-/// The task network and its subnets.
+/// The VPCs and their subnets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkView {
-    /// The address range of the whole network.
+    /// The address range of the default VPC.
     pub range: AddressRange,
-    /// One subnet per zone, in the order in which the zones were first seen.
+    /// All VPCs, starting with the default one.
+    pub vpcs: Vec<Vpc>,
+    /// The subnets of all VPCs, starting with those of the default one.
     pub subnets: Vec<SubnetView>,
 }
 
@@ -22,7 +26,7 @@ pub struct NetworkView {
 pub struct SubnetView {
     /// The subnet.
     pub subnet: Subnet,
-    /// Number of addresses assigned to tasks.
+    /// Number of addresses assigned to interfaces.
     pub used_addresses: u32,
 }
 
@@ -56,10 +60,11 @@ impl Operations {
 fn view(state: &State) -> NetworkView {
     let network = state.network();
     let subnet = |subnet: &Subnet| SubnetView {
-        used_addresses: state.allocated_address_count(subnet.range),
+        used_addresses: state.allocated_address_count(subnet),
         subnet: subnet.clone(),
     };
-    NetworkView { range: network.range(), subnets: network.subnets().iter().map(subnet).collect() }
+    let subnets = network.all_subnets().map(subnet).collect();
+    NetworkView { range: network.range(), vpcs: network.vpcs().collect(), subnets }
 }
 
 /// Validates a network configuration against the task definition and the existing subnets and security
@@ -83,11 +88,11 @@ pub(crate) fn check(
     if let Some(unknown) = config.security_groups.iter().find(|id| state.security_group(**id).is_none()) {
         return Err(SecurityGroupId::not_found(&unknown.to_string()).into());
     }
+    state.check_network(Some(config))?;
     match launch_type {
         LaunchType::Ec2 | LaunchType::External if config.assign_public_ip => {
             Err(OperationError::invalid("Assign public IP is not supported for this launch type."))
         }
-        // Fargate tasks reach external networks through their host, like all other tasks.
         LaunchType::Ec2 | LaunchType::External | LaunchType::Fargate => Ok(()),
     }
 }

@@ -223,6 +223,7 @@ impl Operations {
         let request = request
             .with_attributes(&definition.requires_attributes)
             .with_zones(state.network().zones(network))
+            .with_vpc(state.network().vpc_of(network))
             .with_security_group_filter(state.restricts_traffic(network))
             .with_strategies(strategies);
         let mut request = request.with_overrides(&definition.spec, &plan.overrides);

@@ -16,7 +16,7 @@ use barque_model::id::{CapacityProviderName, ClusterName, InstanceId, TaskId};
 use barque_model::task_definition::validate_overrides;
 use barque_model::{
     LaunchType, NetworkConfiguration, PlacementConstraint, PlacementRules, PlacementStrategy, PropagateTags,
-    Tag, Task, TaskDefinition, TaskDefinitionStatus, TaskOverride, fargate, limits, tag,
+    Subnet, Tag, Task, TaskDefinition, TaskDefinitionStatus, TaskOverride, VpcId, fargate, limits, tag,
 };
 use barque_placement::{FilterFailure, Request};
 use barque_reconcile::capacity::{BatchAssignment, ProviderShares, TaskAssignment, assign};
@@ -135,6 +135,9 @@ struct ResolvedLaunch {
     zones: Option<Vec<String>>,
     /// Whether the security groups block any traffic.
     is_filtered: bool,
+    /// The subnets that the tasks may use, and their VPC.
+    subnets: Vec<Subnet>,
+    vpc: VpcId,
 }
 
 impl Operations {
@@ -296,7 +299,20 @@ impl Operations {
         let zones = state.network().zones(launch.network.as_ref());
         let placement = PlacementRules::default();
         let is_filtered = state.restricts_traffic(launch.network.as_ref());
-        Ok(ResolvedLaunch { cluster, definition, group, launch, strategy, placement, zones, is_filtered })
+        let subnets = state.network().allowed_subnets(launch.network.as_ref()).cloned().collect();
+        let vpc = state.network().vpc_of(launch.network.as_ref());
+        Ok(ResolvedLaunch {
+            cluster,
+            definition,
+            group,
+            launch,
+            strategy,
+            placement,
+            zones,
+            is_filtered,
+            subnets,
+            vpc,
+        })
     }
 
     /// Returns the original response if the client token has been used before.
@@ -517,6 +533,7 @@ fn placement_request(resolved: &ResolvedLaunch, request: &RunTask) -> Result<Req
         .map_err(invalid_expression)?
         .with_attributes(&resolved.definition.requires_attributes)
         .with_zones(resolved.zones.clone())
+        .with_vpc(resolved.vpc)
         .with_security_group_filter(resolved.is_filtered)
         .with_strategies(request.placement_strategy.clone());
     Ok(placement.with_overrides(spec, &resolved.launch.overrides))
@@ -534,7 +551,7 @@ fn count_by_provider(tasks: &[TaskView]) -> BTreeMap<CapacityProviderName, u32> 
 fn new_task(resolved: &ResolvedLaunch, seat: TaskAssignment, distinct_instance: bool) -> NewTask {
     NewTask {
         id: TaskId(rand::random()),
-        network: seat.network(resolved.launch.network.as_ref()),
+        network: seat.network(&resolved.subnets, resolved.launch.network.as_ref()),
         instance: seat.instance,
         definition: resolved.definition.id.clone(),
         overrides: resolved.launch.overrides.clone(),

@@ -3,7 +3,7 @@
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
 use barque_model::security_group::{Direction, Peer, Traffic};
-use barque_model::{SecurityGroup, SecurityGroupId, SecurityGroupRule};
+use barque_model::{SecurityGroup, SecurityGroupId, SecurityGroupRule, VpcId};
 use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
 use barque_state::{Command, State};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct RuleInput {
 }
 
 impl Operations {
-    /// Lists all security groups, ordered by name.
+    /// Lists all security groups, ordered by VPC and name, starting with the default VPC.
     ///
     /// # Errors
     ///
@@ -31,7 +31,7 @@ impl Operations {
     ) -> Result<Vec<Arc<SecurityGroup>>, OperationError> {
         self.read(consistency, |state| {
             let mut groups: Vec<_> = state.security_groups().cloned().collect();
-            groups.sort_by(|a, b| a.name.cmp(&b.name));
+            groups.sort_by_key(|group| (group.vpc != VpcId::DEFAULT, group.vpc, group.name.clone()));
             Ok(groups)
         })
         .await
@@ -81,7 +81,14 @@ impl Operations {
     ///
     /// Returns `InvalidParameterException` for an unknown group, or `ClientException` if the group is in use.
     pub async fn delete_security_group(&self, caller: &Caller, group: &str) -> Result<(), OperationError> {
-        let group = self.read(Consistency::Linearizable, |state| resolve(state, group)).await?;
+        let group = self.read(Consistency::Linearizable, |state| {
+            let group = resolve(state, group)?;
+            if let Some(validator) = &self.routing_validator {
+                validator.check_unused(state, self.scope(), group)?;
+            }
+            Ok(group)
+        });
+        let group = group.await?;
         self.propose(caller, Command::DeleteSecurityGroup(DeleteSecurityGroup { group })).await?;
         Ok(())
     }
@@ -93,7 +100,7 @@ impl Operations {
     }
 }
 
-/// Parses a security group ID, or derives the ID from a group name.
+/// Parses a security group ID, or derives the ID from a name in the default VPC or from `VPC_ID/NAME`.
 ///
 /// # Errors
 ///

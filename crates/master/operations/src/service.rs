@@ -3,6 +3,7 @@
 use crate::capacity_provider::Capacity;
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
+use crate::routing::{RoutingRequest, check_controller};
 use crate::task_definition::validate_constraints;
 use crate::task_set::TaskSetView;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
@@ -12,9 +13,9 @@ use barque_model::placement::BinpackField;
 use barque_model::task_definition::NetworkMode;
 use barque_model::{
     DeploymentConfiguration, DeploymentConfigurationChange, DeploymentController, DeploymentStrategy,
-    LaunchType, NetworkConfiguration, PlacementConstraint, PlacementStrategy, SchedulingStrategy, Service,
-    ServiceSettings, ServiceSettingsChange, ServiceStatus, Tag, TaskDefinition, Verbatim, fargate, limits,
-    rebalancing, tag,
+    LaunchType, NetworkConfiguration, PlacementConstraint, PlacementStrategy, Routing, RoutingChange,
+    SchedulingStrategy, Service, ServiceSettings, ServiceSettingsChange, ServiceStatus, Tag, TaskDefinition,
+    Verbatim, fargate, limits, rebalancing, tag,
 };
 use barque_reconcile::task_counts;
 use barque_state::command::{ClientToken, CreateService, DeleteService, ServiceChanges, UpdateService};
@@ -73,6 +74,8 @@ pub struct ServiceRequest {
     pub tags: Vec<Tag>,
     /// Request members that the AWS API returns as given.
     pub verbatim: Verbatim,
+    /// Load balancers, registries and Service Connect.
+    pub routing: Routing,
 }
 
 /// The input of `UpdateService`. `None` leaves a value unchanged.
@@ -100,6 +103,8 @@ pub struct ServiceUpdate {
     pub revision: Option<DeploymentId>,
     /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
     pub verbatim: Verbatim,
+    /// Changes to load balancers, registries and Service Connect.
+    pub routing: RoutingChange,
 }
 
 /// Filter for listing services.
@@ -157,7 +162,7 @@ impl Operations {
             limits::CREATE_SERVICE_TOKEN_LENGTH_MAX,
             &request,
         )?;
-        let (definition, providers) = match self.resolve_request(cluster, &request).await {
+        let (definition, providers, routing) = match self.resolve_request(cluster, &key, &request).await {
             // A retry gets its original response even if the request is no longer valid.
             Err(_) if self.was_created_by(&key, token.as_ref()) => return self.service_by_key(&key),
             resolved => resolved?,
@@ -179,6 +184,7 @@ impl Operations {
             created_by: caller.principal.clone(),
             token,
             verbatim: request.verbatim,
+            routing,
         });
         self.propose(caller, command).await.map_err(|error| self.explain_name_conflict(error))?;
         self.service_by_key(&key)
@@ -226,7 +232,7 @@ impl Operations {
             update.placement_constraints.as_deref().unwrap_or_default(),
             update.placement_strategy.as_deref().unwrap_or_default(),
         )?;
-        let (key, definition) = self
+        let (key, definition, routing) = self
             .read(Consistency::Linearizable, |state| {
                 let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
                 let service = resolve::service(state, self.scope(), cluster, service)?;
@@ -243,7 +249,9 @@ impl Operations {
                     &update.deployment_configuration,
                     service.deployment_configuration.rollout.strategy,
                 )?;
-                Ok((service.key.clone(), definition.map(|definition| definition.id.clone())))
+                let spec = definition.or_else(current).map(|effective| &effective.spec);
+                let routing = self.resolve_routing_change(state, service, &update, spec)?;
+                Ok((service.key.clone(), definition.map(|definition| definition.id.clone()), routing))
             })
             .await?;
         let capacity_provider_strategy = match update.capacity_provider_strategy {
@@ -263,6 +271,7 @@ impl Operations {
             force_new_deployment: update.force_new_deployment,
             revision: update.revision,
             verbatim: update.verbatim,
+            routing,
         };
         let deployment = DeploymentId::from_entropy(rand::random());
         self.propose(caller, Command::UpdateService(UpdateService { key: key.clone(), changes, deployment }))
@@ -353,17 +362,26 @@ impl Operations {
         .await
     }
 
-    /// Resolves the task definition and effective capacity provider strategy, and checks that the request is
-    /// consistent with them.
+    /// Resolves the task definition, effective capacity provider strategy and routing, and checks that the
+    /// request is consistent with them.
     async fn resolve_request(
         &self,
         cluster: Option<&str>,
+        key: &ServiceKey,
         request: &ServiceRequest,
-    ) -> Result<(Option<TaskDefinitionId>, Vec<StrategyItem>), OperationError> {
+    ) -> Result<(Option<TaskDefinitionId>, Vec<StrategyItem>, Routing), OperationError> {
+        check_controller(request.controller, &request.routing)?;
+        let rollout =
+            request.deployment_configuration.rollout.strategy.unwrap_or(DeploymentStrategy::Rolling);
         self.read(Consistency::Linearizable, |state| {
             let cluster = resolve::cluster(state, self.scope(), cluster)?;
+            let routing = |definition| {
+                let (scope, network) = (self.scope(), request.network.as_ref());
+                let context = RoutingRequest { state, scope, service: key, definition, network };
+                self.resolve_routing(&context, request.routing.clone(), rollout)
+            };
             if request.controller == DeploymentController::External {
-                return Ok((None, Vec::new()));
+                return Ok((None, Vec::new(), routing(None)?));
             }
             let definition = resolve::task_definition(state, self.scope(), &request.task_definition)?;
             let (constraints, strategy) = (&request.placement_constraints, &request.placement_strategy);
@@ -373,7 +391,7 @@ impl Operations {
             launch_type::check(definition, launch_type, constraints, strategy)?;
             launch_type::check_scheduling(launch_type, request.scheduling_strategy)?;
             network::check(state, definition, launch_type, request.network.as_ref())?;
-            Ok((Some(definition.id.clone()), providers))
+            Ok((Some(definition.id.clone()), providers, routing(Some(&definition.spec))?))
         })
         .await
     }

@@ -15,4 +15,13 @@ impl Operations {
     pub async fn commit(&self, caller: &Caller, commit: Commit) -> Result<(), OperationError> {
         self.propose(caller, Command::Commit(commit)).await.map(drop)
     }
+
+    /// Like [`Operations::commit`], for the command of a transaction, which may also change the network.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error that carries the state machine's rejection, or the reason why the proposal failed.
+    pub async fn commit_transaction(&self, caller: &Caller, command: Command) -> Result<(), OperationError> {
+        self.propose(caller, command).await.map(drop)
+    }
 }

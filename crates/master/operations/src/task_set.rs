@@ -2,12 +2,13 @@
 
 use crate::capacity_provider::Capacity;
 use crate::error::{ErrorKind, OperationError};
+use crate::routing::{RoutingRequest, check_task_set};
 use crate::service::check_combined_constraints;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{
-    Deployment, DeploymentController, LaunchType, NetworkConfiguration, Service, Share, StabilityStatus, Tag,
-    TaskSet, Timestamp, Verbatim, fargate, limits, tag,
+    Deployment, DeploymentController, DeploymentStrategy, LaunchType, NetworkConfiguration, Routing, Service,
+    Share, StabilityStatus, Tag, TaskSet, Timestamp, Verbatim, fargate, limits, tag,
 };
 use barque_reconcile::{TaskCounts, stability, task_counts};
 use barque_replica::wall_clock;
@@ -51,6 +52,8 @@ pub struct TaskSetRequest {
     pub tags: Vec<Tag>,
     /// Request members that the AWS API returns as given.
     pub verbatim: Verbatim,
+    /// Load balancers and registries.
+    pub routing: Routing,
 }
 
 impl Operations {
@@ -73,7 +76,8 @@ impl Operations {
         if request.external_id.len() > limits::TAG_VALUE_LENGTH_MAX {
             return Err(OperationError::invalid("externalId cannot be above 256 characters."));
         }
-        let (key, definition, strategy, launch_type) = self
+        check_task_set(&request.routing)?;
+        let (key, definition, strategy, launch_type, routing) = self
             .read(Consistency::Linearizable, |state| {
                 let cluster = resolve::cluster(state, self.scope(), cluster)?;
                 let service = resolve::service(state, self.scope(), &cluster.name, service)?;
@@ -86,7 +90,12 @@ impl Operations {
                 launch_type::check(definition, launch_type, constraints, preferences)?;
                 let network = request.network.as_ref().or(service.network.as_ref());
                 network::check(state, definition, launch_type, network)?;
-                Ok((service.key.clone(), definition.id.clone(), strategy, launch_type))
+                let (scope, spec) = (self.scope(), Some(&definition.spec));
+                let context =
+                    RoutingRequest { state, scope, service: &service.key, definition: spec, network };
+                let routing =
+                    self.resolve_routing(&context, request.routing.clone(), DeploymentStrategy::Rolling)?;
+                Ok((service.key.clone(), definition.id.clone(), strategy, launch_type, routing))
             })
             .await?;
         let token = token::client_token(
@@ -108,6 +117,7 @@ impl Operations {
             network: request.network.filter(|network| !network.is_unspecified()),
             tags: request.tags,
             verbatim: request.verbatim,
+            routing,
         };
         let command = CreateTaskSet { key: key.clone(), id, definition, task_set, token };
         self.propose(caller, Command::CreateTaskSet(command)).await?;

@@ -155,7 +155,21 @@ pub(crate) fn is_allowed_when_disk_full(state: &State, principal: &str, command:
                 | Command::RevokeIdentity(_)
         )
         || matches!(command, Command::UpdateService(update) if scales_in(state, update))
+        || matches!(command, Command::ChangeNetwork(change) if change.changes.iter().all(removes_network)
+            && change.commit.writes.iter().all(|write| removes(state, write)))
         || matches!(command, Command::Commit(commit) if commit.writes.iter().all(|write| removes(state, write)))
+}
+
+fn removes_network(change: &barque_state::command::NetworkChange) -> bool {
+    use barque_state::command::NetworkChange as Change;
+    matches!(change, Change::ChangeRules { allowed, .. } if allowed.is_empty())
+        || matches!(
+            change,
+            Change::DeleteVpc(_)
+                | Change::DeleteSubnet(_)
+                | Change::DeleteSecurityGroup(_)
+                | Change::DeleteInterface(_)
+        )
 }
 
 /// Updates of IAM's rows count as removals, because they are how a key is deactivated or a policy detached.

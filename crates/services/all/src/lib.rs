@@ -7,6 +7,8 @@
 //! # Not here
 //! ECS, and the few operations of other services that the gateway implements itself (`barque-gateway`).
 
+pub use barque_cloud_map::ZoneServer;
+
 use barque_operations::Operations;
 use barque_service_kit::{Catalog, Service, Services};
 use std::convert::Infallible;
@@ -22,6 +24,11 @@ pub fn all() -> Vec<Service> {
         barque_run_command::service(),
         barque_secrets_manager::service(),
         barque_ecr::service(shared),
+        barque_ec2::service(),
+        barque_acm::service(),
+        barque_elb::service(),
+        barque_elb::classic_service(),
+        barque_cloud_map::service(),
     ]
 }
 
@@ -37,10 +44,11 @@ pub fn routes(operations: &Operations) -> axum::Router {
     barque_ecr::registry::router(operations.clone(), shared())
 }
 
-/// Connects `operations` to the services that it depends on: IAM provides its users, roles and policies.
+/// Connects `operations` to the services that it depends on: IAM provides its users, roles and policies, and
+/// the routing of ECS services is checked against load balancers and Cloud Map.
 #[must_use]
 pub fn install(operations: Operations) -> Operations {
-    barque_iam::install(operations)
+    barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 
 /// Runs the background loops of all services until the future is dropped.

@@ -1,5 +1,7 @@
-//! Decodes awsQuery requests: forms whose parameter names are dotted paths, such as `Tags.member.1.Key`.
+//! Decodes awsQuery and ec2Query requests: forms whose parameter names are dotted paths, such as
+//! `Tags.member.1.Key`. In ec2Query, names are capitalized and every list is flattened: `Tag.1.Key`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
@@ -135,19 +137,10 @@ fn structure(
 ) -> Result<Value, Error> {
     let mut object = Map::new();
     for (name, member) in members {
-        let wire = schema.xml_name(name, member);
-        // An empty flattened list is sent under the name of the member instead of that of its elements.
-        let is_empty = |child: &Node| member.is_flattened && child.children.is_empty();
-        let wire = if node.children.get(name).is_some_and(is_empty) {
-            member.xml_name.as_deref().unwrap_or(name)
-        } else {
-            wire
-        };
-        if let Some(child) = node.children.remove(wire) {
-            object.insert(
-                name.clone(),
-                value(schema, member.shape, member.is_flattened, child, &path.name(name))?,
-            );
+        let wire = parameter_name(schema, name, member, &node);
+        if let Some(child) = node.children.remove(wire.as_ref()) {
+            let is_flattened = member.is_flattened || schema.is_ec2_query();
+            object.insert(name.clone(), value(schema, member.shape, is_flattened, child, &path.name(name))?);
         }
     }
     for unknown in node.children.into_keys() {
@@ -160,6 +153,18 @@ fn structure(
         object.insert(unknown, Value::String(String::new()));
     }
     Ok(Value::Object(object))
+}
+
+/// Returns the name under which `parent` holds the member `name`.
+fn parameter_name<'a>(schema: &'a Schema, name: &'a str, member: &'a Member, parent: &Node) -> Cow<'a, str> {
+    let own = member.xml_name.as_deref().unwrap_or(name);
+    if schema.is_ec2_query() {
+        let (first, rest) = own.split_at_checked(1).unwrap_or(("", own));
+        return member.query_name.as_deref().map_or_else(|| (first.to_uppercase() + rest).into(), Cow::from);
+    }
+    // An empty flattened list is sent under the name of the member instead of that of its elements.
+    let is_empty = |child: &Node| member.is_flattened && child.children.is_empty();
+    if parent.children.get(name).is_some_and(is_empty) { own } else { schema.xml_name(name, member) }.into()
 }
 
 /// Returns the children `WRAPPER.1`, `WRAPPER.2` and so on in numerical order, or `None` if the node has any

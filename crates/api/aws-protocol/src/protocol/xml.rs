@@ -1,4 +1,4 @@
-//! Encodes awsQuery responses, and the errors of all XML protocols.
+//! Encodes awsQuery and ec2Query responses, and the errors of all XML protocols.
 
 use std::fmt::Write as _;
 
@@ -24,8 +24,24 @@ pub(super) fn success(schema: &Schema, operation: &str, output: &Value, id: &str
     respond(StatusCode::OK, "text/xml", xml.into_bytes())
 }
 
+pub(super) fn ec2_success(schema: &Schema, operation: &str, output: &Value, id: &str) -> Response<Bytes> {
+    let (namespace, id) = (schema.xml_namespace(), escape(id));
+    let mut xml = format!("<{operation}Response xmlns=\"{namespace}\"><requestId>{id}</requestId>");
+    match schema.operation(operation).and_then(|operation| operation.output) {
+        Some(shape) => content(&mut xml, schema, shape, output),
+        None => xml.push_str("<return>true</return>"),
+    }
+    let _ = writeln!(xml, "</{operation}Response>");
+    respond(StatusCode::OK, "text/xml", xml.into_bytes())
+}
+
 fn element(xml: &mut String, schema: &Schema, name: &str, shape: ShapeId, value: &Value) {
     let _ = write!(xml, "<{name}>");
+    content(xml, schema, shape, value);
+    let _ = write!(xml, "</{name}>");
+}
+
+fn content(xml: &mut String, schema: &Schema, shape: ShapeId, value: &Value) {
     match (&schema.shape(shape).kind, value) {
         (Kind::Structure { members }, Value::Object(object)) => {
             for (name, member) in members {
@@ -47,7 +63,6 @@ fn element(xml: &mut String, schema: &Schema, name: &str, shape: ShapeId, value:
         (_, Value::Bool(_) | Value::Number(_)) => xml.push_str(&value.to_string()),
         (_, Value::Null | Value::Array(_) | Value::Object(_)) => {}
     }
-    let _ = write!(xml, "</{name}>");
 }
 
 /// Writes one element called `name` for each entry of a list or map.
@@ -69,23 +84,24 @@ fn entries(xml: &mut String, schema: &Schema, name: &str, shape: ShapeId, value:
 
 pub(super) fn query_failure(error: &Error, id: &str) -> Vec<u8> {
     let kind = if error.code.is_fault() { "Receiver" } else { "Sender" };
-    let (fields, id) = (fields(error), escape(id));
+    let (fields, id) = (fields(error.code.query_name(), error), escape(id));
     format!("<ErrorResponse><Error><Type>{kind}</Type>{fields}</Error><RequestId>{id}</RequestId></ErrorResponse>\n")
         .into_bytes()
 }
 
 pub(super) fn ec2_failure(error: &Error, id: &str) -> Vec<u8> {
-    let (fields, id) = (fields(error), escape(id));
+    let (fields, id) = (fields(error.code.ec2_name(), error), escape(id));
     format!("<Response><Errors><Error>{fields}</Error></Errors><RequestID>{id}</RequestID></Response>\n")
         .into_bytes()
 }
 
 pub(super) fn s3_failure(error: &Error, id: &str) -> Vec<u8> {
-    format!("<Error>{}<RequestId>{}</RequestId></Error>\n", fields(error), escape(id)).into_bytes()
+    let (fields, id) = (fields(error.code.query_name(), error), escape(id));
+    format!("<Error>{fields}<RequestId>{id}</RequestId></Error>\n").into_bytes()
 }
 
-fn fields(error: &Error) -> String {
-    format!("<Code>{}</Code><Message>{}</Message>", error.code.query_name(), escape(&error.message))
+fn fields(code: &str, error: &Error) -> String {
+    format!("<Code>{code}</Code><Message>{}</Message>", escape(&error.message))
 }
 
 /// Escapes text for an XML element. Characters that XML 1.0 cannot represent become U+FFFD. A carriage return

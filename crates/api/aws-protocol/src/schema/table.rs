@@ -55,6 +55,8 @@ struct TableShape {
     required: Vec<String>,
     #[serde(default, rename = "xmlNames")]
     xml_names: BTreeMap<String, String>,
+    #[serde(default, rename = "queryNames")]
+    query_names: BTreeMap<String, String>,
     #[serde(default)]
     flattened: Vec<String>,
     member: Option<String>,
@@ -149,6 +151,7 @@ fn members(
                 shape: find(ids, target)?,
                 required: shape.required.contains(wire),
                 xml_name: shape.xml_names.get(wire).cloned(),
+                query_name: shape.query_names.get(wire).cloned(),
                 is_flattened: shape.flattened.contains(wire),
             },
         ))

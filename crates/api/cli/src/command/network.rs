@@ -4,21 +4,21 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
 use barque_proto::control::v1::networks_client::NetworksClient;
-use barque_proto::control::v1::{GetNetworkRequest, NetworkView, SetNetworkRangeRequest};
+use barque_proto::control::v1::{GetNetworkRequest, NetworkView, SetNetworkRangeRequest, SubnetView};
 use barque_proto::types::v1::NetworkConfiguration;
 use clap::{Args, Subcommand};
 
 /// Manage the network of tasks in network mode awsvpc.
 #[derive(Debug, Subcommand)]
 pub enum Network {
-    /// List the subnets, one per zone
+    /// List the subnets of all VPCs
     Ls {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         output: Output,
     },
-    /// Change the address range; possible only while no task has an address
+    /// Change the address range of the default VPC; possible only while no task has an address in it
     Range {
         /// CIDR block from /8 to /24, such as 10.178.0.0/16
         range: String,
@@ -48,21 +48,28 @@ impl Network {
 
 fn render_table(network: Option<&NetworkView>) -> String {
     let Some(network) = network else { return String::new() };
-    if network.subnets.is_empty() {
+    if network.subnets.is_empty() && network.vpcs.len() <= 1 {
         return format!("{}: no subnets yet, because no instance has registered", network.range);
     }
-    let rows = network.subnets.iter().map(|subnet| {
-        let zone = if subnet.zone.is_empty() { "-".into() } else { subnet.zone.clone() };
-        vec![subnet.id.clone(), zone, subnet.range.clone(), subnet.taken.to_string()]
-    });
-    table(&["subnet", "zone", "range", "taken"], rows)
+    let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
+    let row = |subnet: &SubnetView, vpc: &str, range: &str| {
+        let taken = subnet.taken.to_string();
+        [&*subnet.id, &subnet.zone, &subnet.range, &taken, &subnet.egress, vpc, range].map(or_dash).to_vec()
+    };
+    let mut rows: Vec<_> =
+        network.subnets.iter().map(|subnet| row(subnet, "default", &network.range)).collect();
+    for vpc in network.vpcs.iter().filter(|vpc| !vpc.is_default) {
+        let placeholder = vpc.subnets.is_empty().then(SubnetView::default);
+        rows.extend(vpc.subnets.iter().chain(&placeholder).map(|subnet| row(subnet, &vpc.id, &vpc.range)));
+    }
+    table(&["subnet", "zone", "range", "taken", "egress", "vpc", "vpc range"], rows)
 }
 
 /// The network configuration options of tasks.
 #[derive(Debug, Args)]
 pub struct NetworkArgs {
     /// Subnet for tasks in network mode awsvpc, as listed by `barque network ls`; may be repeated [default:
-    /// all]
+    /// all of the default VPC]
     #[arg(long = "subnet", value_name = "SUBNET")]
     subnets: Vec<String>,
     /// Security group name or ID for tasks in network mode awsvpc; may be repeated

@@ -151,7 +151,8 @@ impl SecurityGroup {
             Self::Show { group, target, output } => {
                 let mut client = SecurityGroupsClient::new(target.connect().await?);
                 let all = list(&mut client).await?.groups;
-                let found = all.iter().find(|candidate| candidate.name == group || candidate.id == group);
+                let found =
+                    all.iter().find(|candidate| qualified_name(candidate) == group || candidate.id == group);
                 let found =
                     found.ok_or_else(|| Error::Input(format!("security group {group} does not exist")))?;
                 output.print(found, |found| rules(Some(found), &all))
@@ -183,20 +184,26 @@ async fn list(
     }
 }
 
+/// Returns the name by which commands refer to a group: `VPC_ID/NAME` outside the default VPC.
+fn qualified_name(group: &v1::SecurityGroup) -> String {
+    if group.vpc.is_empty() { group.name.clone() } else { format!("{}/{}", group.vpc, group.name) }
+}
+
 fn render_table(groups: &[v1::SecurityGroup]) -> String {
     let rows = groups.iter().map(|group| {
         let count = |egress| group.rules.iter().filter(|rule| rule.egress == egress).count().to_string();
         let created = if group.created_at_ms == 0 { "-".to_owned() } else { age(group.created_at_ms) };
         let (name, id) = (group.name.clone(), group.id.clone());
-        vec![name, id, count(false), count(true), created, group.description.clone()]
+        let vpc = if group.vpc.is_empty() { "default".to_owned() } else { group.vpc.clone() };
+        vec![name, id, count(false), count(true), created, vpc, group.description.clone()]
     });
-    table(&["group", "id", "in", "out", "age", "description"], rows)
+    table(&["group", "id", "in", "out", "age", "vpc", "description"], rows)
 }
 
 /// Renders a group's rules, showing peer groups by name.
 fn rules(group: Option<&v1::SecurityGroup>, all: &[v1::SecurityGroup]) -> String {
-    let names: BTreeMap<&str, &str> =
-        all.iter().map(|group| (group.id.as_str(), group.name.as_str())).collect();
+    let names: BTreeMap<&str, String> =
+        all.iter().map(|group| (group.id.as_str(), qualified_name(group))).collect();
     let rows = group.into_iter().flat_map(|group| &group.rules).map(|rule| {
         let ports = match (rule.first_port, rule.last_port) {
             (0, 0) => "-".to_owned(),
@@ -204,9 +211,9 @@ fn rules(group: Option<&v1::SecurityGroup>, all: &[v1::SecurityGroup]) -> String
             (first, last) if first == last => first.to_string(),
             (first, last) => format!("{first}-{last}"),
         };
-        let peer = names.get(rule.peer.as_str()).copied().unwrap_or(&rule.peer);
+        let peer = names.get(rule.peer.as_str()).unwrap_or(&rule.peer);
         let direction = if rule.egress { "to" } else { "from" };
-        vec![rule.protocol.clone(), ports, direction.to_owned(), peer.to_owned()]
+        vec![rule.protocol.clone(), ports, direction.to_owned(), peer.clone()]
     });
     table(&["protocol", "ports", "direction", "peer"], rows)
 }

@@ -4,10 +4,13 @@ mod balance;
 mod deployment;
 mod placement;
 
+use super::lb::publish::{self, PublishArgs};
+use super::lb::unpublish;
 use super::network::NetworkArgs;
 use crate::connection::Target;
 use crate::error::Error;
-use crate::output::{Output, age, key_values, table, time};
+use crate::invoke::Invoker;
+use crate::output::{Output, age, key_values, print, table, time};
 use crate::wait::{self, Progress};
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::tags_client::TagsClient;
@@ -19,6 +22,7 @@ use barque_proto::types::v1::{DeploymentConfiguration, ServiceSettings, Tag};
 use clap::{Args, Subcommand};
 use deployment::{OnFailure, Strategy};
 use placement::PlacementArgs;
+use tonic::Code;
 use tonic::transport::Channel;
 
 /// Manage services.
@@ -51,6 +55,8 @@ pub enum Service {
         /// Use launch type FARGATE, on instances that Barque provisions
         #[arg(long, conflicts_with_all = ["daemon", "distinct", "member_of", "strategy"])]
         fargate: bool,
+        #[command(flatten)]
+        publishing: PublishArgs,
         #[command(flatten)]
         rollout: Rollout,
     },
@@ -99,7 +105,7 @@ pub enum Service {
         #[command(flatten)]
         waiting: WaitArgs,
     },
-    /// Delete a service
+    /// Delete a service. If it was published, wait until its tasks have stopped and delete its load balancer
     Rm {
         #[command(flatten)]
         one: ServiceArgs,
@@ -219,8 +225,18 @@ impl Service {
         match self {
             Self::Ls(scope) => list(scope).await,
             Self::Show(one) => show_one(one).await,
-            Self::Create { one, taskdef, external, count, daemon, placing, interfaces, fargate, rollout } => {
-                let mut client = ServicesClient::new(one.scope.target.connect().await?);
+            Self::Create {
+                one,
+                taskdef,
+                external,
+                count,
+                daemon,
+                placing,
+                interfaces,
+                fargate,
+                publishing,
+                rollout,
+            } => {
                 let request = CreateServiceRequest {
                     cluster: one.scope.cluster.clone(),
                     name: one.service.clone(),
@@ -237,8 +253,7 @@ impl Service {
                     launch_type: if fargate { "FARGATE".into() } else { String::new() },
                     ..CreateServiceRequest::default()
                 };
-                let view = client.create_service(request).await?.into_inner().service;
-                finish(&mut client, &one, view, &rollout.waiting).await
+                create(&one, request, &publishing, &rollout.waiting).await
             }
             Self::Update { one, taskdef, count, force, placing, place_anew, interfaces, rollout } => {
                 let (placement_constraints, placement_strategy) = placing.changes(place_anew);
@@ -275,12 +290,77 @@ impl Service {
     }
 }
 
+async fn create(
+    one: &ServiceArgs,
+    mut request: CreateServiceRequest,
+    publishing: &PublishArgs,
+    waiting: &WaitArgs,
+) -> Result<(), Error> {
+    let channel = one.scope.target.connect().await?;
+    let (mut client, cluster, name) =
+        (ServicesClient::new(channel.clone()), &one.scope.cluster, &one.service);
+    if publishing.publish.is_none() {
+        let view = client.create_service(request).await?.into_inner().service;
+        return finish(&mut client, one, view, waiting).await;
+    }
+    // The cleanup after a failure must not delete the load balancer of an existing service.
+    match client
+        .get_service(GetServiceRequest { cluster: cluster.clone(), service: name.clone(), stale: false })
+        .await
+    {
+        Ok(found)
+            if found
+                .get_ref()
+                .service
+                .iter()
+                .flat_map(|it| &it.service)
+                .any(|it| it.status != "INACTIVE") =>
+        {
+            return Err(Error::Input(format!("the service {name} already exists")));
+        }
+        Err(status) if status.code() != Code::NotFound => return Err(status.into()),
+        Ok(_) | Err(_) => {}
+    }
+    let created = match publishing.attach(channel.clone(), &mut request).await {
+        Ok(()) => client.create_service(request).await.map_err(Error::from),
+        Err(error) => Err(error),
+    };
+    // After these errors, the service may have been created.
+    let unknown = [Code::DeadlineExceeded, Code::Unavailable, Code::Unknown];
+    let is_rejected =
+        |error: &Error| !matches!(error, Error::Rpc { status } if unknown.contains(&status.code()));
+    if created.as_ref().is_err_and(is_rejected)
+        && let Err(error) = unpublish::delete(&Invoker::new(channel.clone()), cluster, name).await
+    {
+        eprintln!("barque: failed to delete the service's load balancer: {error}");
+    }
+    finish(&mut client, one, created?.into_inner().service, waiting).await?;
+    let is_json = one.scope.output.is_json();
+    let (url, problem) = publish::url(channel, &publish::name(cluster, name), is_json).await?;
+    if let Some(problem) = problem {
+        eprintln!("barque: the load balancer is not active: {problem}");
+    }
+    if is_json {
+        eprintln!("{url}");
+        return Ok(());
+    }
+    print(&format!("\n{url}"))
+}
+
 async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(), Error> {
-    let mut client = ServicesClient::new(one.scope.target.connect().await?);
+    let channel = one.scope.target.connect().await?;
+    let (mut client, invoker) = (ServicesClient::new(channel.clone()), Invoker::new(channel));
     let (cluster, service) = (one.scope.cluster.clone(), one.service.clone());
     let view =
         client.delete_service(DeleteServiceRequest { cluster, service, force }).await?.into_inner().service;
-    finish(&mut client, &one, view, waiting).await
+    let deleted = view.as_ref().and_then(|view| view.service.clone()).unwrap_or_default();
+    let is_published = unpublish::is_published(&invoker, &one.scope.cluster, &deleted).await?;
+    // The load balancer must outlast the requests that the tasks are finishing.
+    finish(&mut client, &one, view, &WaitArgs { wait: waiting.wait || is_published, ..*waiting }).await?;
+    if is_published {
+        unpublish::delete(&invoker, &one.scope.cluster, &one.service).await?;
+    }
+    Ok(())
 }
 
 async fn update(one: ServiceArgs, request: UpdateServiceRequest, rollout: &Rollout) -> Result<(), Error> {

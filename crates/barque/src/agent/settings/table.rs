@@ -132,6 +132,11 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("docker_host", "DOCKER_HOST", Text, "unix:///var/run/docker.sock", "Docker Engine socket"),
     setting("address", "", Text, "", "Address at which other hosts reach this one; defaults to the source address of the route to the \
      masters"),
+    setting("ingress_address", "", Text, "", "IPv4 address at which this host accepts clients of load balancers, or `auto` for `address`; if \
+     empty, the host runs no load balancer nodes"),
+    setting("ingress_dns_addr", "", Text, "", "Listen address, such as `192.0.2.10:53`, at which outside resolvers can query the names of load \
+     balancers; off by default"),
+    setting("ingress_threads", "", Number, "", "Threads of the proxy for load balancers and Service Connect; defaults to the number of cores, at most 4"),
     setting("metadata_files", "ECS_ENABLE_CONTAINER_METADATA", Switch, "false", "Give each container a metadata file (`ECS_CONTAINER_METADATA_FILE`)"),
     setting("metadata_rate", "ECS_TASK_METADATA_RPS_LIMIT", Numbers, "40, 60", "Rate limit for a container's metadata requests: steady rate per second, burst size"),
     setting("introspection_addr", "", Text, "127.0.0.1:51678", "Listen address of the HTTP introspection API; empty disables it"),

@@ -32,6 +32,7 @@ impl ToProto<Replicated> for CreateService {
             capacity_provider_strategy: self.capacity_provider_strategy.to_proto(),
             settings: Some(self.settings.to_proto()),
             network: self.network.to_proto(),
+            routing: self.routing.to_proto(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -61,6 +62,7 @@ impl FromProto<Replicated> for CreateService {
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             settings: required(proto.settings, "settings")?,
             network: Option::from_proto(proto.network)?,
+            routing: FromProto::from_proto(proto.routing)?,
             verbatim: Verbatim(proto.verbatim),
         })
     }
@@ -88,6 +90,7 @@ impl ToProto<Replicated> for UpdateService {
             capacity_provider_strategy: changes.capacity_provider_strategy.as_ref().map(providers),
             settings: Some(changes.settings.to_proto()),
             network: changes.network.to_proto(),
+            routing: changes.routing.to_proto(),
             former_revision: changes.revision.map(|revision| revision.0),
             verbatim: changes.verbatim.0.clone(),
         }
@@ -122,6 +125,7 @@ impl FromProto<Replicated> for UpdateService {
                 )?,
                 settings: required(proto.settings, "settings")?,
                 network: Option::from_proto(proto.network)?,
+                routing: FromProto::from_proto(proto.routing)?,
                 force_new_deployment: proto.force_new_deployment,
                 revision: proto.former_revision.map(DeploymentId),
                 verbatim: Verbatim(proto.verbatim),

@@ -1,3 +1,4 @@
+use barque_model::vpc::{NetworkError, NetworkErrorCode};
 use barque_model_codec::id::id;
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::snapshot::v1 as wire;
@@ -15,6 +16,9 @@ impl ToProto<Replicated> for NetworkRejection {
             Self::OutsideSubnets(id) => Reason::OutsideSubnets(id.to_string()),
             Self::NoAddress(id) => Reason::NoAddress(id.to_string()),
             Self::InUse => Reason::InUse(wire::NetworkInUse {}),
+            Self::Change(NetworkError { code, message }) => {
+                Reason::Change(wire::NetworkError { code: code.to_string(), message: message.clone() })
+            }
         };
         wire::NetworkRejection { reason: Some(reason) }
     }
@@ -29,6 +33,11 @@ impl FromProto<Replicated> for NetworkRejection {
             Reason::OutsideSubnets(text) => Self::OutsideSubnets(id(&text, "instance")?),
             Reason::NoAddress(text) => Self::NoAddress(id(&text, "subnet")?),
             Reason::InUse(wire::NetworkInUse {}) => Self::InUse,
+            Reason::Change(wire::NetworkError { code, message }) => {
+                let code =
+                    NetworkErrorCode::parse(&code).ok_or(DecodeError::UnknownVariant { field: "code" })?;
+                Self::Change(code.error(message))
+            }
         })
     }
 }

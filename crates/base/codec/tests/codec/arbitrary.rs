@@ -1,6 +1,8 @@
 //! Proptest strategies for every value in the log and in snapshots. They generate anything the types allow,
 //! meaningful or not, because everything that encodes must decode.
 
+use barque_model::{Routing, RoutingChange, TargetHealth};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use barque_model::capacity_provider::{Fleet, ManagedScaling, ProviderSettings, StrategyItem};
@@ -435,6 +437,9 @@ pub(crate) fn task() -> impl Strategy<Value = Task> {
                 devices,
                 network: new.network,
                 interface,
+                routing: None,
+                target_health: TargetHealth::Initial,
+                drain: None,
             }
         })
 }
@@ -488,6 +493,8 @@ fn security_group_rule() -> impl Strategy<Value = SecurityGroupRule> {
     let traffic = prop_oneof![
         Just(Traffic::All),
         Just(Traffic::Icmp),
+        any::<(u8, Option<u8>)>().prop_map(|(kind, code)| Traffic::IcmpType { kind, code }),
+        any::<u8>().prop_map(Traffic::Protocol),
         ports.clone().prop_map(Traffic::Tcp),
         ports.prop_map(Traffic::Udp),
     ];
@@ -505,6 +512,8 @@ fn security_group_rule() -> impl Strategy<Value = SecurityGroupRule> {
 fn security_group() -> impl Strategy<Value = SecurityGroup> {
     (security_group_id(), text(), text(), vec(security_group_rule(), 0..4), time()).prop_map(
         |(id, name, description, rules, created_at)| SecurityGroup {
+            vpc: VpcId::DEFAULT,
+            details: BTreeMap::new(),
             id,
             name,
             description,
@@ -535,6 +544,7 @@ fn network_configuration() -> impl Strategy<Value = NetworkConfiguration> {
 fn interface() -> impl Strategy<Value = NetworkInterface> {
     (subnet_id(), any::<u32>(), range(1..=30), any::<bool>()).prop_map(
         |(subnet, bits, network, is_released)| NetworkInterface {
+            vpc: if bits % 2 == 0 { VpcId::DEFAULT } else { VpcId(7) },
             subnet,
             address: bits.into(),
             network,
@@ -725,6 +735,7 @@ fn revision() -> impl Strategy<Value = ServiceRevision> {
                     network,
                     image_digests,
                     created_at,
+                    routing: Routing::default(),
                 }
             },
         )
@@ -808,6 +819,7 @@ fn task_set() -> impl Strategy<Value = TaskSet> {
             network,
             tags,
             verbatim: Verbatim::default(),
+            routing: Routing::default(),
         },
     )
 }
@@ -860,7 +872,7 @@ fn create_service() -> impl Strategy<Value = CreateService> {
                 deployment,
                 created_by,
                 token,
-                verbatim: Verbatim::default(),
+                verbatim: Verbatim::default(), routing: Routing::default()
             }
         })
 }
@@ -900,6 +912,7 @@ fn service() -> impl Strategy<Value = Service> {
                     created_at,
                     created_by: new.created_by,
                     verbatim: new.verbatim,
+                    routing: Routing::default(),
                 }
             },
         )
@@ -1024,6 +1037,7 @@ fn changes() -> impl Strategy<Value = ServiceChanges> {
                     force_new_deployment: force,
                     revision,
                     verbatim: Verbatim::default(),
+                    routing: RoutingChange::default(),
                 }
             },
         )

@@ -110,6 +110,8 @@ fn every_golden_file_has_sample() {
     expected.extend(others.map(|name| (1, name.to_owned())));
     expected.insert((4, "snapshot-verbatim.bin".to_owned()));
     expected.insert((4, "snapshot-deleted-provider.bin".to_owned()));
+    expected.insert((7, "snapshot-routing.bin".to_owned()));
+    expected.insert((7, "snapshot-vpcs.bin".to_owned()));
     expected
         .extend(["snapshot-store.bin", "recorded.bin", "recorded.digest"].map(|name| (5, name.to_owned())));
     expected.extend(["recorded.bin", "recorded.digest"].map(|name| (6, name.to_owned())));

@@ -6,6 +6,7 @@
 //! NEVER EDIT the recorded files (see `golden`). The script below generated them and is not run again while
 //! they exist.
 
+use barque_model::Routing;
 use std::fmt::Write as _;
 
 use barque_codec::{ProposedEntry, decode_entry, decode_snapshot, encode_entry, encode_snapshot};
@@ -253,6 +254,7 @@ fn create_service() -> Command {
         created_by: "ann".into(),
         token: Some(ClientToken { token: "service".into(), parameters_digest: 1 }),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     })
 }
 
@@ -366,6 +368,7 @@ fn task_sets() -> Vec<Command> {
         network: None,
         tags: Vec::new(),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     };
     let Command::CreateService(service) = create_service() else {
         unreachable!("create_service returns a CreateService command")

@@ -1,6 +1,7 @@
 //! One sample per command with every field set. Their encodings are in `tests/golden`, so they must never
 //! change.
 
+use barque_model::{Routing, RoutingChange, TargetHealth};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -308,6 +309,7 @@ fn create_service() -> CreateService {
         created_by: "arn:aws:iam::000000000000:user/ann".into(),
         token: Some(token()),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     }
 }
 
@@ -320,6 +322,7 @@ fn task_set() -> TaskSet {
         network: None,
         tags: tags(),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     }
 }
 
@@ -364,6 +367,7 @@ fn service_commands() -> Vec<(&'static str, Command)> {
         force_new_deployment: true,
         revision: None,
         verbatim: Verbatim::default(),
+        routing: RoutingChange::default(),
     };
     let early_success =
         EarlySuccess { enable: true, healthy_percent: 80, cleanup: RevisionCleanup::Deferred };
@@ -655,6 +659,8 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     all.extend(lifecycle_steps());
     all.extend(access_commands());
     all.extend(crate::verbatim::commands(&all));
+    all.extend(crate::routing::commands(&all));
+    all.push(("change_network", crate::vpc::sample()));
     all
 }
 
@@ -871,11 +877,15 @@ fn task() -> Task {
         devices: vec![DeviceShare { container: "app".into(), device: gpu(), thousandths: 500 }],
         network: new.network,
         interface: Some(NetworkInterface {
+            vpc: VpcId::DEFAULT,
             subnet: SubnetId::of("us-east-1a"),
             address: "10.0.0.4".parse().unwrap(),
             network: "10.0.0.0/16".parse().unwrap(),
             is_released: true,
         }),
+        routing: None,
+        target_health: TargetHealth::Initial,
+        drain: None,
     }
 }
 
@@ -904,6 +914,7 @@ fn service() -> Service {
             network: new.network,
             image_digests: BTreeMap::new(),
             created_at: Timestamp(1_700_000_000_000),
+            routing: Routing::default(),
         }],
         history: vec![ServiceDeployment {
             id: DEPLOYMENT,
@@ -945,6 +956,7 @@ fn service() -> Service {
         created_at: Timestamp(1_700_000_000_000),
         created_by: new.created_by,
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     }
 }
 
@@ -1017,6 +1029,8 @@ pub(crate) fn deleted_provider_parts() -> StateParts {
 /// Returns a state with the kinds of values that were added after [`parts`] was frozen.
 pub(crate) fn later_parts() -> StateParts {
     let group = SecurityGroup {
+        vpc: VpcId::DEFAULT,
+        details: BTreeMap::new(),
         id: SecurityGroupId::of("web"),
         name: "web".into(),
         description: "what the world sees".into(),

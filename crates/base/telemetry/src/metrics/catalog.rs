@@ -130,6 +130,20 @@ impl Catalog {
         }
     }
 
+    /// Like [`Catalog::gauges`], for counters that another process keeps. `name` excludes `_total`.
+    pub fn counters<'a, const N: usize>(
+        &mut self,
+        name: &str,
+        help: &'static str,
+        names: [&'static str; N],
+        series: impl IntoIterator<Item = ([&'a str; N], u64)>,
+    ) {
+        let counters = self.add_labeled(name, help, names, Counter::<u64, AtomicU64>::default);
+        for (values, value) in series {
+            counters.family.get_or_create(&labels(names, values)).inc_by(value);
+        }
+    }
+
     fn describe(&mut self, name: &str, help: &'static str, kind: MetricType, labels: &[&'static str]) {
         let name =
             if matches!(kind, MetricType::Counter) { format!("{name}_total") } else { name.to_owned() };

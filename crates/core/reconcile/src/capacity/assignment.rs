@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId};
-use barque_model::{Attribute, LaunchType, NetworkConfiguration, SubnetId, attribute};
+use barque_model::{Attribute, LaunchType, NetworkConfiguration, Subnet, SubnetId, attribute};
 use barque_placement::{Placement, PlacementFailure, Request};
 use barque_state::State;
 
@@ -20,7 +20,8 @@ pub struct TaskAssignment {
     pub instance: Option<InstanceId>,
     /// The capacity provider, if there is a strategy.
     pub provider: Option<CapacityProviderName>,
-    /// For a waiting task, the only subnet in which its machine may be launched.
+    /// For a waiting task, the only zone in which its machine may be launched, as the ID of the default VPC's
+    /// subnet for that zone.
     pub subnet: Option<SubnetId>,
 }
 
@@ -31,13 +32,21 @@ impl TaskAssignment {
         Self { instance: Some(instance), provider: None, subnet: None }
     }
 
-    /// Returns the task's network configuration: the requested one, narrowed to the assigned subnet if there
-    /// is one.
+    /// Returns the task's network configuration: the requested one, narrowed to the subnets of the assigned
+    /// zone if there is one. `allowed` are the subnets that it allows.
     #[must_use]
-    pub fn network(&self, configuration: Option<&NetworkConfiguration>) -> Option<NetworkConfiguration> {
+    pub fn network(
+        &self,
+        allowed: &[Subnet],
+        configuration: Option<&NetworkConfiguration>,
+    ) -> Option<NetworkConfiguration> {
         let mut network = configuration.cloned();
-        if let Some(subnet) = self.subnet {
-            network.get_or_insert_default().subnets = Vec::from([subnet]);
+        if let Some(zone) = self.subnet {
+            let subnets = allowed.iter().filter(|subnet| SubnetId::of(&subnet.zone) == zone);
+            let subnets: Vec<_> = subnets.map(|subnet| subnet.id).collect();
+            // An empty list would allow every zone.
+            network.get_or_insert_default().subnets =
+                if subnets.is_empty() { Vec::from([zone]) } else { subnets };
         }
         network
     }

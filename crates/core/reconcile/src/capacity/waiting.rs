@@ -132,6 +132,7 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
     let network = first.network.as_ref();
     let request = request
         .with_zones(state.network().zones(network))
+        .with_vpc(state.network().vpc_of(network))
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(first.placement.strategy.clone()))
 }

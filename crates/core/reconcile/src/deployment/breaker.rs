@@ -148,6 +148,7 @@ fn healthy_since(
     let is_running = |task: &&TaskSummary| {
         task.deployment == record.effective_target()
             && task.health == HealthStatus::Unknown
+            && task.target_health.is_none()
             && task.last_status == TaskStatus::Running
             && task.desired_status == DesiredStatus::Running
     };

@@ -20,8 +20,15 @@ pub(crate) fn choose(state: &State, service: &Service, service_tasks: &mut Servi
             member.is_up() || member.status == MemberStatus::Starting && deployment == Some(fallback);
         // A protected task cannot be drained yet, so it needs no replacement either.
         let stays = !member.is_draining() || member.protected;
-        member.stand_in = deployment != service_tasks.primary && is_useful && stays;
+        let has_traffic = deployment.is_some_and(|id| !is_in_idle_group(service, id));
+        member.stand_in = deployment != service_tasks.primary && is_useful && stays && has_traffic;
     }
+}
+
+/// Returns whether a revision is in the target group of a pair that gets no traffic, so that its tasks cannot
+/// stand in for others.
+fn is_in_idle_group(service: &Service, revision: DeploymentId) -> bool {
+    service.routing_of(revision).is_some_and(|routing| service.routing.alternates_with(routing))
 }
 
 /// Returns the newest completed deployment or, if none completed, the one with the most running tasks. It
@@ -44,6 +51,7 @@ fn working_revision(
         let mut tasks = state.tasks_of_deployment(&service.key, previous.id);
         previous.id != primary.id
             && previous.rollout_state != RolloutState::Failed
+            && !is_in_idle_group(service, previous.id)
             && tasks.any(|task| task.times.started_at.is_some() && outlived(task, began_at))
     });
     let running = |previous: &&Deployment| {

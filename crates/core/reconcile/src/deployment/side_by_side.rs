@@ -11,7 +11,7 @@ use crate::stop;
 use crate::view::Placer;
 use alloc::vec::Vec;
 use barque_model::{
-    Deployment, DeploymentStatus, LifecycleStage, Progress, Service, ServiceDeployment, Timestamp,
+    Deployment, DeploymentStatus, LifecycleStage, Progress, Service, ServiceDeployment, Share, Timestamp,
 };
 use barque_state::State;
 
@@ -31,7 +31,13 @@ pub(crate) fn plan(
         let is_retained = service.is_retained(deployment.id);
         let has_begun = progress.stage > LifecycleStage::PreScaleUp || deployment.id != record.target;
         // A leftover deployment is not retained, but may receive traffic until the shift is done.
-        if !has_begun || !is_retained && !progress.is_traffic_shifted {
+        // During a rollback, it also does while it is in the target group that the traffic is leaving.
+        let is_in_other_group = |routing| service.routing.alternates_with(routing);
+        let has_traffic = !progress.is_traffic_shifted
+            || record.rollback.is_some()
+                && progress.production > Share::ZERO
+                && service.routing_of(deployment.id).is_some_and(is_in_other_group);
+        if !has_begun || !is_retained && has_traffic {
             continue;
         }
         let alone = isolated(service, deployment);

@@ -67,7 +67,7 @@ impl World {
         for (id, seat) in ids.zip(seats) {
             self.builder.start(NewTask {
                 instance: seat.instance,
-                network: seat.network(network.as_ref()),
+                network: seat.network(&[], network.as_ref()),
                 launch_type: LaunchType::Fargate,
                 ..new_task(id, definition, InstanceId(0))
             });

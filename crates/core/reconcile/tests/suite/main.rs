@@ -16,6 +16,7 @@ mod properties;
 mod protection;
 mod rebalance;
 mod release;
+mod routing;
 mod scenarios;
 mod stages;
 mod task_sets;

@@ -4,7 +4,7 @@ use crate::world::{World, world};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{
     Attribute, DeploymentController, DeploymentId, InstanceId, LaunchType, NetworkConfiguration, Resources,
-    Share, StabilityStatus, SubnetId, TaskDefinitionId, TaskSet, TaskStatus, Verbatim,
+    Routing, Share, StabilityStatus, SubnetId, TaskDefinitionId, TaskSet, TaskStatus, Verbatim,
 };
 use barque_reconcile::{Plan, plan, stability};
 use barque_state::command::{
@@ -37,6 +37,7 @@ fn create(world: &mut World, id: u64, definition: &TaskDefinitionId, percent: u3
         network: None,
         tags: Vec::new(),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     };
     let (key, id, definition) = (world.key.clone(), DeploymentId(id), definition.clone());
     let token = None;

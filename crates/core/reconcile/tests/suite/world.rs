@@ -75,13 +75,17 @@ impl World {
             let checked = has_health_check(task.definition.family.as_str());
             let is_old_enough = task.times.started_at.is_some_and(|at| now >= at.plus_ms(after_ms));
             let is_healthy = match task.health {
+                _ if task.target_status().is_some_and(|status| status != HealthStatus::Healthy) => false,
                 HealthStatus::Healthy => true,
-                HealthStatus::Unknown => !checked && is_old_enough,
+                HealthStatus::Unknown => !checked && (is_old_enough || task.has_targets()),
                 HealthStatus::Unhealthy => false,
             };
             let runs =
                 task.last_status == TaskStatus::Running && task.desired_status == DesiredStatus::Running;
-            let gets_traffic = service.serves_traffic(task.service.as_ref().unwrap().1);
+            // A leftover revision shares a target group with one of the two that run side by side.
+            let revision = task.service.as_ref().unwrap().1;
+            let gets_traffic =
+                service.serves_traffic(revision) || task.has_targets() && !service.is_retained(revision);
             runs && is_healthy && self.is_connected(task) && gets_traffic
         };
         self.tasks().iter().filter(serves).count() as u32
@@ -92,7 +96,7 @@ impl World {
         let service = self.service();
         let runs = |task: &Task| {
             (task.last_status, task.desired_status) == (TaskStatus::Running, DesiredStatus::Running)
-                && task.health != HealthStatus::Unhealthy
+                && !task.is_unhealthy()
                 && self.is_connected(task)
                 && service.serves_traffic(task.service.as_ref().unwrap().1)
         };
@@ -203,6 +207,7 @@ impl World {
         let family = task.definition.family.as_str();
         let cannot_start = family == "broken" || self.broken.is_some() && task.instance == self.broken;
         let next = match (task.desired_status, task.last_status) {
+            (DesiredStatus::Stopped, _) if task.drain.is_some() => return false,
             (DesiredStatus::Stopped, _) => TaskStatus::Stopped,
             (DesiredStatus::Running, TaskStatus::Provisioning) => TaskStatus::Pending,
             (DesiredStatus::Running, TaskStatus::Pending) if cannot_start => TaskStatus::Stopped,

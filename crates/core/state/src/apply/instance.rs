@@ -35,7 +35,9 @@ pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> R
         None => apply_registration(command, &new_instance(command, now), &command.attributes, now),
     };
     let instance = Arc::new(instance);
-    if change.state.network.add_zone(instance.zone()) {
+    if change.state.network.subnet_for_zone(instance.zone()).is_none()
+        && Arc::make_mut(&mut change.state.network).add_zone(instance.zone())
+    {
         change.emit(Event::NetworkChanged);
     }
     change.state.instances.put(Arc::clone(&instance));

@@ -7,25 +7,30 @@ use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::{NetworkRejection, Rejection};
 use crate::state::State;
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
-use barque_model::{ContainerInstance, Network, NetworkConfiguration, NetworkInterface, Task};
+use barque_model::{
+    Attribute, ContainerInstance, Network, NetworkConfiguration, NetworkInterface, Subnet, Task, VpcId,
+    capability,
+};
+use core::net::Ipv4Addr;
 
 pub(super) fn set_range(change: &mut Change<'_>, command: &SetNetworkRange) -> Result<Output, Rejection> {
     let network = &change.state.network;
     if network.range() == command.range {
         return Ok(Output::Done);
     }
-    let zones = network.subnets().iter().map(|subnet| subnet.zone.as_str());
-    let network = Network::new(command.range, zones)?;
-    if change.state.tasks.has_addresses() {
+    let changed = network.with_range(command.range)?;
+    if network.subnets().iter().any(|subnet| change.state.allocated_address_count(subnet) > 0) {
         return Err(NetworkRejection::InUse.into());
     }
-    change.state.network = network;
+    change.state.network = Arc::new(changed);
     change.emit(Event::NetworkChanged);
     Ok(Output::Done)
 }
 
-/// Returns the interface for a task on `instance`, with the next free address of the zone's subnet, or `None`
+/// Returns the interface for a task on `instance`, with the next free address of a subnet in its zone, or `None`
 /// if the network mode needs no interface.
 pub(super) fn interface(
     state: &State,
@@ -36,23 +41,46 @@ pub(super) fn interface(
     if spec.network_mode != NetworkMode::Awsvpc {
         return Ok(None);
     }
-    let is_allowed = |id| configuration.is_none_or(|configuration| configuration.allows(id));
-    let subnet = state.network.subnet_for_zone(instance.zone()).filter(|subnet| is_allowed(subnet.id));
-    let subnet = subnet.ok_or(NetworkRejection::OutsideSubnets(instance.id))?;
+    let subnets =
+        || state.network.allowed_subnets(configuration).filter(|subnet| subnet.zone == instance.zone());
+    let first = subnets().next().ok_or(NetworkRejection::OutsideSubnets(instance.id))?;
+    let vpc = state.network.vpc(first.vpc).ok_or(NetworkRejection::OutsideSubnets(instance.id))?;
+    if vpc.id != VpcId::DEFAULT && !instance.has_attribute(&vpc_support()) {
+        return Err(Rejection::AttributeMissing { instance: instance.id, attribute: vpc_support() });
+    }
     security_group::check_enforceable(state, instance, configuration)?;
     let interface_count = state.tasks.usage(instance.id).map_or(0, |usage| usage.interfaces);
     if interface_count >= instance.interfaces_max() {
         return Err(NetworkRejection::NoInterface(instance.id).into());
     }
-    let free = subnet.addresses().find(|address| !state.tasks.holds_address(*address));
-    let address = free.ok_or(NetworkRejection::NoAddress(subnet.id))?;
-    let network = state.network.range();
-    Ok(Some(NetworkInterface { subnet: subnet.id, address, network, is_released: false }))
+    let free = subnets()
+        .find_map(|subnet| Some((subnet.id, free_addresses(&state.network, Some(state), subnet).next()?)));
+    let (subnet, address) = free.ok_or(NetworkRejection::NoAddress(first.id))?;
+    Ok(Some(NetworkInterface { vpc: vpc.id, subnet, address, network: vpc.range, is_released: false }))
+}
+
+/// Returns the attribute of instances that support VPCs other than the default one.
+pub(super) fn vpc_support() -> Attribute {
+    Attribute { name: capability::VPCS.into(), value: None }
+}
+
+/// Returns the addresses of a subnet that neither an interface of `network` nor a task of `workloads` holds, in
+/// allocation order.
+pub(super) fn free_addresses<'a>(
+    network: &Network,
+    workloads: Option<&'a State>,
+    subnet: &Subnet,
+) -> impl Iterator<Item = Ipv4Addr> + use<'a> {
+    let managed = network.interfaces().filter(|interface| interface.subnet == subnet.id);
+    let (managed, vpc): (BTreeSet<_>, _) = (managed.map(|interface| interface.address).collect(), subnet.vpc);
+    subnet.addresses().filter(move |address| {
+        !managed.contains(address) && !workloads.is_some_and(|state| state.tasks.holds_address(vpc, *address))
+    })
 }
 
 /// Records the task's address, so that allocation continues after it.
 pub(super) fn record_address(change: &mut Change<'_>, task: &Task) {
     if let Some(interface) = &task.interface {
-        change.state.network.record_allocation(interface.subnet, interface.address);
+        Arc::make_mut(&mut change.state.network).record_allocation(interface.subnet, interface.address);
     }
 }

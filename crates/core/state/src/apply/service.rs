@@ -28,8 +28,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use barque_model::{
-    Deployment, DeploymentController, DeploymentStatus, Invalid, NetworkConfiguration, SchedulingStrategy,
-    Service, ServiceDeploymentStatus, ServiceRevision, ServiceStatus, Timestamp, fargate,
+    Deployment, DeploymentController, DeploymentStatus, Invalid, NetworkConfiguration, Routing,
+    SchedulingStrategy, Service, ServiceDeploymentStatus, ServiceRevision, ServiceStatus, Timestamp, fargate,
 };
 
 /// ECS's error message.
@@ -94,6 +94,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
         created_at: now,
         created_by: command.created_by.clone(),
         verbatim: command.verbatim.clone(),
+        routing: command.routing.clone(),
     };
     history::begin(&mut service, None, now);
     history::record_preexisting_alarms(&mut service, change.state);
@@ -128,8 +129,10 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
         return Err(Rejection::ServiceNotActive(key.clone()));
     }
     let is_ecs_controlled = service.controller == DeploymentController::Ecs;
-    let requests_deployment =
-        changes.definition.is_some() || changes.revision.is_some() || changes.force_new_deployment;
+    let requests_deployment = changes.definition.is_some()
+        || changes.revision.is_some()
+        || changes.force_new_deployment
+        || !changes.routing.is_empty();
     if !is_ecs_controlled && (requests_deployment || changes.capacity_provider_strategy.is_some()) {
         return Err(Invalid::parameter(EXTERNAL_UPDATE).into());
     }
@@ -149,6 +152,11 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     if configuration != service.deployment_configuration {
         configuration.validate(service.scheduling_strategy)?;
     }
+    // The task definition or the strategy may have changed since the request was validated.
+    let definition = desired.definition.and_then(|id| change.state.task_definition(id));
+    desired
+        .routing
+        .validate(definition.map(|definition| &definition.spec), configuration.rollout.strategy)?;
 
     let now = change.now();
     let mut next = Service::clone(service);
@@ -163,7 +171,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     }
     if let Some(definition) = new_definition {
         desired.restore_launch_type(&mut next);
-        deployment::supersede(&mut next, command.deployment, definition, now);
+        deployment::supersede(&mut next, command.deployment, definition, desired.routing.clone(), now);
         history::record_preexisting_alarms(&mut next, change.state);
         desired.restore_image_digests(&mut next);
     }
@@ -186,6 +194,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
 struct DesiredWorkload<'a> {
     definition: Option<&'a TaskDefinitionId>,
     network: Option<&'a NetworkConfiguration>,
+    routing: Routing,
     /// The revision to roll back to.
     previous: Option<&'a ServiceRevision>,
 }
@@ -208,12 +217,22 @@ impl<'a> DesiredWorkload<'a> {
                 (new.or(service.definition.as_ref()), network, None)
             }
         };
-        Ok(Self { definition, network: network.filter(|network| !network.is_unspecified()), previous })
+        let routing = match previous {
+            Some(previous) => previous.routing.clone(),
+            None => changes.routing.applied_to(&service.routing),
+        };
+        Ok(Self {
+            definition,
+            network: network.filter(|network| !network.is_unspecified()),
+            routing,
+            previous,
+        })
     }
 
     fn differs_from(&self, service: &Service) -> bool {
         self.definition != service.definition.as_ref()
             || self.network != service.network.as_ref()
+            || !self.routing.has_same_members(&service.routing)
             || self.previous.is_some_and(|previous| previous.launch_type != service.launch_type)
     }
 

@@ -32,6 +32,10 @@ fn field_violations(task: &Task) -> impl Iterator<Item = &'static str> + use<> {
         (should_run && task.last_status > TaskStatus::Running, "is past RUNNING, but should run"),
         (task.last_status == TaskStatus::Running && !ran, "is RUNNING without started_at"),
         (task.last_status < TaskStatus::Running && ran, "has started_at, but has not reached RUNNING"),
+        (
+            task.drain.is_some() && (should_run || task.last_status != TaskStatus::Running),
+            "drains out of turn",
+        ),
         (task.version == 0 || task.generation == 0, "has no version or generation"),
         (!task.ports.is_sorted_by(|a, b| a < b), "its ports are out of order"),
     ]

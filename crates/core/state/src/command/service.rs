@@ -6,8 +6,8 @@ use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
 use barque_model::{
     DeploymentConfiguration, DeploymentConfigurationChange, FailureCause, LaunchType, LifecycleStage,
-    NetworkConfiguration, PlacementConstraint, PlacementStrategy, SchedulingStrategy, ServiceSettings,
-    ServiceSettingsChange, Share, Tag, Timestamp, Verbatim,
+    NetworkConfiguration, PlacementConstraint, PlacementStrategy, Routing, RoutingChange, SchedulingStrategy,
+    ServiceSettings, ServiceSettingsChange, Share, Tag, Timestamp, Verbatim,
 };
 
 use super::task::ClientToken;
@@ -47,10 +47,12 @@ pub struct CreateService {
     pub token: Option<ClientToken>,
     /// Request members that the AWS API returns as given.
     pub verbatim: Verbatim,
+    /// Load balancers, registries and Service Connect.
+    pub routing: Routing,
 }
 
-/// Updates a service. As in ECS's UpdateService, only a new task definition, a network change or
-/// `force_new_deployment` starts a deployment.
+/// Updates a service. As in ECS's UpdateService, only a new task definition, a network or routing change
+/// or `force_new_deployment` starts a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateService {
     /// Cluster and name.
@@ -82,11 +84,13 @@ pub struct ServiceChanges {
     pub settings: ServiceSettingsChange,
     /// Start a deployment even if nothing else changes.
     pub force_new_deployment: bool,
-    /// An earlier service revision to roll back to, with its task definition (even if INACTIVE), network and
-    /// launch type. Overrides `definition` and `network`.
+    /// An earlier service revision to roll back to, with its task definition (even if INACTIVE), network,
+    /// routing and launch type. Overrides `definition`, `network` and `routing`.
     pub revision: Option<DeploymentId>,
     /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
     pub verbatim: Verbatim,
+    /// Changes to load balancers, registries and Service Connect.
+    pub routing: RoutingChange,
 }
 
 /// Deletes a service, setting it to DRAINING with a desired count of 0. Without `force`, rejected if the

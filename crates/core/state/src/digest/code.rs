@@ -31,6 +31,8 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::ChangeTags(_) => 220,
         Command::SetAccountSetting(_) => 221,
         Command::ProtectTasks(_) => 222,
+        Command::ReleaseDrain(_) => 840,
+        Command::SetTargetHealth(_) => 841,
         Command::CreateTaskSet(_) => 380,
         Command::ScaleTaskSet(_) => 381,
         Command::PromoteTaskSet(_) => 382,
@@ -45,6 +47,7 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::DeleteCapacityProvider(_) => 186,
         Command::ScaleFleet(_) => 187,
         Command::SetNetworkRange(_) => 500,
+        Command::ChangeNetwork(_) => 501,
         Command::CreateSecurityGroup(_) => 600,
         Command::ChangeSecurityGroupRules(_) => 601,
         Command::DeleteSecurityGroup(_) => 602,
@@ -171,6 +174,7 @@ fn of_network(rejection: &NetworkRejection) -> u64 {
         NetworkRejection::OutsideSubnets(_) => 501,
         NetworkRejection::NoAddress(_) => 502,
         NetworkRejection::InUse => 503,
+        NetworkRejection::Change(_) => 504,
     }
 }
 

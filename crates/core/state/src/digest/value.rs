@@ -3,7 +3,8 @@
 
 use super::Fold;
 use barque_model::{
-    ContainerInstance, Deployment, Port, Protocol, Resources, Service, Task, TaskDefinition, Timestamp, User,
+    ContainerInstance, Deployment, Port, Protocol, Resources, Routing, Service, TargetGroup, Task,
+    TaskDefinition, Timestamp, User,
 };
 
 /// Tag for a container's restart count, which is hashed only if it is nonzero.
@@ -93,6 +94,15 @@ impl Fold {
             self.write_u64(u64::from(share.thousandths));
         }
         self.write_u64(task.fence_after_s.map_or(u64::MAX, u64::from));
+        // Routing and drains are hashed only if present, so that older logs keep their digests.
+        if let Some(routing) = &task.routing {
+            self.routing(routing);
+            self.text(task.target_status().map_or("", |status| status.as_str()));
+        }
+        if let Some(drain) = task.drain {
+            self.write_u64(drain.index);
+            self.write_u64(drain.deadline().0);
+        }
         self.write_u64(task.containers.len() as u64);
         for container in &task.containers {
             self.text(container.last_status.as_str());
@@ -135,6 +145,7 @@ impl Fold {
             self.write_u64(u64::from(configuration.rollout.early_success.healthy_percent));
         }
         self.write_u64(service.revisions.len() as u64);
+        self.routing(&service.routing);
         self.write_u64(service.history.len() as u64);
         if let Some(record) = service.history.first() {
             self.write_u64(record.effective_target().0);
@@ -151,6 +162,22 @@ impl Fold {
         if let Some(newest) = service.events.first() {
             self.write_u64(newest.id);
             self.text(&newest.message);
+        }
+    }
+
+    /// Hashes nothing if the routing is empty.
+    fn routing(&mut self, routing: &Routing) {
+        for target in routing.targets() {
+            let (TargetGroup::Arn(name) | TargetGroup::Classic(name)) = &target.group;
+            self.text(name);
+            self.write_u64(u64::from(target.container_port));
+        }
+        for registry in &routing.registries {
+            self.text(&registry.registry_arn);
+        }
+        if let Some(connect) = routing.enabled_service_connect() {
+            self.text(&connect.namespace_arn);
+            self.write_u64(connect.services.len() as u64);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Rejections concerning the task network.
 
+use barque_model::vpc::NetworkError;
 use barque_model::{InstanceId, SubnetId};
 use core::fmt;
 
@@ -14,6 +15,8 @@ pub enum NetworkRejection {
     NoAddress(SubnetId),
     /// Tasks hold addresses in the network.
     InUse,
+    /// A step of a `ChangeNetwork` command is not valid.
+    Change(NetworkError),
 }
 
 impl fmt::Display for NetworkRejection {
@@ -26,6 +29,7 @@ impl fmt::Display for NetworkRejection {
                 write!(f, "Container instance {id} is in none of the subnets of the network configuration.")
             }
             Self::NoAddress(id) => write!(f, "The subnet {id} has no free address."),
+            Self::Change(error) => error.fmt(f),
             Self::InUse => {
                 f.write_str("The task network is in use: its range can change once no task has an address.")
             }

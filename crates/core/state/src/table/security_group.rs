@@ -3,17 +3,17 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use barque_model::security_group::{Direction, groups_of};
-use barque_model::{NetworkConfiguration, SecurityGroup, SecurityGroupId, SecurityGroupRule};
+use barque_model::security_group::Direction;
+use barque_model::{SecurityGroup, SecurityGroupId, SecurityGroupRule};
 
-/// All security groups.
+/// All security groups. Clones share the map until one of them changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct SecurityGroups(BTreeMap<SecurityGroupId, Arc<SecurityGroup>>);
+pub(crate) struct SecurityGroups(Arc<BTreeMap<SecurityGroupId, Arc<SecurityGroup>>>);
 
 impl Default for SecurityGroups {
     fn default() -> Self {
         let initial = SecurityGroup::initial();
-        Self(BTreeMap::from([(initial.id, Arc::new(initial))]))
+        Self(Arc::new(BTreeMap::from([(initial.id, Arc::new(initial))])))
     }
 }
 
@@ -31,11 +31,11 @@ impl SecurityGroups {
     }
 
     pub(crate) fn put(&mut self, group: Arc<SecurityGroup>) {
-        self.0.insert(group.id, group);
+        Arc::make_mut(&mut self.0).insert(group.id, group);
     }
 
     pub(crate) fn remove(&mut self, id: SecurityGroupId) {
-        self.0.remove(&id);
+        Arc::make_mut(&mut self.0).remove(&id);
     }
 
     /// Returns all groups except an unmodified default group.
@@ -44,9 +44,8 @@ impl SecurityGroups {
         self.iter().filter(|group| ***group != initial).cloned().collect()
     }
 
-    /// Returns whether the groups of this configuration restrict any traffic.
-    pub(crate) fn restrict_traffic(&self, network: Option<&NetworkConfiguration>) -> bool {
-        let groups = groups_of(network);
+    /// Returns whether these groups together restrict any traffic.
+    pub(crate) fn restrict_traffic(&self, groups: &[SecurityGroupId]) -> bool {
         let is_open = |direction| {
             let allow_all = SecurityGroupRule::allow_all(direction);
             groups.iter().filter_map(|id| self.get(*id)).any(|group| group.rules.contains(&allow_all))

@@ -24,6 +24,8 @@ pub struct TaskSummary {
     pub desired_status: DesiredStatus,
     /// Health, aggregated over the essential containers.
     pub health: HealthStatus,
+    /// The result of load balancer health checks; `None` without a load balancer.
+    pub target_health: Option<HealthStatus>,
 }
 
 impl TaskSummary {
@@ -37,6 +39,7 @@ impl TaskSummary {
             last_status: task.last_status,
             desired_status: task.desired_status,
             health: task.health,
+            target_health: task.target_status(),
         })
     }
 }

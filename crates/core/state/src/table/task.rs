@@ -1,5 +1,6 @@
 //! Tasks by ID, with indexes by cluster, service and instance, and STOPPED tasks by stop time.
 
+use super::routing::RoutingIndex;
 use super::sharded_map::ShardedMap;
 use super::summary::TaskSummary;
 use super::usage::{PreviousUsage, Usage};
@@ -7,7 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use barque_model::id::{ClusterName, DeploymentId, InstanceId, ServiceKey, ServiceName, TaskId};
 use barque_model::network::AddressRange;
-use barque_model::{DesiredStatus, Task, TaskStatus, Timestamp};
+use barque_model::{DesiredStatus, Task, TaskStatus, Timestamp, VpcId};
 use core::net::Ipv4Addr;
 use core::ops::Bound;
 
@@ -24,8 +25,9 @@ pub(crate) struct Tasks {
     usage: BTreeMap<InstanceId, Usage>,
     /// Tasks waiting for capacity, by creation time.
     waiting: BTreeSet<(Timestamp, TaskId)>,
-    /// Addresses in the task network that tasks hold.
-    addresses: BTreeSet<Ipv4Addr>,
+    /// Addresses that tasks hold.
+    addresses: BTreeSet<(VpcId, Ipv4Addr)>,
+    pub(crate) routing: RoutingIndex,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -188,18 +190,13 @@ impl Tasks {
     }
 
     /// Returns whether a task holds the address.
-    pub(crate) fn holds_address(&self, address: Ipv4Addr) -> bool {
-        self.addresses.contains(&address)
+    pub(crate) fn holds_address(&self, vpc: VpcId, address: Ipv4Addr) -> bool {
+        self.addresses.contains(&(vpc, address))
     }
 
     /// Returns the number of addresses in `range` that tasks hold.
-    pub(crate) fn addresses_in(&self, range: AddressRange) -> u32 {
-        self.addresses.range(range.first()..=range.last()).map(|_| 1).sum()
-    }
-
-    /// Returns whether any task holds an address.
-    pub(crate) fn has_addresses(&self) -> bool {
-        !self.addresses.is_empty()
+    pub(crate) fn addresses_in(&self, vpc: VpcId, range: AddressRange) -> u32 {
+        self.addresses.range((vpc, range.first())..=(vpc, range.last())).map(|_| 1).sum()
     }
 
     /// Adds a task whose ID is not in use.
@@ -235,7 +232,8 @@ impl Tasks {
                 self.waiting.insert((task.times.created_at, id));
             }
         }
-        self.addresses.extend(task.held_address());
+        self.addresses.extend(address_key(&task));
+        self.routing.insert(&task);
         self.by_id.insert(id, task);
     }
 
@@ -270,6 +268,7 @@ impl Tasks {
         let (before, summary) = (PreviousUsage::of(slot), TaskSummary::of(slot));
         let result = change(Arc::make_mut(slot));
         let task: &Task = slot;
+        self.routing.update(task);
         let new_summary = TaskSummary::of(task);
         if new_summary != summary
             && let Some((name, deployment)) = &task.service
@@ -302,7 +301,7 @@ impl Tasks {
             self.stopped.insert((task.times.stopped_at.unwrap_or_default(), id));
             self.waiting.remove(&(task.times.created_at, id));
             if let Some(interface) = task.interface.filter(|interface| interface.is_released) {
-                self.addresses.remove(&interface.address);
+                self.addresses.remove(&(interface.vpc, interface.address));
             }
             release(&mut self.usage, task, &before);
             unassign(&mut self.assigned, task);
@@ -312,7 +311,8 @@ impl Tasks {
 
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Arc<Task>> {
         let task = self.by_id.remove(&id)?;
-        if let Some(address) = task.held_address() {
+        self.routing.remove(&task);
+        if let Some(address) = address_key(&task) {
             self.addresses.remove(&address);
         }
         if let Some(of_cluster) = self.by_cluster.get_mut(&task.cluster) {
@@ -352,9 +352,16 @@ impl Tasks {
         self.by_cluster.get(&key.cluster)?.services.get(&key.name)
     }
 
-    fn resolve<'a>(&'a self, ids: Option<&'a BTreeSet<TaskId>>) -> impl Iterator<Item = &'a Arc<Task>> {
+    pub(crate) fn resolve<'a>(
+        &'a self,
+        ids: Option<&'a BTreeSet<TaskId>>,
+    ) -> impl Iterator<Item = &'a Arc<Task>> {
         ids.into_iter().flatten().filter_map(|id| self.by_id.get(id))
     }
+}
+
+fn address_key(task: &Task) -> Option<(VpcId, Ipv4Addr)> {
+    Some((task.interface?.vpc, task.held_address()?))
 }
 
 fn release(usages: &mut BTreeMap<InstanceId, Usage>, task: &Task, before: &PreviousUsage) {

@@ -15,6 +15,7 @@ mod network;
 mod protection;
 mod report;
 mod request;
+mod routing;
 mod security_group;
 mod service;
 mod stop;
@@ -23,6 +24,7 @@ mod tag;
 mod task;
 mod task_definition;
 mod user;
+mod vpc;
 mod waiting;
 
 use barque_state::builder::Builder;

@@ -14,7 +14,7 @@ use barque_state::command::{
 use barque_state::{Command, State};
 use expect_test::expect;
 
-fn definition(world: &mut Builder) -> TaskDefinitionId {
+pub(crate) fn definition(world: &mut Builder) -> TaskDefinitionId {
     let container = ContainerDefinition {
         name: "main".into(),
         image: "web".into(),

@@ -4,7 +4,7 @@ use crate::{apply_and_show, check, cluster_name};
 use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
-    Attribute, ContainerDefinition, Family, InstanceId, LaunchType, NetworkConfiguration, Resources,
+    Attribute, ContainerDefinition, Family, InstanceId, LaunchType, NetworkConfiguration, Resources, Routing,
     SecurityGroupId, SecurityGroupRule, Share, TaskDefinitionId, TaskSet, TaskStatus, Verbatim, capability,
 };
 use barque_state::Command;
@@ -200,6 +200,7 @@ fn rejects_task_set_with_unknown_group() {
                     network: in_group(group),
                     tags: Vec::new(),
                     verbatim: Verbatim::default(),
+                    routing: Routing::default(),
                 };
                 let (key, definition, id) = (key.clone(), web.clone(), barque_model::DeploymentId(77));
                 apply_and_show(

@@ -4,8 +4,8 @@ use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::ServiceKey;
 use barque_model::{
     CapacityProviderName, DeploymentConfiguration, DeploymentId, FailureCause, InstanceId, LaunchType,
-    PlacementStrategy, SchedulingStrategy, ServiceName, TaskDefinitionId, TaskStatus, Timestamp, Verbatim,
-    limits,
+    PlacementStrategy, Routing, SchedulingStrategy, ServiceName, TaskDefinitionId, TaskStatus, Timestamp,
+    Verbatim, limits,
 };
 use barque_state::builder::Builder;
 use barque_state::command::{
@@ -38,6 +38,7 @@ fn create(definition: &TaskDefinitionId, token: Option<(&str, u128)>) -> Command
         created_by: "test".into(),
         token,
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     })
 }
 

@@ -13,9 +13,9 @@ use barque_model::{
     ContainerDefinition, ContainerReport, DeploymentConfiguration, DeploymentConfigurationChange,
     DeploymentId, DeploymentStrategy, FailureCause, Family, HealthStatus, InstanceId, InstanceStatus,
     LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementRules, PolicyName, Port,
-    Protocol, Resources, RolloutChange, SchedulingStrategy, SecurityGroupId, SecurityGroupRule, ServiceName,
-    Share, StopCode, SubnetId, Tag, TaggedResource, TaskDefinitionId, TaskId, TaskOverride, TaskReport,
-    TaskSet, TaskStatus, Timestamp, UserName, Verbatim, capability,
+    Protocol, Resources, RolloutChange, Routing, SchedulingStrategy, SecurityGroupId, SecurityGroupRule,
+    ServiceName, Share, StopCode, SubnetId, Tag, TaggedResource, TaskDefinitionId, TaskId, TaskOverride,
+    TaskReport, TaskSet, TaskStatus, Timestamp, UserName, Verbatim, capability,
 };
 use barque_state::command::*;
 use barque_state::{Command, Entry, RequestId};
@@ -418,7 +418,7 @@ fn task_set_command() -> impl Strategy<Value = Command> {
                         capacity_provider_strategy: Vec::new(),
                         network: None,
                         tags: Vec::new(),
-    verbatim: Verbatim::default(),
+    verbatim: Verbatim::default(), routing: Routing::default()
     };
                     Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token })
                 }
@@ -552,6 +552,7 @@ fn create_service(
         created_by: "test".into(),
         token,
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     })
 }
 

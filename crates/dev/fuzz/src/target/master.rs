@@ -18,7 +18,7 @@ use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
-use barque_service_kit::{IAM_LEVEL, Service};
+use barque_service_kit::{NETWORK_LEVEL, Service};
 use barque_state::Command;
 use barque_streams::{AgentStream, NotConnected, Streams};
 use chaos_tests::wire::Wire;
@@ -119,7 +119,7 @@ impl Master {
             .expect("the replica should start in an empty directory");
         replica.consensus().initialize([(1, node)].into()).await.expect("the cluster should initialize");
         replica.ready(Consistency::Linearizable).await.expect("the only master should become leader");
-        let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(IAM_LEVEL)).await;
+        let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(NETWORK_LEVEL)).await;
         raised.expect("the proposal should be applied").outcome.expect("the level should be supported");
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
@@ -178,8 +178,7 @@ pub fn services(data: &[u8]) {
     else {
         return;
     };
-    let serves =
-        |service: &&Service| service.schema().signing_name() == name && service.support(operation).is_some();
+    let serves = |service: &&Service| service.implements(name, operation);
     let Some(service) = SERVICES.iter().find(serves) else { return };
     let body = &placeholder::replace(body);
     if service.schema().target_prefix().is_empty() {

@@ -105,8 +105,9 @@ fn open_with_dns(
     endpoint: &Arc<Endpoint>,
     listener: MetadataListener,
 ) -> io::Result<impl Future<Output = ()> + use<>> {
-    let dns = listener.dns.map(|sockets| names::open(&endpoint.names, sockets)).transpose()?;
-    if let Ok(task) = listener.container.task.0.parse() {
+    let task = listener.container.task.0.parse().ok();
+    let dns = listener.dns.map(|sockets| names::open(&endpoint.names, task, sockets)).transpose()?;
+    if let Some(task) = task {
         endpoint.views.put_addresses(task, &listener.container.name, listener.addresses);
     }
     let owner = if listener.is_shared {

@@ -3,7 +3,6 @@
 mod linux;
 mod storage;
 
-use barque_model::security_group::groups_of;
 use barque_model::task::NetworkBinding;
 use barque_model::{ContainerDefinition, Resources, Scope, Task, TaskDefinition, TaskId, task_definition};
 use barque_runtime::{
@@ -60,7 +59,7 @@ pub(super) fn sandbox(
 }
 
 fn security_groups(task: &Task) -> Vec<String> {
-    groups_of(task.network.as_ref()).iter().map(ToString::to_string).collect()
+    task.security_groups().iter().map(ToString::to_string).collect()
 }
 
 /// Returns whether a task maps the port on which the agent would serve DNS.
@@ -74,8 +73,7 @@ fn interface(task: &Task) -> Result<Interface, RuntimeError> {
         let message = "the masters did not assign an address to the task";
         RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message)
     })?;
-    let (address, network) = (assigned.address, assigned.network);
-    Ok(Interface { address, network: network.first(), prefix: network.prefix() })
+    Ok(crate::vpcs::interface(assigned.vpc, assigned.network, assigned.address))
 }
 
 /// Returns the host name for containers of a task that has its own network interface.

@@ -118,6 +118,11 @@ impl TaskView {
 }
 
 impl Views {
+    /// Returns a receiver that is notified whenever a snapshot changes.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
     pub(crate) fn put(&self, view: TaskView) {
         self.tasks.lock().insert(view.id, Arc::new(view));
         self.changes.send_replace(());

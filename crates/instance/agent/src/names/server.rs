@@ -1,44 +1,66 @@
-//! The DNS server for one set of container-facing sockets.
+//! The DNS server for one set of sockets.
 
 use super::Names;
 use super::relay::{self, Transport};
-use super::table::{Reply, ServiceKey};
+use super::resolver::{Lookup, Origin, Resolver};
+use crate::error::AgentError;
+use barque_model::TaskId;
 use barque_runtime::DnsSockets;
-use simple_dns::{Packet, PacketFlag, RCODE};
 use std::future::Future;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 /// Maximum query size, in bytes.
 const QUERY_BYTES_MAX: usize = 4096;
 /// Maximum pending UDP queries, and maximum TCP connections, per server. Clients retry excess queries.
 const PENDING_MAX: usize = 64;
-/// The UDP payload size that every DNS client accepts, in bytes.
-const PACKET_BYTES: u16 = 512;
+/// Retry backoff if the address for outside resolvers cannot be bound.
+const BIND_BACKOFF: Duration = Duration::from_secs(10);
 /// Idle timeout for TCP connections.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Retry backoff after a socket error, which may be caused by temporary resource exhaustion.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Returns a future that serves the sockets until it is dropped.
-pub(crate) fn open(names: &Arc<Names>, sockets: DnsSockets) -> io::Result<impl Future<Output = ()> + use<>> {
+/// Returns a future that serves a container of `task` until it is dropped.
+pub(crate) fn open(
+    names: &Arc<Names>,
+    task: Option<TaskId>,
+    sockets: DnsSockets,
+) -> io::Result<impl Future<Output = ()> + use<>> {
     let (udp, tcp) = (UdpSocket::from_std(sockets.udp)?, TcpListener::from_std(sockets.tcp)?);
-    let names = Resolver { names: Arc::clone(names), host_address: sockets.host_address };
-    Ok(async move {
-        tokio::join!(serve_packets(&names, Arc::new(udp)), serve_connections(&names, tcp));
-    })
+    let origin = Origin::Container { task, host_address: sockets.host_address };
+    Ok(serve(Resolver { names: Arc::clone(names), origin }, udp, tcp))
 }
 
-/// The state needed to answer queries on one set of sockets.
-#[derive(Clone)]
-struct Resolver {
+/// Serves the names of load balancers to outside resolvers until the agent stops. The agent's tasks do not depend
+/// on this, so an address that cannot be bound is retried.
+pub(crate) async fn serve_resolvers(
     names: Arc<Names>,
-    /// The address at which this server's clients reach the host.
-    host_address: Option<Ipv4Addr>,
+    address: SocketAddr,
+    stop: CancellationToken,
+) -> Result<(), AgentError> {
+    let serving = async {
+        loop {
+            match tokio::try_join!(UdpSocket::bind(address), TcpListener::bind(address)) {
+                Ok((udp, tcp)) => return serve(Resolver { names, origin: Origin::External }, udp, tcp).await,
+                Err(error) => {
+                    tracing::error!(%address, %error, "failed to listen on ingress_dns_addr; retrying")
+                }
+            }
+            tokio::time::sleep(BIND_BACKOFF).await;
+        }
+    };
+    stop.run_until_cancelled(serving).await;
+    Ok(())
+}
+
+async fn serve(resolver: Resolver, udp: UdpSocket, tcp: TcpListener) {
+    tokio::join!(serve_packets(&resolver, Arc::new(udp)), serve_connections(&resolver, tcp));
 }
 
 async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
@@ -49,7 +71,7 @@ async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
             received = socket.recv_from(&mut buffer) => match received {
                 Ok((length, from)) => {
                     let question = buffer[..length].to_vec();
-                    if let Lookup::Answer(answer) = resolver.lookup(&question, Transport::Udp) {
+                    if let Lookup::Answer(answer) = resolver.lookup(&question, Transport::Udp, true) {
                         send(&socket, &answer, from).await;
                     } else if pending.len() < PENDING_MAX {
                         let (resolver, socket) = (resolver.clone(), Arc::clone(&socket));
@@ -90,87 +112,31 @@ async fn serve_connections(resolver: &Resolver, listener: TcpListener) {
 /// Answers queries in sequence until the connection closes.
 async fn serve_connection(resolver: Resolver, mut stream: TcpStream) {
     while let Ok(Ok(question)) = tokio::time::timeout(IDLE_TIMEOUT, relay::read_message(&mut stream)).await {
+        // Compression pointers make the cost of parsing quadratic in the size.
+        if question.len() > QUERY_BYTES_MAX {
+            return;
+        }
         let Some(answer) = resolver.answer(&question, Transport::Tcp).await else { return };
-        if relay::write_message(&mut stream, &answer).await.is_err() {
+        let written = tokio::time::timeout(IDLE_TIMEOUT, relay::write_message(&mut stream, &answer)).await;
+        if !matches!(written, Ok(Ok(()))) {
             return;
         }
     }
-}
-
-/// The result of looking up a query without waiting.
-enum Lookup {
-    Answer(Vec<u8>),
-    /// The service must first be fetched from a master.
-    Unresolved(ServiceKey),
-    /// The query must be forwarded to the host's resolvers.
-    Forward,
-}
-
-impl Resolver {
-    /// Resolves a query, consulting a master or the host's resolvers if needed.
-    async fn answer(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
-        let mut outcome = self.lookup(question, transport);
-        if let Lookup::Unresolved(service) = &outcome {
-            self.names.wait_for_service(service).await;
-            outcome = self.lookup(question, transport);
-        }
-        match outcome {
-            Lookup::Answer(answer) => Some(answer),
-            Lookup::Unresolved(_) => server_failure(question),
-            Lookup::Forward => relay::forward(question, transport).await.or_else(|| server_failure(question)),
-        }
-    }
-
-    fn lookup(&self, question: &[u8], transport: Transport) -> Lookup {
-        let Ok(question) = Packet::parse(question) else { return Lookup::Forward };
-        // All servers share the table, so release the lock before encoding the response.
-        let reply =
-            self.names.table.lock().reply(&question, self.host_address, Instant::now(), &mut rand::rng());
-        match reply {
-            Reply::Answer(answer) => {
-                encode_response(&question, answer, transport).map_or(Lookup::Forward, Lookup::Answer)
-            }
-            Reply::CacheMiss(service) => Lookup::Unresolved(service),
-            Reply::OutOfZone => Lookup::Forward,
-        }
-    }
-}
-
-/// Encodes a response. One that is too large for UDP is marked as truncated, so that the client retries over
-/// TCP.
-fn encode_response(question: &Packet<'_>, mut answer: Packet<'_>, transport: Transport) -> Option<Vec<u8>> {
-    let bytes = answer.build_bytes_vec_compressed().ok()?;
-    let size_max = question.opt().map_or(PACKET_BYTES, |opt| opt.udp_packet_size.max(PACKET_BYTES));
-    if matches!(transport, Transport::Tcp) || bytes.len() <= size_max.into() {
-        return Some(bytes);
-    }
-    answer.answers.clear();
-    answer.additional_records.clear();
-    answer.set_flags(PacketFlag::TRUNCATION);
-    answer.build_bytes_vec_compressed().ok()
-}
-
-/// Builds a SERVFAIL response, so that the client can try another server immediately.
-fn server_failure(question: &[u8]) -> Option<Vec<u8>> {
-    let question = Packet::parse(question).ok()?;
-    let mut answer = Packet::new_reply(question.id());
-    *answer.rcode_mut() = RCODE::ServerFailure;
-    answer.questions = question.questions;
-    answer.build_bytes_vec_compressed().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use barque_proto::agent::v1::{NamedPort, NamedService, NamedServices, TaskAddress};
-    use simple_dns::{CLASS, Name, Question, TYPE};
+    use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
     use std::net;
+    use std::time::Instant;
     use tokio_util::task::AbortOnDropHandle;
 
     /// Starts a local server with a service `web` whose task has many ports, and returns its address.
     fn start_server() -> (SocketAddr, AbortOnDropHandle<()>) {
         let ports = (1..=20).map(|number| NamedPort { name: String::new(), number, is_udp: false }).collect();
-        let task = TaskAddress { task: "0a".into(), address: 0x0a00_0001, ports };
+        let task = TaskAddress { task: "0a".into(), address: 0x0a00_0001, ports, vpc: String::new() };
         let web = NamedService {
             cluster: "default".into(),
             name: "web".into(),
@@ -185,7 +151,7 @@ mod tests {
         let udp = net::UdpSocket::bind(address).unwrap();
         tcp.set_nonblocking(true).unwrap();
         udp.set_nonblocking(true).unwrap();
-        let serving = open(&names, DnsSockets { udp, tcp, host_address: None }).unwrap();
+        let serving = open(&names, None, DnsSockets { udp, tcp, host_address: None }).unwrap();
         (address, AbortOnDropHandle::new(tokio::spawn(serving)))
     }
 
@@ -194,6 +160,21 @@ mod tests {
         let name = Name::new_unchecked("web.default.barque.internal");
         question.questions.push(Question::new(name, kind.into(), CLASS::IN.into(), false));
         question.build_bytes_vec().unwrap()
+    }
+
+    #[test]
+    fn outside_resolver_gets_no_other_names() {
+        let names = Arc::new(Names::default());
+        let resolver = Resolver { names, origin: Origin::External };
+        let respond = |query: &[u8]| match resolver.lookup(query, Transport::Udp, true) {
+            Lookup::Answer(answer) => answer,
+            Lookup::Early | Lookup::Unresolved(_) | Lookup::Forward => {
+                panic!("the query is not answered at once")
+            }
+        };
+        let refusal = respond(&question(TYPE::A));
+        assert_eq!(Packet::parse(&refusal).unwrap().rcode(), RCODE::Refused);
+        assert_eq!([respond(&refusal), respond(b"junk")], [[0; 0]; 2]);
     }
 
     #[tokio::test]

@@ -7,6 +7,7 @@
 //! | `_PORT._tcp.SERVICE.CLUSTER` | SRV | only the ports of the mapping with this name |
 //! | `TASK.SERVICE.CLUSTER` | A | the address of that task; SRV records use these names as targets |
 
+use super::client::Client;
 use barque_model::limits;
 use barque_proto::agent::v1::{NamedPort, NamedServices, ServiceName, TaskAddress};
 use rand::Rng;
@@ -24,7 +25,7 @@ const ZONE: [&str; 2] = ["internal", "barque"];
 /// TTL of every record, in seconds.
 const TTL_S: u32 = 1;
 /// Maximum number of tasks per answer. This matches AWS Cloud Map and fits in one packet.
-const TASKS_MAX: usize = 8;
+pub(super) const TASKS_MAX: usize = 8;
 /// Advertised EDNS UDP payload size, set to the value that resolvers commonly use.
 const PACKET_BYTES: u16 = 1232;
 
@@ -131,17 +132,16 @@ impl Table {
         }
     }
 
-    /// Handles a DNS query. `host_address` is the address at which the client reaches this host.
+    /// Handles a DNS query.
     pub(super) fn reply<'a>(
         &mut self,
         packet: &Packet<'a>,
-        host_address: Option<Ipv4Addr>,
+        client: &Client,
         now: Instant,
         rng: &mut impl Rng,
     ) -> Reply<'a> {
-        let [question] = packet.questions.as_slice() else { return Reply::OutOfZone };
-        let is_question = packet.opcode() == OPCODE::StandardQuery && !packet.has_flags(PacketFlag::RESPONSE);
-        let Some(labels) = labels(&question.qname).filter(|_| is_question) else { return Reply::OutOfZone };
+        let Some(question) = question_of(packet) else { return Reply::OutOfZone };
+        let Some(labels) = labels(&question.qname) else { return Reply::OutOfZone };
         if let [cluster, service, ..] = labels.as_slice() {
             let service = (cluster.clone(), service.clone());
             if !self.is_cached(&service) {
@@ -149,23 +149,14 @@ impl Table {
             }
             self.record_query(&service, now);
         }
-        let mut answer = Packet::new_reply(packet.id());
-        answer.set_flags(PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_AVAILABLE);
-        if packet.has_flags(PacketFlag::RECURSION_DESIRED) {
-            answer.set_flags(PacketFlag::RECURSION_DESIRED);
-        }
-        if packet.opt().is_some() {
-            let edns = OPT { opt_codes: Vec::new(), udp_packet_size: PACKET_BYTES, version: 0 };
-            *answer.opt_mut() = Some(edns);
-        }
-        match self.find(question, &labels, host_address, rng) {
+        let mut answer = response_to(packet, question);
+        match self.find(question, &labels, client, rng) {
             Lookup::Records(answers, additional) => {
                 answer.answers = answers;
                 answer.additional_records = additional;
             }
             Lookup::NoSuchName => *answer.rcode_mut() = RCODE::NameError,
         }
-        answer.questions.push(question.clone());
         Reply::Answer(answer)
     }
 
@@ -174,7 +165,7 @@ impl Table {
         &self,
         question: &Question<'a>,
         labels: &[String],
-        host_address: Option<Ipv4Addr>,
+        client: &Client,
         rng: &mut impl Rng,
     ) -> Lookup<'a> {
         // The zone and every cluster name exist, because service names may exist under them.
@@ -182,7 +173,7 @@ impl Table {
         let state = self.services.get(&(cluster.clone(), service.clone())).map(|service| &service.state);
         let Some(ServiceState::Tasks(tasks)) = state else { return Lookup::NoSuchName };
         let tasks: Vec<ReachableTask<'_>> =
-            tasks.values().filter_map(|task| ReachableTask::new(task, host_address)).collect();
+            tasks.values().filter_map(|task| ReachableTask::new(task, client)).collect();
         let selected: Vec<&ReachableTask<'_>> = tasks.choose_multiple(rng, TASKS_MAX).collect();
         let name = [service.as_str(), cluster.as_str()];
         match (subdomain, question.qtype) {
@@ -216,6 +207,27 @@ impl Table {
     }
 }
 
+/// Returns the question of a standard query, or `None` for any other packet.
+pub(super) fn question_of<'a, 'p>(packet: &'a Packet<'p>) -> Option<&'a Question<'p>> {
+    let [question] = packet.questions.as_slice() else { return None };
+    (packet.opcode() == OPCODE::StandardQuery && !packet.has_flags(PacketFlag::RESPONSE)).then_some(question)
+}
+
+/// Returns an authoritative response without records.
+pub(super) fn response_to<'a>(packet: &Packet<'a>, question: &Question<'a>) -> Packet<'a> {
+    let mut answer = Packet::new_reply(packet.id());
+    answer.set_flags(PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_AVAILABLE);
+    if packet.has_flags(PacketFlag::RECURSION_DESIRED) {
+        answer.set_flags(PacketFlag::RECURSION_DESIRED);
+    }
+    if packet.opt().is_some() {
+        let edns = OPT { opt_codes: Vec::new(), udp_packet_size: PACKET_BYTES, version: 0 };
+        *answer.opt_mut() = Some(edns);
+    }
+    answer.questions.push(question.clone());
+    answer
+}
+
 /// Returns the labels that precede the zone, in lower case and reverse order, or `None` if the name is
 /// outside the zone.
 fn labels(name: &Name<'_>) -> Option<Vec<String>> {
@@ -232,9 +244,10 @@ struct ReachableTask<'a> {
 }
 
 impl<'a> ReachableTask<'a> {
-    fn new(task: &'a TaskAddress, host_address: Option<Ipv4Addr>) -> Option<Self> {
-        let reported = Ipv4Addr::from_bits(task.address);
-        let address = if reported.is_unspecified() { host_address? } else { reported };
+    /// Returns `None` for a task in another VPC, whose address would denote a different task in the client's.
+    fn new(task: &'a TaskAddress, client: &Client) -> Option<Self> {
+        let is_visible = task.vpc.is_empty() || client.vpc.as_ref() == Some(&task.vpc);
+        let address = client.address(task.address).filter(|_| is_visible)?;
         Some(Self { task, address })
     }
 }

@@ -7,8 +7,8 @@ use barque_model::task::TaskTimes;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     ClusterName, ContainerDefinition, DesiredStatus, Family, HealthStatus, InstanceId, LaunchType, Resources,
-    Task, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus, TaskId, TaskOverride, TaskStatus,
-    Timestamp,
+    TargetHealth, Task, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus, TaskId, TaskOverride,
+    TaskStatus, Timestamp,
 };
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Assignment;
@@ -245,6 +245,9 @@ pub(crate) fn with_containers(id: TaskId, containers: Vec<ContainerDefinition>) 
         network: None,
         interface: None,
         times: TaskTimes { created_at: Timestamp(1), ..TaskTimes::default() },
+        routing: None,
+        target_health: TargetHealth::Initial,
+        drain: None,
     };
     Assignment {
         generation: 0,

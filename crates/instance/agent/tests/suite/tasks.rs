@@ -86,6 +86,7 @@ async fn reports_deprovisioning_while_interface_is_removed() {
 fn interface() -> NetworkInterface {
     let network = "10.32.0.0/16".parse().expect("address range is valid");
     NetworkInterface {
+        vpc: barque_model::VpcId::DEFAULT,
         subnet: SubnetId::of("us-east-1a"),
         address: [10, 32, 0, 9].into(),
         network,

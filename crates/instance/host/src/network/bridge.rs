@@ -1,28 +1,31 @@
 //! The host's bridge and the veth pairs that connect containers to it.
 
+use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth};
-use rtnetlink::packet_route::route::RouteType;
+use rtnetlink::packet_route::route::{RouteScope, RouteType};
 use rtnetlink::{
     Handle, LinkBridge, LinkBridgePort, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder,
 };
 use tokio::sync::OnceCell;
 
-use super::Leases;
 use super::filter::{Filter, TaskEndpoint};
 use super::firewall::{self, RuleGroup};
 use super::interface::{mac_address, port_name};
+use super::namespace::Namespace;
 use super::overlay::{self, OverlayPeers};
 use super::switch::{self, Switch};
+use super::{Leases, host_access};
 use crate::NetworkError;
 use crate::netns::existing_index;
-use crate::netns::{self, addresses, ignore_exists, link_index, netlink, set_link};
+use crate::netns::{self, addresses, ignore_exists, link_index, netlink, remove_link, set_link};
 use crate::network::BridgeConfig;
 
 /// Name of the interface inside a container.
-const INTERFACE: &str = "eth0";
+pub(super) const INTERFACE: &str = "eth0";
 /// The standard Ethernet MTU.
 const ETHERNET_MTU_BYTES: u32 = 1500;
 /// Address of the cloud instance metadata service.
@@ -41,6 +44,8 @@ pub struct Bridge {
     /// The dedicated namespace that contains the bridge, if any. In that case, the host interface with the
     /// bridge's name is only the uplink to it.
     switch: Option<Switch>,
+    /// The namespace that has the uplink and the gateway address instead of the host, if any.
+    router: Option<Namespace>,
     filter: Option<Filter>,
     /// The other hosts that the overlay currently reaches.
     peers: tokio::sync::Mutex<OverlayPeers>,
@@ -50,7 +55,16 @@ impl Bridge {
     pub fn new(config: BridgeConfig) -> Self {
         let leases = Leases::new(config.state.join(&config.name), config.subnet);
         let (ready, peers) = (OnceCell::new(), tokio::sync::Mutex::default());
-        Self { config, leases, mtu_bytes: ETHERNET_MTU_BYTES, ready, switch: None, filter: None, peers }
+        Self {
+            config,
+            leases,
+            mtu_bytes: ETHERNET_MTU_BYTES,
+            ready,
+            switch: None,
+            router: None,
+            filter: None,
+            peers,
+        }
     }
 
     /// Creates a bridge in a dedicated namespace, which can span hosts through an overlay and enforce
@@ -58,6 +72,11 @@ impl Bridge {
     pub(crate) fn with_overlay(config: BridgeConfig, filter: Option<Filter>) -> Self {
         let switch = Some(Switch::new(&config.state, &config.name));
         Self { mtu_bytes: overlay::MTU_BYTES, switch, filter, ..Self::new(config) }
+    }
+
+    /// Puts the gateway into the namespace `router`, so that the subnet may overlap any network of the host.
+    pub(super) fn behind(self, router: Namespace) -> Self {
+        Self { router: Some(router), ..self }
     }
 
     /// Returns the bridge's dedicated namespace, if it has one and that namespace exists.
@@ -69,19 +88,31 @@ impl Bridge {
     /// to the bridge. The interface name is derived from `id`, a runtime ID or task ID. The call is
     /// idempotent.
     pub async fn connect(&self, pid: u32, id: &str, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
+        let namespace =
+            netns::open_netns(pid).map_err(|source| NetworkError::OpenNamespace { pid, source })?;
+        self.connect_namespace(namespace, id, ip).await
+    }
+
+    /// Like [`Self::connect`], for an open network namespace.
+    pub(super) async fn connect_namespace(
+        &self,
+        namespace: File,
+        id: &str,
+        ip: Option<Ipv4Addr>,
+    ) -> Result<(), NetworkError> {
         let connect = async {
-            let Some(ip) = ip else { return self.configure_container(pid, None).await };
+            let Some(ip) = ip else { return self.configure_container(namespace, None).await };
             self.ensure().await?;
-            let (port, mtu_bytes) = (port_name(id), self.mtu_bytes);
+            let (port, settings, target) = (port_name(id), (ip, self.mtu_bytes), duplicate(&namespace)?);
             match &self.switch {
-                None => attach(pid, &self.config.name, &port, (ip, mtu_bytes)).await?,
+                None => attach(&target, &self.config.name, &port, settings).await?,
                 Some(switch) => {
-                    let plug =
-                        move || async move { attach(pid, switch::BRIDGE, &port, (ip, mtu_bytes)).await };
-                    switch.run(plug).await?;
+                    switch
+                        .run(move || async move { attach(&target, switch::BRIDGE, &port, settings).await })
+                        .await?;
                 }
             }
-            self.configure_container(pid, Some(ip)).await
+            self.configure_container(namespace, Some(ip)).await
         };
         with_timeout(connect).await
     }
@@ -99,7 +130,7 @@ impl Bridge {
     }
 
     /// Connects the bridge to its peers on other hosts. Does nothing if the bridge does not exist yet.
-    pub(crate) async fn span(&self, desired: &OverlayPeers) -> Result<(), NetworkError> {
+    pub(crate) async fn span(&self, desired: &OverlayPeers, vni: u32) -> Result<(), NetworkError> {
         let span = async {
             let mut peers = self.peers.lock().await;
             let Some((switch, namespace)) =
@@ -112,7 +143,7 @@ impl Bridge {
                 return Ok(());
             }
             if !exists {
-                overlay::create(&netlink()?, &namespace, overlay::vni(self.config.subnet)).await?;
+                overlay::create(&netlink()?, &namespace, vni).await?;
             }
             let removed: Vec<Ipv4Addr> = peers.hosts.difference(&desired.hosts).copied().collect();
             let span = desired.clone();
@@ -153,7 +184,7 @@ impl Bridge {
         };
         let port = port_name(task);
         let detach = async {
-            switch.run(move || async move { remove(&netlink()?, &port).await }).await?;
+            switch.run(move || async move { remove_link(&netlink()?, &port).await }).await?;
             match &self.filter {
                 Some(filter) => filter.remove_task(switch, task).await,
                 None => Ok(()),
@@ -163,7 +194,17 @@ impl Bridge {
     }
 
     /// Creates the bridge if it does not exist or has been removed.
-    async fn ensure(&self) -> Result<(), NetworkError> {
+    pub(super) async fn ensure(&self) -> Result<(), NetworkError> {
+        if let Some(router) = &self.router {
+            if !self.ready.initialized() || router.open().is_none() || self.switch().is_none() {
+                let bridge = Self::with_overlay(self.config.clone(), None);
+                let create = move || async move { bridge.create().await };
+                netns::run_in_netns(router.open_or_create().await?, create).await?;
+                // A concurrent call may have set it.
+                let _ = self.ready.set(());
+            }
+            return Ok(());
+        }
         self.ready.get_or_try_init(|| self.create()).await?;
         let exists = link_index(&netlink()?, &self.config.name).await?.is_some();
         if exists && (self.switch.is_none() || self.switch().is_some()) {
@@ -173,6 +214,7 @@ impl Bridge {
         }
     }
 
+    /// Creates the bridge, or the uplink to it, in this thread's namespace.
     async fn create(&self) -> Result<(), NetworkError> {
         let handle = netlink()?;
         let name = &self.config.name;
@@ -213,63 +255,69 @@ impl Bridge {
     }
 
     /// Configures the container's side of the network.
-    async fn configure_container(&self, pid: u32, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
+    async fn configure_container(&self, namespace: File, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
         let (gateway, prefix) = (self.leases.gateway(), self.config.subnet.prefix_len());
         // As in ECS, this setting applies only to `awsvpc` tasks.
         let blocks_metadata = self.config.blocks_instance_metadata && self.switch.is_some() && ip.is_some();
+        let is_in_default_vpc = self.switch.is_some() && self.router.is_none() && ip.is_some();
         let work = move || async move {
             configure(ip, gateway, prefix).await?;
+            if is_in_default_vpc {
+                route_to_hosts().await?;
+            }
             if blocks_metadata { block_instance_metadata().await } else { Ok(()) }
         };
-        netns::run_in_netns_of(pid, work).await
+        netns::run_in_netns(namespace, work).await
     }
 }
 
-async fn with_timeout(work: impl Future<Output = Result<(), NetworkError>>) -> Result<(), NetworkError> {
+pub(super) async fn with_timeout(
+    work: impl Future<Output = Result<(), NetworkError>>,
+) -> Result<(), NetworkError> {
     let result = tokio::time::timeout(NETLINK_TIMEOUT, work).await;
     result.unwrap_or(Err(NetworkError::Timeout(NETLINK_TIMEOUT)))
 }
 
-async fn has_interface(pid: u32) -> Result<bool, NetworkError> {
-    netns::run_in_netns_of(pid, || async { Ok(link_index(&netlink()?, INTERFACE).await?.is_some()) }).await
+fn duplicate(namespace: &File) -> Result<File, NetworkError> {
+    namespace.try_clone().map_err(|source| NetworkError::OpenNamespace { pid: std::process::id(), source })
 }
 
-/// Removes an interface and its veth peer. A missing interface is not an error.
-async fn remove(handle: &Handle, name: &str) -> Result<(), NetworkError> {
-    let Some(link) = link_index(handle, name).await? else { return Ok(()) };
-    let removed = handle.link().del(link).execute().await;
-    match (removed, link_index(handle, name).await?) {
-        (Err(err), Some(_)) => Err(NetworkError::netlink(format!("remove interface {name}"))(err)),
-        (Ok(()) | Err(_), _) => Ok(()),
-    }
+async fn has_interface(namespace: &File) -> Result<bool, NetworkError> {
+    let exists = || async { Ok(link_index(&netlink()?, INTERFACE).await?.is_some()) };
+    netns::run_in_netns(duplicate(namespace)?, exists).await
 }
 
-/// Connects process `pid` to a bridge in this thread's namespace, unless it is already connected.
-async fn attach(pid: u32, bridge: &str, port: &str, settings: (Ipv4Addr, u32)) -> Result<(), NetworkError> {
+/// Connects `namespace` to a bridge in this thread's namespace, unless it is already connected.
+async fn attach(
+    namespace: &File,
+    bridge: &str,
+    port: &str,
+    settings: (Ipv4Addr, u32),
+) -> Result<(), NetworkError> {
     let handle = netlink()?;
 
     let bridge = existing_index(&handle, bridge).await?;
     // A restarted container may find its previous veth end, because a network namespace is destroyed shortly
     // after its last process exits.
-    if link_index(&handle, port).await?.is_some() && !has_interface(pid).await? {
-        remove(&handle, port).await?;
+    if link_index(&handle, port).await?.is_some() && !has_interface(namespace).await? {
+        remove_link(&handle, port).await?;
     }
     if link_index(&handle, port).await?.is_some() {
         return Ok(());
     }
-    create_veth_pair(&handle, pid, (port, bridge), settings).await
+    create_veth_pair(&handle, namespace, (port, bridge), settings).await
 }
 
-/// Creates a veth pair with one end in the bridge and the other in the namespace of process `pid`. A single
+/// Creates a veth pair with one end in the bridge and the other in `namespace`. A single
 /// netlink message makes this atomic and avoids moving an interface between namespaces, which is slow.
 async fn create_veth_pair(
     handle: &Handle,
-    pid: u32,
+    namespace: &File,
     (port, bridge): (&str, u32),
     (ip, mtu_bytes): (Ipv4Addr, u32),
 ) -> Result<(), NetworkError> {
     let peer = LinkUnspec::new_with_name(INTERFACE).address(mac_address(ip)).mtu(mtu_bytes);
-    let peer = peer.setns_by_pid(pid).build();
+    let peer = peer.setns_by_fd(namespace.as_raw_fd()).build();
     let pair = LinkMessageBuilder::<LinkVeth>::new_with_info_kind(InfoKind::Veth)
         .name(port)
         .set_info_data(InfoData::Veth(InfoVeth::Peer(peer)))
@@ -277,6 +325,17 @@ async fn create_veth_pair(
         .up();
     ignore_exists(handle.link().add(pair.build()).execute().await)
         .map_err(NetworkError::netlink("create a veth pair"))
+}
+
+/// Makes the hosts' addresses on the overlay reachable without the gateway. Must run in the container's
+/// namespace.
+async fn route_to_hosts() -> Result<(), NetworkError> {
+    let (handle, hosts) = (netlink()?, host_access::ADDRESSES);
+    let route =
+        RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(hosts.network(), hosts.prefix_len());
+    let route = route.output_interface(existing_index(&handle, INTERFACE).await?).scope(RouteScope::Link);
+    ignore_exists(handle.route().add(route.build()).execute().await)
+        .map_err(NetworkError::netlink("add the container's route to the hosts"))
 }
 
 /// Adds a blackhole route for the instance metadata service. Must run in the container's namespace.

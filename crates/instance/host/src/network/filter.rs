@@ -8,7 +8,7 @@ mod diff;
 mod ruleset;
 mod transaction;
 
-pub(crate) use ruleset::TaskEndpoint;
+pub(crate) use ruleset::{TaskEndpoint, Vpc};
 pub(crate) use transaction::{
     Position, Transaction, UdpFlow, delete_udp_flows, has_chain, mentions, remove_rules, remove_tables,
 };
@@ -37,7 +37,7 @@ const BRIDGE_HOOKS: &str = "/proc/sys/net/bridge";
 
 /// Timeout for receiving the security groups. A master sends them before any assignment, so they are missing
 /// only if the agent has no master.
-const SECURITY_GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const SECURITY_GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The rules for one agent's tasks on one bridge.
 #[derive(Debug)]
@@ -46,6 +46,8 @@ pub(crate) struct Filter {
     table: String,
     /// The current security groups, or `None` until they have been received.
     security_groups: watch::Receiver<Option<Arc<SecurityGroups>>>,
+    /// The VPC of the bridge, which determines egress and the interfaces that belong to no task.
+    vpc: Option<Vpc>,
     state: Mutex<FilterState>,
 }
 
@@ -64,14 +66,19 @@ impl Filter {
         security_groups: watch::Receiver<Option<Arc<SecurityGroups>>>,
         tasks: impl IntoIterator<Item = (String, TaskEndpoint)>,
     ) -> Self {
-        let digest = Sha256::digest(owner.as_os_str().as_encoded_bytes());
-        let table = format!("barque-{}", hex::encode(digest.get(..8).unwrap_or_default()));
+        let table = owner_name(owner);
         let endpoints = tasks.into_iter().map(|(task, endpoint)| (port_name(&task), endpoint)).collect();
         Self {
             table,
             security_groups,
+            vpc: None,
             state: Mutex::new(FilterState { endpoints, ..FilterState::default() }),
         }
+    }
+
+    /// Sets the VPC of the bridge.
+    pub(super) fn in_vpc(self, vpc: Vpc) -> Self {
+        Self { vpc: Some(vpc), ..self }
     }
 
     /// Waits for the security groups if the new task or an existing one belongs to any. Otherwise rules would
@@ -128,7 +135,17 @@ impl Filter {
         let namespace = switch.namespace().and_then(|file| file.metadata().ok()).map(|file| file.ino());
         let namespace = namespace.ok_or(NetworkError::MissingSwitch)?;
         let security_groups = self.security_groups.borrow().clone().unwrap_or_default();
-        let desired = Ruleset::build(&state.endpoints, &security_groups);
+        let managed = security_groups.interfaces.iter();
+        let managed =
+            managed.filter(|(_, each)| Vpc::of(&each.interface).is_ok_and(|vpc| Some(vpc) == self.vpc));
+        let mut endpoints = state.endpoints.clone();
+        endpoints.extend(managed.map(|(id, each)| {
+            (
+                port_name(id),
+                TaskEndpoint { address: each.interface.address, groups: each.security_groups.clone() },
+            )
+        }));
+        let desired = Ruleset::build(&endpoints, &security_groups, self.vpc);
         // Treat the installed rules as unknown until the commit succeeds.
         let installed = state.installed.take().filter(|(endpoint, _)| *endpoint == namespace);
         let mut transaction = Transaction::new(&self.table);
@@ -138,6 +155,12 @@ impl Filter {
         state.installed = Some((namespace, desired));
         Ok(())
     }
+}
+
+/// Returns a name that is unique to the runtime in directory `owner`.
+pub(super) fn owner_name(owner: &Path) -> String {
+    let digest = Sha256::digest(owner.as_os_str().as_encoded_bytes());
+    format!("barque-{}", hex::encode(digest.get(..8).unwrap_or_default()))
 }
 
 /// Checks whether this host can enforce security groups, by installing sample rules in a temporary namespace.
@@ -187,7 +210,7 @@ fn sample() -> Ruleset {
         ..Default::default()
     };
     let endpoint = TaskEndpoint { address: [10, 0, 0, 4].into(), groups: vec!["sg-0".to_owned()] };
-    Ruleset::build(&BTreeMap::from([("bq0".to_owned(), endpoint)]), &groups)
+    Ruleset::build(&BTreeMap::from([("bq0".to_owned(), endpoint)]), &groups, None)
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use nix::net::if_::if_nametoindex;
 use parking_lot::Mutex;
 
 use super::filter::Transaction;
+use super::router::{self, TRANSIT};
 use super::{PortNat, interface, outbound, overlay, redirect};
 use crate::NetworkError;
 
@@ -43,7 +44,7 @@ pub(crate) enum RuleGroup {
     /// The `net.ipv4.ip_forward` parameter.
     IpForward,
     /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those
-    /// on `bridge`.
+    /// on `bridge`. The network [`TRANSIT`] stands for all VPCs other than the default one.
     VxlanPeers { network: Ipv4Net, peers: BTreeSet<Ipv4Addr>, bridge: String },
     /// Redirects port 80 of the credentials endpoint to the agent, for tasks in network mode `host`.
     EndpointRedirect,
@@ -89,6 +90,9 @@ impl fmt::Display for RuleGroup {
             Self::Accept { bridge } => write!(f, "the forwarding rules of {bridge}"),
             Self::Masquerade { bridge, .. } => write!(f, "the masquerade rule of {bridge}"),
             Self::IpForward => f.write_str("net.ipv4.ip_forward=1"),
+            Self::VxlanPeers { network, .. } if *network == TRANSIT => {
+                f.write_str("the VXLAN sender filter of the VPCs")
+            }
             Self::VxlanPeers { network, .. } => write!(f, "the VXLAN sender filter of {network}"),
             Self::EndpointRedirect => f.write_str("the redirect of the credentials endpoint"),
             Self::PublishedPorts(nat) => write!(f, "the published ports of {}", nat.bridge()),
@@ -101,7 +105,8 @@ fn vxlan_peers(network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>, bridge: &str) -> Tr
     // A container with NET_RAW can forge the source address of a peer, but not the interface that its packets
     // arrive on.
     let local_interfaces = [LOOPBACK, bridge, &format!("{}*", interface::BRIDGE_PREFIX), "docker0"];
-    transaction.restrict_vxlan(overlay::vni(network), peers, &local_interfaces);
+    let vnis = if network == TRANSIT { (router::VNI_PREFIX, 12) } else { (overlay::vni(network), 24) };
+    transaction.restrict_vxlan(vnis, peers, &local_interfaces);
     transaction
 }
 
@@ -127,6 +132,7 @@ pub(super) fn expected(config: &BridgeConfig) -> Vec<RuleGroup> {
     let entries = fs::read_dir(&config.state).into_iter().flatten().flatten();
     let networks: BTreeSet<Ipv4Net> = entries
         .filter_map(|entry| interface::network_of_bridge(entry.path().file_stem()?.to_str()?))
+        .chain([TRANSIT])
         .collect();
     let mut groups: Vec<_> = networks.iter().filter_map(|network| peers::load(config, *network)).collect();
     let bridges = networks.iter().map(|network| (interface::bridge_name(*network), *network));

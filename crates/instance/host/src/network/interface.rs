@@ -8,9 +8,13 @@ use ipnet::Ipv4Net;
 /// Prefix of the host's interfaces to task networks.
 pub(super) const BRIDGE_PREFIX: &str = "bqn";
 
+/// Prefix of the bridge-side veth ends.
+pub(super) const PORT_PREFIX: &str = "bq";
+
 /// Returns the name of the bridge-side veth end. Interface names are limited to 15 bytes.
 pub(super) fn port_name(id: &str) -> String {
-    format!("bq{}", id.get(..11).unwrap_or(id))
+    let id = id.strip_prefix("eni-0").unwrap_or(id);
+    format!("{PORT_PREFIX}{}", id.get(..11).unwrap_or(id))
 }
 
 /// Derives a MAC address from an IP address, so that ARP caches stay valid when the address is reused.

@@ -11,6 +11,8 @@ use std::process::{Command, Output, Stdio};
 use ipnet::Ipv4Net;
 
 use super::filter::{Position, Transaction, has_chain, mentions, remove_rules};
+use super::interface::BRIDGE_PREFIX;
+use super::router::TRANSIT;
 use crate::NetworkError;
 use crate::netns::run_in_new_netns;
 
@@ -34,6 +36,10 @@ pub fn probe_masquerade() -> Result<(), NetworkError> {
 pub(super) fn masquerade(bridge: &str, subnet: Ipv4Net) -> Transaction {
     let mut rules = Transaction::new(bridge);
     rules.masquerade(subnet, bridge);
+    if subnet == TRANSIT {
+        // To the default VPC, this traffic would look like the host's own.
+        rules.drop_forwarding(bridge, BRIDGE_PREFIX);
+    }
     rules
 }
 

@@ -26,7 +26,7 @@ use crate::netns::existing_index;
 use crate::netns::{ignore_exists, link_index, netlink, set_link};
 
 /// Name of the VXLAN interface, in the same namespace as the tasks' ports.
-const INTERFACE: &str = "others";
+pub(super) const INTERFACE: &str = "others";
 /// The IANA-assigned VXLAN port.
 pub(super) const PORT: u16 = 4789;
 /// The Ethernet MTU of 1500 bytes minus the VXLAN overhead.
@@ -44,7 +44,7 @@ pub(crate) struct OverlayPeers {
     pub(crate) hosts: BTreeSet<Ipv4Addr>,
 }
 
-/// Returns the VXLAN network identifier of a task network.
+/// Returns the VXLAN network identifier of the default VPC. The masters allocate those of the others.
 pub(super) fn vni(network: Ipv4Net) -> u32 {
     network.network().to_bits() >> 8
 }

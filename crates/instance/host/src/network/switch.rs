@@ -2,51 +2,39 @@
 //! one for the overlay.
 //!
 //! Security groups are enforced in this namespace. No task can enter it, whatever its privileges in its own
-//! namespace, and the host's firewall neither applies to it nor modifies it. As with `ip netns`, a bind mount
-//! keeps the namespace alive across agent restarts.
+//! namespace, and the host's firewall neither applies to it nor modifies it.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sched::{CloneFlags, unshare};
-use nix::sys::statfs::{FsType, fstatfs};
 use rtnetlink::packet_route::link::{InfoBridge, InfoData, InfoKind, InfoVeth};
 use rtnetlink::packet_route::neighbour::{NeighbourFlags, NeighbourState};
 use rtnetlink::{LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVeth};
 
+use super::namespace::{Namespace, THREAD_NETNS};
 use crate::NetworkError;
-use crate::netns::existing_index;
-use crate::netns::{self, ignore_exists, link_index, netlink, set_link};
+use crate::netns::{existing_index, ignore_exists, link_index, netlink, set_link};
 
 /// Name of the bridge inside the namespace.
 pub(super) const BRIDGE: &str = "tasks";
 /// Name of the host's port inside the namespace.
 const HOST_PORT: &str = "machine";
-/// `NSFS_MAGIC`, the file system type of namespace files.
-const NSFS_MAGIC: FsType = FsType(0x6e73_6673);
-/// The network namespace of the calling thread.
-const THREAD_NETNS: &str = "/proc/thread-self/ns/net";
 
 /// A handle to a switch namespace, which may not exist yet.
 #[derive(Debug, Clone)]
-pub(crate) struct Switch {
-    mount_path: PathBuf,
-}
+pub(crate) struct Switch(Namespace);
 
 impl Switch {
     /// Returns the handle for `name`. All processes on this host that use the same directory share the
     /// switch.
     pub(super) fn new(dir: &Path, name: &str) -> Self {
-        Self { mount_path: dir.join(format!("{name}.netns")) }
+        Self(Namespace::new(dir, name))
     }
 
     /// Opens the namespace, if it exists.
     pub(super) fn namespace(&self) -> Option<File> {
-        let file = File::open(&self.mount_path).ok()?;
-        fstatfs(&file).is_ok_and(|stat| stat.filesystem_type() == NSFS_MAGIC).then_some(file)
+        self.0.open()
     }
 
     /// Runs `work` in the namespace.
@@ -55,19 +43,17 @@ impl Switch {
         T: Send + 'static,
         F: Future<Output = Result<T, NetworkError>>,
     {
-        netns::run_in_netns(self.namespace().ok_or(NetworkError::MissingSwitch)?, work).await
+        self.0.run(work).await
     }
 
     /// Creates any missing parts of the switch. `uplink` and `mac` are the name and MAC address of the host's
     /// uplink interface.
     pub(super) async fn create(&self, uplink: &str, mac: Vec<u8>) -> Result<(), NetworkError> {
-        let failed = NetworkError::write_state(&self.mount_path);
-        let dir = self.mount_path.parent().unwrap_or(Path::new("/"));
-        let _locked = lock(dir.to_owned()).await.map_err(failed)?;
+        let _locked = self.0.lock().await?;
         let handle = netlink()?;
         let existing_uplink = link_index(&handle, uplink).await?;
         if self.namespace().is_none() {
-            self.create_namespace().await?;
+            self.0.create().await?;
             // The existing uplink leads to a previous namespace that can no longer be opened.
             if let Some(stale) = existing_uplink {
                 handle
@@ -85,38 +71,6 @@ impl Switch {
         let uplink = uplink.to_owned();
         self.run(move || async move { create_bridge(&uplink, mac, host_netns.as_raw_fd()).await }).await
     }
-
-    /// Creates a namespace and pins it with a bind mount.
-    async fn create_namespace(&self) -> Result<(), NetworkError> {
-        let mount_path = self.mount_path.clone();
-        let make = move || -> io::Result<()> {
-            // Remove any stale mount.
-            let _ = umount2(&mount_path, MntFlags::MNT_DETACH);
-            File::create(&mount_path)?;
-            unshare(CloneFlags::CLONE_NEWNET)?;
-            Ok(mount(Some(THREAD_NETNS), &mount_path, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
-        };
-        let created = tokio::task::spawn_blocking(|| {
-            // Use a dedicated thread, because it never leaves the new namespace.
-            std::thread::spawn(make)
-                .join()
-                .unwrap_or_else(|_| Err(io::Error::other("the network namespace thread panicked")))
-        });
-        created.await?.map_err(NetworkError::CreateNamespace)
-    }
-}
-
-/// Locks a directory against other agents on this host until the returned file is dropped. Creates the
-/// directory if necessary.
-async fn lock(dir: PathBuf) -> io::Result<File> {
-    // Another agent may hold the lock for a while.
-    let locked = tokio::task::spawn_blocking(move || -> io::Result<File> {
-        fs::create_dir_all(&dir)?;
-        let file = File::options().create(true).truncate(false).write(true).open(dir.join("lock"))?;
-        file.lock()?;
-        Ok(file)
-    });
-    locked.await?
 }
 
 /// Creates the bridge and the veth pair that connects it to the host, whose namespace is `host_netns`.
@@ -147,30 +101,4 @@ async fn create_bridge(uplink: &str, mac: Vec<u8>, host_netns: RawFd) -> Result<
         .execute()
         .await
         .map_err(NetworkError::netlink("add the host's forwarding entry to the task network"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::sync::mpsc;
-    use std::time::Duration;
-
-    #[test]
-    fn waiting_for_lock_does_not_block_runtime() {
-        let dir = tempfile::tempdir().unwrap();
-        let (done, is_done) = mpsc::channel();
-        let path = dir.path().to_owned();
-        // Use a separate thread so that the test times out if the lock blocks the runtime.
-        std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-            runtime.block_on(async {
-                let other = lock(path.clone()).await.unwrap();
-                let waiter = lock(path);
-                // The other holder runs on the same thread and releases the lock.
-                let (locked, ()) = tokio::join!(waiter, async { drop(other) });
-                done.send(locked.is_ok()).unwrap();
-            });
-        });
-        assert_eq!(is_done.recv_timeout(Duration::from_secs(30)), Ok(true));
-    }
 }

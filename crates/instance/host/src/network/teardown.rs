@@ -6,7 +6,7 @@ use barque_runtime::METADATA_ADDR;
 use futures::TryStreamExt;
 use nix::net::if_::if_nameindex;
 
-use super::{BridgeConfig, filter, interface, outbound, redirect};
+use super::{BridgeConfig, filter, host_access, interface, outbound, redirect};
 use crate::NetworkError;
 use crate::netns::{LOOPBACK, existing_index, netlink};
 
@@ -40,6 +40,7 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
     filter::remove_tables(is_ours).map_err(failed)?;
 
     let handle = netlink()?;
+    host_access::remove_rules(&handle).await?;
     for (index, name) in bridges {
         let removed = handle.link().del(index).execute().await;
         removed.map_err(NetworkError::netlink(format!("remove interface {name}")))?;

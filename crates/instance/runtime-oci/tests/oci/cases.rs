@@ -96,6 +96,7 @@ fn security_groups(member_addresses: &[&str]) -> Arc<SecurityGroups> {
     Arc::new(SecurityGroups {
         rules: [("sg-web".into(), rules.into()), ("sg-friend".into(), [out].into())].into(),
         members: [("sg-friend".into(), Arc::new(members))].into(),
+        ..SecurityGroups::default()
     })
 }
 

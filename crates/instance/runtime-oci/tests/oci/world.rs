@@ -358,7 +358,7 @@ pub(crate) async fn get(port: u16) -> String {
 /// Returns the `awsvpc` network mode with this address.
 pub(crate) fn interface(address: &str) -> NetworkMode {
     let network = "10.200.0.0".parse().unwrap();
-    NetworkMode::Awsvpc(Interface { address: address.parse().unwrap(), network, prefix: 16 })
+    NetworkMode::Awsvpc(Interface { address: address.parse().unwrap(), network, prefix: 16, vpc: None })
 }
 
 /// Sends an HTTP request from the network namespace of a process, and returns the body.

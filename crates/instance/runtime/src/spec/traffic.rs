@@ -1,6 +1,6 @@
 //! Security group rules for `awsvpc` tasks.
 
-use super::Protocol;
+use super::{Interface, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -13,6 +13,28 @@ pub struct SecurityGroups {
     pub rules: BTreeMap<String, BTreeSet<TrafficRule>>,
     /// Task addresses on all hosts for each group that a rule refers to, by group ID.
     pub members: BTreeMap<String, Arc<BTreeSet<Ipv4Addr>>>,
+    /// The VPCs other than the default one in which this host has interfaces, by [`Interface::vpc`].
+    pub vpcs: BTreeMap<u64, LocalVpc>,
+    /// The interfaces on this host that belong to no task, by ID (`eni-...`).
+    pub interfaces: BTreeMap<String, ManagedInterface>,
+}
+
+/// This host's part of a VPC.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LocalVpc {
+    /// The VXLAN network identifier.
+    pub vni: u32,
+    /// The addresses of the local interfaces, each with whether it may connect to addresses outside the VPC.
+    pub has_egress: BTreeMap<Ipv4Addr, bool>,
+}
+
+/// An interface that belongs to no task. The runtime keeps it in a network namespace of its own.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ManagedInterface {
+    /// The address and VPC.
+    pub interface: Interface,
+    /// IDs of the security groups.
+    pub security_groups: Vec<String>,
 }
 
 /// A rule that allows traffic.
@@ -33,6 +55,10 @@ pub enum Traffic {
     All,
     /// ICMP.
     Icmp,
+    /// ICMP messages with this type and, if given, this code.
+    IcmpType(u8, Option<u8>),
+    /// The IP protocol with this number.
+    Protocol(u8),
     /// An inclusive range of destination ports.
     Ports(Protocol, u16, u16),
 }

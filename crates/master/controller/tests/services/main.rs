@@ -8,7 +8,7 @@ use barque_controller::{AlarmSource, Controller, ManualAlarms, NoLoadBalancer, R
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::{
     Alarm, AlarmGuard, AlarmState, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
-    DeploymentStrategy, DesiredStatus, HealthStatus, InstanceId, LaunchType, Rollout, RolloutChange,
+    DeploymentStrategy, DesiredStatus, HealthStatus, InstanceId, LaunchType, Rollout, RolloutChange, Routing,
     SchedulingStrategy, ServiceDeploymentStatus, ServiceStatus, TaskDefinitionId, TaskId, TaskReport,
     TaskStatus, Timestamp, Verbatim,
 };
@@ -48,6 +48,7 @@ fn create_service(definition: &TaskDefinitionId, desired_count: u32) -> Command 
         created_by: "test".to_owned(),
         token: None,
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     })
 }
 
@@ -79,6 +80,7 @@ async fn simulate_agents(replica: Replica) {
             let due = state.tasks().filter_map(|task| {
                 let goal = match task.desired_status {
                     DesiredStatus::Running => TaskStatus::Running,
+                    DesiredStatus::Stopped if task.drain.is_some() => TaskStatus::Running,
                     DesiredStatus::Stopped => TaskStatus::Stopped,
                 };
                 let instance = task.instance?;
@@ -404,5 +406,21 @@ async fn repeated_plan_failure_emits_service_event() {
     let update = UpdateService { key: key(), changes, deployment: DeploymentId::from_entropy(2) };
     accept(replica, Command::UpdateService(update)).await;
     wait_until("an event names the cause", || event("failed to direct traffic: connection refused")).await;
+    controller.shutdown().await;
+}
+
+#[tokio::test]
+async fn releases_a_task_after_the_ttl_of_its_name() {
+    let (masters, controller, _, _agents) = one_master().await;
+    let replica = masters.only();
+    accept(replica, Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL)).await;
+    let server = define(replica, spec("server", 10, 64, &[80])).await;
+    accept(replica, create_service(&server, 1)).await;
+    let id = until_running(replica, 1).await[0];
+    accept(replica, scale(0)).await;
+    let stopped = || replica.with_state(|state| state.task(id).filter(|task| task.is_stopped()).cloned());
+    let times = wait_until("the task has stopped", stopped).await.times;
+    let earliest = times.stopping_at.map(|at| at.plus_ms(barque_model::routing::NAME_DRAIN_MS));
+    assert!(times.stopped_at >= earliest, "{times:?}");
     controller.shutdown().await;
 }

@@ -112,8 +112,12 @@ fn endpoint(state: &State, task: &Task) -> Option<(bool, TaskAddress)> {
             HealthStatus::Unhealthy => false,
             HealthStatus::Unknown => !has_health_check(definition),
         };
-    let address =
-        TaskAddress { task: task.id.to_string(), address: address.to_bits(), ports: ports(task, definition) };
+    let address = TaskAddress {
+        task: task.id.to_string(),
+        address: address.to_bits(),
+        ports: ports(task, definition),
+        vpc: task.interface.as_ref().map(|interface| interface.vpc.to_string()).unwrap_or_default(),
+    };
     Some((is_healthy, address))
 }
 

@@ -159,7 +159,7 @@ async fn subscriber_receives_only_relevant_changes() {
 fn splits_large_service_into_several_messages() {
     let port = NamedPort { name: "p".repeat(64), number: 80, is_udp: false };
     let task =
-        barque_proto::agent::v1::TaskAddress { task: String::new(), address: 1, ports: vec![port; 100] };
+        barque_proto::agent::v1::TaskAddress { address: 1, ports: vec![port; 100], ..Default::default() };
     let messages = messages(vec![NamedService { tasks: vec![task; 500], ..NamedService::default() }]);
     assert!(messages.iter().all(|message| batch::element_bytes(message) < 2 * MESSAGE_BYTES_MAX));
     let parts: Vec<_> = messages.iter().flat_map(|message| &message.services).collect();

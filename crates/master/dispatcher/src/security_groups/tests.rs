@@ -4,8 +4,8 @@ use super::*;
 use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
-    Attribute, ContainerDefinition, Family, InstanceId, NetworkConfiguration, Resources, SecurityGroupRule,
-    TaskDefinitionId, TaskStatus, Verbatim, capability,
+    Attribute, ContainerDefinition, Family, InstanceId, ManagedInterface, NetworkConfiguration, Resources,
+    SecurityGroupRule, SubnetId, TaskDefinitionId, TaskStatus, Verbatim, VpcId, capability,
 };
 use barque_state::Command;
 use barque_state::builder::{Builder, new_task};
@@ -77,19 +77,19 @@ impl World {
         let network = Some(NetworkConfiguration { security_groups, ..NetworkConfiguration::default() });
         let task = NewTask { network, ..new_task(number, &self.definition, InstanceId(instance)) };
         self.builder.start(task);
-        self.members.publish(self.builder.state(), [TaskId(number)]);
+        self.members.publish(self.builder.state(), [Member::Task(TaskId(number))]);
     }
 
     fn end(&mut self, number: u128) {
         self.builder.stop(TaskId(number)).report(TaskId(number), TaskStatus::Stopped);
-        self.members.publish(self.builder.state(), [TaskId(number)]);
+        self.members.publish(self.builder.state(), [Member::Task(TaskId(number))]);
     }
 
     /// Returns what a session would send to the agent of the first instance.
     fn receive(&mut self) -> String {
         let delta =
             crate::assignment::SentAssignments::default().delta(self.builder.state(), InstanceId(1)).unwrap();
-        let mut text = show(self.sent.groups(&self.members, &delta.security_groups));
+        let mut text = show(self.sent.groups(&self.members, &delta.security_groups, None));
         while let Ok(updates) = self.updates.try_recv() {
             text += &show(self.sent.members_delta(&updates));
         }
@@ -160,11 +160,11 @@ fn keeps_address_taken_over_by_another_task() {
     let mut known = MembershipIndex::default();
     let mut changes = BTreeMap::new();
     let group = SecurityGroupId::of("front");
-    known.update_task(TaskId(1), Some((7, vec![group])), &mut changes);
-    known.update_task(TaskId(2), Some((7, vec![group])), &mut changes);
-    known.update_task(TaskId(1), None, &mut changes);
+    known.update(Member::Task(TaskId(1)), Some((7, vec![group])), &mut changes);
+    known.update(Member::Task(TaskId(2)), Some((7, vec![group])), &mut changes);
+    known.update(Member::Task(TaskId(1)), None, &mut changes);
     assert_eq!(changes[&group], BTreeMap::from([(7, true)]));
-    assert_eq!(known.groups[&group], BTreeMap::from([(7, TaskId(2))]));
+    assert_eq!(known.groups[&group], BTreeMap::from([(7, Member::Task(TaskId(2)))]));
 }
 
 #[test]
@@ -183,4 +183,43 @@ fn splits_large_update_and_marks_last_part() {
     let parts: Vec<_> =
         split(update).iter().map(|part| (part.complete, part.members.len(), part.is_partial)).collect();
     assert_eq!(parts, [(true, 2, true), (false, 2, true), (false, 1, false)]);
+}
+
+#[test]
+fn interface_without_task_is_a_member_and_is_sent_to_its_instance() {
+    let mut world = World::new();
+    let mut state = world.builder.state().to_parts();
+    let vpcs = Attribute { name: capability::VPCS.into(), value: None };
+    let attributes = &mut Arc::make_mut(&mut state.instances[0]).attributes;
+    attributes.push(vpcs);
+    attributes.sort_by(|a, b| a.name.cmp(&b.name));
+    let interface = ManagedInterface {
+        id: InterfaceId(1),
+        owner: "balancer".into(),
+        vpc: VpcId::DEFAULT,
+        subnet: SubnetId::of(""),
+        address: [10, 178, 0, 9].into(),
+        security_groups: vec![SecurityGroupId::of("front")],
+        instance: InstanceId(1),
+    };
+    state.network.interfaces.insert(interface.id, interface);
+    let state = State::from_parts(state);
+    world.start(1, 1, "back");
+    world.receive();
+
+    let publish = |world: &World, state: &State| {
+        world.members.publish(state, world.members.affected_subjects(state, &Event::NetworkChanged));
+    };
+    publish(&world, &state);
+    assert_eq!(world.receive(), "front: [9] join, [] leave\n");
+    publish(&world, world.builder.state());
+    assert_eq!(world.receive(), "front: [] join, [9] leave\n");
+
+    let delta = crate::assignment::SentAssignments::default().delta(&state, InstanceId(1)).unwrap();
+    let mut sent = SentGroups::default();
+    let mut send = || sent.groups(&world.members, &delta.security_groups, delta.vpcs.as_ref());
+    let update = send().unwrap();
+    assert_eq!(update.groups[0].name, "front");
+    assert_eq!(update.vpcs.unwrap().interfaces[0].address, "10.178.0.9");
+    assert_eq!(send(), None, "an unchanged update is not repeated");
 }

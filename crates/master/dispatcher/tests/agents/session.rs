@@ -1,12 +1,13 @@
 //! Messages within a session.
 
-use crate::fixture::{TIMEOUT, accept, name};
+use crate::fixture::{TIMEOUT, accept, define, name, spec, wait_until};
 use crate::world::{A, World, hello, report};
 use barque_model::{TaskId, TaskStatus};
 use barque_proto::agent::v1::assignment_set::Kind;
 use barque_proto::agent::v1::{AssignmentSet, Resync, StatusAck, agent_message, master_message};
 use barque_proto::log::v1::TaskReport;
-use barque_state::command::DeregisterInstance;
+use barque_state::builder::{Builder, new_task, task_report};
+use barque_state::command::{DeregisterInstance, NewTask, ReleaseDrain, ReportTasks, StartTasks};
 use barque_state::{Command, State};
 
 /// Returns the tasks of a set with their desired status.
@@ -39,6 +40,36 @@ async fn sends_assignments_for_started_and_stopped_tasks() {
     let complete = again.next_set().await;
     assert_eq!(complete.kind(), Kind::Complete);
     assert_eq!(desired_statuses(&complete), [(first, "STOPPED".to_owned())]);
+}
+
+#[tokio::test]
+async fn sends_the_stop_when_the_drain_ends() {
+    let world = World::one().await;
+    let replica = world.replica();
+    accept(replica, Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL)).await;
+    let server = define(replica, spec("server", 10, 64, &[80])).await;
+    let mut agent = world.agent(hello(1)).await;
+    let service = Builder::new("default").new_service("site", &server, 1);
+    let new =
+        NewTask { service: Some((service.key.name.clone(), service.deployment)), ..new_task(1, &server, A) };
+    let task = new.id;
+    accept(replica, Command::CreateService(service)).await;
+    accept(
+        replica,
+        Command::StartTasks(StartTasks { cluster: name("default"), tasks: vec![new], token: None }),
+    )
+    .await;
+    agent.next_set().await;
+    let reports = vec![task_report(task, TaskStatus::Running)];
+    accept(replica, Command::ReportTasks(ReportTasks { instance: A, reports })).await;
+    world.stop(task).await;
+
+    let drain = replica.with_state(|state| state.task(task)?.drain).expect("the task is draining");
+    wait_until("the drain is due", || (replica.now() >= drain.deadline()).then_some(())).await;
+    accept(replica, Command::ReleaseDrain(ReleaseDrain { tasks: vec![task] })).await;
+    let set = agent.next_set().await;
+    assert_eq!(desired_statuses(&set), [(task, "STOPPED".to_owned())]);
+    assert!(set.assignments[0].generation > drain.index);
 }
 
 #[tokio::test]
@@ -251,8 +282,8 @@ async fn large_assignments_arrive_in_parts() {
     let resources = Some(barque_proto::types::v1::Resources { cpu_units: 1 << 20, memory_mib: 1 << 20 });
     let large = |number| barque_proto::agent::v1::Hello { resources, ..hello(number) };
     drop(world.agent(large(1)).await);
-    let tasks = (1..=TASKS).map(|number| barque_state::builder::new_task(number, &web, A)).collect();
-    let start = barque_state::command::StartTasks { cluster: name("default"), tasks, token: None };
+    let tasks = (1..=TASKS).map(|number| new_task(number, &web, A)).collect();
+    let start = StartTasks { cluster: name("default"), tasks, token: None };
     accept(world.replica(), Command::StartTasks(start)).await;
 
     let mut agent = world.connect(1, large(2)).await.unwrap();

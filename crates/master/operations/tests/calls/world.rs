@@ -3,7 +3,7 @@
 use crate::fixture::{Masters, accept, create_cluster, define, name, register_instance, spec};
 use barque_model::id::{InstanceId, TaskId};
 use barque_model::{
-    DeploymentConfigurationChange, DeploymentController, HealthStatus, LaunchType, PropagateTags,
+    DeploymentConfigurationChange, DeploymentController, HealthStatus, LaunchType, PropagateTags, Routing,
     SchedulingStrategy, Scope, StopCode, TaskOverride, TaskReport, TaskStatus, Verbatim,
 };
 use barque_operations::capacity_provider::Capacity;
@@ -149,6 +149,7 @@ pub(crate) fn service(name: &str, desired_count: u32) -> ServiceRequest {
         settings: barque_model::ServiceSettingsChange::default(),
         tags: Vec::new(),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     }
 }
 

@@ -16,11 +16,19 @@ use crate::master::Master;
 #[test]
 fn every_operation_has_example() {
     let mut missing = Vec::new();
-    for service in barque_services::all() {
+    let services = barque_services::all();
+    for service in &services {
         let schema = service.schema();
         assert_eq!(schema.invalid_patterns(), [""; 0]);
         let operations = schema.operation_names().filter(|name| service.support(name).is_some());
-        missing.extend(operations.map(|operation| format!("{}:{operation}", schema.signing_name())));
+        missing.extend(operations.map(|operation| {
+            // Without a version, an action denotes the first API that has the operation.
+            let name = schema.signing_name();
+            let first = services.iter().find(|each| each.implements(name, operation)).unwrap();
+            let version =
+                if std::ptr::eq(first, service) { String::new() } else { format!("@{}", schema.version()) };
+            format!("{name}{version}:{operation}")
+        }));
     }
     missing.retain(|action| !examples::all().any(|(name, _)| name == action));
     assert!(missing.is_empty(), "add {missing:?} to the fuzzer's services.txt");
@@ -56,7 +64,10 @@ async fn authorization_matrix_matches_snapshot() {
         let mut entry = if WITHOUT_PERMISSION.contains(&action) {
             format!("{action} needs no permission\n")
         } else {
-            let deny = json!({"Version": "2012-10-17", "Statement": statement("Deny", action)}).to_string();
+            let (service, operation) = master.find(action);
+            let permission = format!("{}:{operation}", service.schema().signing_name());
+            let deny =
+                json!({"Version": "2012-10-17", "Statement": statement("Deny", &permission)}).to_string();
             let policy = json!({"UserName": "denied", "PolicyName": "deny", "PolicyDocument": deny});
             master.ok("iam:PutUserPolicy", policy).await;
             format!("{action} on {}\n", denied_resource(master, &principals, action, &input).await)

@@ -2,7 +2,10 @@
 //! service in the list; each other module tests the behavior of one service.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod cloud_map;
+mod ec2;
 mod ecr;
+mod elb;
 mod every_operation;
 mod examples;
 mod generated;

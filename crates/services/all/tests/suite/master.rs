@@ -10,7 +10,7 @@ use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
-use barque_service_kit::{Caller, Error, IAM_LEVEL, Request, Service};
+use barque_service_kit::{Caller, Error, NETWORK_LEVEL, Request, Service};
 use barque_state::Command;
 use barque_streams::{AgentStream, NotConnected, Streams};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ impl Streams for NoAgents {
 }
 
 impl Master {
-    /// Starts a master without rate limits, at the feature level of IAM and with its migration complete.
+    /// Starts a master without rate limits, at the latest feature level and with the migration of IAM complete.
     pub(crate) async fn start() -> Self {
         Self::start_with_agents(Arc::new(NoAgents)).await
     }
@@ -39,7 +39,7 @@ impl Master {
     /// Like [`Master::start`], with `agents` as the other end of all streams.
     pub(crate) async fn start_with_agents(agents: Arc<dyn Streams>) -> Self {
         let master = Self::start_at_initial_level(agents).await;
-        master.propose(Command::RaiseFeatureLevel(IAM_LEVEL)).await;
+        master.propose(Command::RaiseFeatureLevel(NETWORK_LEVEL)).await;
         master.ok("iam:ListUsers", json!({})).await;
         master
     }
@@ -86,9 +86,7 @@ impl Master {
     /// Returns the service and the operation of an action such as `ssm:GetParameter`.
     pub(crate) fn find<'a>(&self, action: &'a str) -> (&Service, &'a str) {
         let (name, operation) = action.split_once(':').expect("the action names its service");
-        let serves = |service: &&Service| {
-            service.schema().signing_name() == name && service.support(operation).is_some()
-        };
+        let serves = |service: &&Service| service.implements(name, operation);
         (self.services.iter().find(serves).expect("the action is implemented"), operation)
     }
 

@@ -102,11 +102,11 @@ async fn deleted_secret_is_restorable_until_its_window_ends() {
         let mut tx =
             Transaction::new(replica.with_state(|state| View::new(state, now, scope, None)), [0; 32]);
         barque_secrets_manager::purge_expired(&mut tx).unwrap();
-        tx.into_commit()
+        tx.into_command()
     };
     assert!(purge_after(6).is_none());
     let caller = barque_operations::Caller { principal: "test".to_owned() };
-    master.operations.commit(&caller, purge_after(8).unwrap()).await.unwrap();
+    master.operations.commit_transaction(&caller, purge_after(8).unwrap()).await.unwrap();
     assert!(!master.rows().concat().contains("secretsmanager:"));
 }
 

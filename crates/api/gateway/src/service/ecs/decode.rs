@@ -15,6 +15,7 @@ pub(super) mod number;
 pub(super) mod overrides;
 pub(super) mod placement;
 mod rollout;
+pub(super) mod routing;
 pub(super) mod service;
 pub(super) mod tag;
 pub(super) mod task_definition;

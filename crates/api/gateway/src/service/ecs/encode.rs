@@ -11,6 +11,7 @@ pub(super) mod container_instance;
 mod network;
 pub(super) mod placement;
 mod rollout;
+mod routing;
 pub(super) mod scalar;
 pub(super) mod service;
 pub(super) mod service_deployment;

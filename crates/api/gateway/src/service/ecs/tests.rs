@@ -14,6 +14,7 @@ mod one_cluster;
 mod plugin;
 mod responses;
 mod round_trip;
+mod routing;
 mod scheduling;
 mod table;
 mod task_sets;

@@ -16,6 +16,9 @@ use serde_json::{Map, Value};
 /// The structure whose members an update replaces one by one. All others are replaced as a whole.
 const MERGED: &str = "/deploymentConfiguration";
 
+/// The `role` of CreateService, which is returned as `roleArn`.
+pub(super) const ROLE: &str = "/role";
+
 /// Longer than the path of any member of the service model. Only the keys of maps and documents exceed it, and
 /// each member below such a key would store another copy of it.
 const PATH_BYTES_MAX: usize = 256;
@@ -74,6 +77,8 @@ fn has_no_effect(path: &str, value: &Value) -> bool {
     match path {
         // All accepted platform versions name the same platform, and the agent's hash is informational.
         "/platformVersion" | "/versionInfo/agentHash" => true,
+        // Masters register targets without assuming a role.
+        ROLE => true,
         "/deploymentConfiguration/earlySuccessCriteria" => value["enable"] != true,
         "/networkConfiguration" => {
             let mut members = value["awsvpcConfiguration"].as_object().into_iter().flatten();

@@ -11,8 +11,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::{
-    Deployment, DeploymentId, DeploymentStatus, FailureCause, RolloutState, SchedulingStrategy, Service,
-    ServiceEvent, ServiceRevision, ServiceStatus, TaskDefinitionId, Timestamp, limits,
+    Deployment, DeploymentId, DeploymentStatus, FailureCause, RolloutState, Routing, SchedulingStrategy,
+    Service, ServiceEvent, ServiceRevision, ServiceStatus, TaskDefinitionId, Timestamp, limits,
 };
 
 /// Creates a new PRIMARY deployment.
@@ -42,9 +42,13 @@ pub(super) fn supersede(
     service: &mut Service,
     id: DeploymentId,
     definition: &TaskDefinitionId,
+    mut routing: Routing,
     now: Timestamp,
 ) {
     let base = progress::serving_revision(service);
+    let serving = base.or_else(|| progress::majority_revision(service)).and_then(|id| service.routing_of(id));
+    routing.choose_groups(Some(serving.unwrap_or(&service.routing)), base.is_some());
+    service.routing = routing;
     let count = service.desired_count;
     for previous in &mut service.deployments {
         let desired = if Some(previous.id) == base { count } else { 0 };
@@ -86,6 +90,7 @@ pub(super) fn restore(
     service.deployments.insert(0, Deployment { created_at, rollout_state_reason, ..restored });
     service.definition = Some(revision.definition.clone());
     service.network.clone_from(&revision.network);
+    service.routing.clone_from(&revision.routing);
     // A change of capacity providers alone is not part of a deployment and is kept, unless the revision has a
     // different launch type.
     if service.launch_type != revision.launch_type {

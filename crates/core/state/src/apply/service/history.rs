@@ -28,6 +28,7 @@ pub(super) fn begin(service: &mut Service, base: Option<DeploymentId>, now: Time
         launch_type: service.launch_type,
         capacity_provider_strategy: service.capacity_provider_strategy.clone(),
         network: service.network.clone(),
+        routing: service.routing.clone(),
         image_digests: BTreeMap::new(),
         created_at: now,
     };
@@ -127,9 +128,15 @@ pub(super) fn fail(
         end(service, ServiceDeploymentStatus::Stopped, reason.into(), now);
         return [Some(event), None];
     };
+    let must_swap =
+        service.side_by_side_deployment().is_none() && service.routing.alternates_with(&revision.routing);
     super::deployment::restore(service, &revision, cause, now);
     if let Some(record) = service.history.first_mut() {
         record.progress = progress::begin_rollback(record, revision.id, now);
+        let is_staged = record.progress.as_ref().is_some_and(|next| next.stage < LifecycleStage::CleanUp);
+        if must_swap && !is_staged {
+            record.progress = Some(progress::begin_swap(revision.id, now));
+        }
         record.status = ServiceDeploymentStatus::RollbackInProgress;
         record.status_reason = reason.into();
         record.rollback = Some(Rollback { reason: reason.into(), started_at: now, revision: revision.id });

@@ -16,12 +16,22 @@ pub(super) fn serving_revision(service: &Service) -> Option<DeploymentId> {
         return None;
     }
     if let Some((record, progress)) = service.staged_deployment() {
-        let target_has_majority = progress.production >= progress.production.complement();
-        let serving = if target_has_majority { Some(record.target) } else { progress.base };
-        return serving.filter(|id| service.deployments.iter().any(|entry| entry.id == *id));
+        // While a rollback scales up, earlier revisions in the failed one's target group may be all that serves.
+        let is_restoring = record.rollback.is_some() && progress.stage == LifecycleStage::ScaleUp;
+        if is_restoring && !service.routing.load_balancers.is_empty() {
+            return None;
+        }
+        return majority_revision(service)
+            .filter(|id| service.deployments.iter().any(|entry| entry.id == *id));
     }
     let primary = service.primary().filter(|primary| primary.rollout_state == RolloutState::Completed);
     primary.map(|primary| primary.id)
+}
+
+/// Returns the revision that receives most production traffic during a staged deployment.
+pub(super) fn majority_revision(service: &Service) -> Option<DeploymentId> {
+    let (record, progress) = service.staged_deployment()?;
+    if progress.production >= progress.production.complement() { Some(record.target) } else { progress.base }
 }
 
 /// Returns the initial progress of a deployment alongside `base`. If other revisions still exist, the
@@ -84,6 +94,20 @@ pub(super) fn begin_rollback(
     // Lifecycle hooks do not run during a rollback.
     (progress.stage, progress.entered_at) = (stage, now);
     Some(progress)
+}
+
+/// Returns the progress of a rollback to a revision in the other target group of a pair, from one that has all
+/// the traffic. The revision scales up before traffic is shifted to it, whatever the strategy.
+pub(super) fn begin_swap(revision: DeploymentId, now: Timestamp) -> Progress {
+    Progress {
+        stage: LifecycleStage::ScaleUp,
+        entered_at: now,
+        base: Some(revision),
+        production: Share::WHOLE,
+        test: Share::WHOLE,
+        is_traffic_shifted: true,
+        pauses: Vec::new(),
+    }
 }
 
 /// Closes all open pauses with `status`.

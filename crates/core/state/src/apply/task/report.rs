@@ -2,6 +2,7 @@
 //! decreases and exit codes, reasons and times are set once. Health can change in both directions, so stale
 //! reports do not update it.
 
+use super::routing::record_registrations;
 use super::transition::{request_stop, set_stopped};
 use crate::apply::change::{Change, task_ref, truncate_reason};
 use crate::apply::service;
@@ -10,7 +11,7 @@ use crate::entry::Output;
 use crate::event::Event;
 use alloc::borrow::ToOwned;
 use alloc::string::String;
-use barque_model::task::FAILED_HEALTH_CHECKS_REASON;
+use alloc::vec::Vec;
 use barque_model::{
     ContainerReport, ContainerState, DesiredStatus, HealthStatus, StopCode, Task, TaskReport, TaskStatus,
     Timestamp, limits,
@@ -22,6 +23,7 @@ const FAILED_REASON: &str = "Task failed to start";
 
 pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -> Output {
     let (now, index) = (change.now(), change.index);
+    let mut registrations = Vec::new();
     for report in &command.reports {
         let current =
             change.state.tasks.get(report.task).filter(|task| task.instance == Some(command.instance));
@@ -35,21 +37,29 @@ pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -
             changed
         });
         if merged == Some(true) {
+            let task = change.state.task(report.task).filter(|task| task.has_targets());
+            registrations.extend(task.filter(|task| task.is_registered() != before.is_registered).cloned());
             emit_events(change, report, before);
         }
     }
+    record_registrations(change, &registrations);
     Output::Done
 }
 
 /// The fields from before a report that determine which events are emitted.
 struct PreviousState {
     had_run: bool,
+    is_registered: bool,
     health: HealthStatus,
 }
 
 impl PreviousState {
     fn of(task: &Task) -> Self {
-        Self { had_run: task.times.started_at.is_some(), health: task.health }
+        Self {
+            had_run: task.times.started_at.is_some(),
+            is_registered: task.is_registered(),
+            health: task.health,
+        }
     }
 }
 
@@ -68,12 +78,13 @@ fn emit_events(change: &mut Change<'_>, report: &TaskReport, before: PreviousSta
     if reached_running {
         service::on_task_running(change, &task);
     }
-    if task.health == HealthStatus::Healthy && before.health != HealthStatus::Healthy {
+    let has_healthy_targets = task.target_status().is_none_or(|status| status == HealthStatus::Healthy);
+    if task.health == HealthStatus::Healthy && before.health != HealthStatus::Healthy && has_healthy_targets {
         service::on_task_healthy(change, &task);
     }
     if task.is_stopped() && stopped_unexpectedly(&task) {
         service::on_task_exited(change, &task);
-    } else if task.is_stopped() && task.stopped_reason == FAILED_HEALTH_CHECKS_REASON {
+    } else if task.is_stopped() && task.failed_health_checks() {
         service::on_unhealthy_task_stopped(change, &task);
     }
 }
@@ -127,6 +138,10 @@ fn advance_status(task: &mut Task, report: &TaskReport, now: Timestamp, index: u
         };
         let reason = if report.reason.is_empty() { default_reason } else { &report.reason };
         request_stop(task, now, index, report.stop_code.unwrap_or(code), reason);
+    }
+    // A task that exits has nothing left to drain.
+    if task.drain.take().is_some() {
+        task.generation = index;
     }
     if report.last_status == TaskStatus::Stopped {
         set_stopped(task, now);

@@ -21,7 +21,8 @@ use barque_model::task_definition::validate_overrides;
 use barque_model::{
     Attribute, ContainerInstance, ContainerState, DeploymentStatus, DesiredStatus, HealthStatus,
     InstanceStatus, Invalid, LaunchType, NetworkInterface, OnDisconnect, PlacementRules, Port, Resources,
-    SchedulingStrategy, ServiceStatus, Task, TaskDefinition, TaskOverride, TaskStatus, attribute, capability,
+    Routing, SchedulingStrategy, ServiceStatus, TargetHealth, Task, TaskDefinition, TaskOverride, TaskStatus,
+    attribute, capability,
 };
 
 /// Starts the tasks in order, so later ones see the reservations of earlier ones. The client token is
@@ -288,6 +289,15 @@ fn fence_after_s(state: &State, cluster: &ClusterName, new: &NewTask) -> Option<
     OnDisconnect::from_tags(&state.services.get(&key)?.tags).fence_after_s()
 }
 
+/// Returns the routing of the task's revision or task set, unless it is empty.
+fn routing(state: &State, cluster: &ClusterName, new: &NewTask) -> Option<Arc<Routing>> {
+    let (name, deployment) = new.service.as_ref()?;
+    let key = ServiceKey { cluster: cluster.clone(), name: name.clone() };
+    let routing = state.services.get(&key)?.routing_of(*deployment)?;
+    (routing.receives_traffic() || routing.enabled_service_connect().is_some())
+        .then(|| Arc::new(routing.clone()))
+}
+
 fn build_task(change: &Change<'_>, cluster: &ClusterName, new: &NewTask, admitted: Admitted) -> Task {
     let now = change.now();
     let is_waiting = new.instance.is_none();
@@ -334,5 +344,8 @@ fn build_task(change: &Change<'_>, cluster: &ClusterName, new: &NewTask, admitte
         fence_after_s: fence_after_s(change.state, cluster, new),
         network: new.network.clone(),
         interface: admitted.interface,
+        routing: routing(change.state, cluster, new),
+        target_health: TargetHealth::Initial,
+        drain: None,
     }
 }

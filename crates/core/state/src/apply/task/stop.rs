@@ -1,6 +1,7 @@
 //! Stops tasks. The service scheduler's decisions are validated again, because another task may have exited
 //! in the meantime and the chosen one may now be needed.
 
+use super::routing::{drain_for, record_registrations};
 use super::transition::{request_stop, set_stopped};
 use crate::SCHEDULING_LEVEL;
 use crate::apply::change::{Change, task_ref};
@@ -19,11 +20,12 @@ use barque_model::{
     DeploymentController, DesiredStatus, Service, ServiceStatus, StopCode, Task, TaskDefinition, TaskStatus,
 };
 
-/// Requests that tasks stop. A task stays on its instance until its agent reports it STOPPED. A task waiting
-/// for capacity has no agent and is STOPPED immediately.
+/// Requests that tasks stop. A task that clients can find is drained first, and stays on its instance until
+/// its agent reports it STOPPED. A task waiting for capacity has no agent and is STOPPED immediately.
 pub(in crate::apply) fn stop(change: &mut Change<'_>, command: &StopTasks) -> Result<Output, Rejection> {
     let mut accepted = Vec::new();
     let mut rejected = Vec::new();
+    let mut deregistered = Vec::new();
     let mut budgets = StopBudgets::default();
     let (now, index) = (change.now(), change.index);
     for &id in &command.tasks {
@@ -42,7 +44,9 @@ pub(in crate::apply) fn stop(change: &mut Change<'_>, command: &StopTasks) -> Re
             rejected.push((id, rejection));
             continue;
         }
+        let drain = drain_for(change, &task);
         change.state.tasks.change(id, |task| {
+            task.drain = drain;
             request_stop(task, now, index, command.stop_code, &command.reason);
             if task.is_waiting() {
                 set_stopped(task, now);
@@ -56,9 +60,11 @@ pub(in crate::apply) fn stop(change: &mut Change<'_>, command: &StopTasks) -> Re
             } else {
                 Event::TaskStopRequested(reference)
             });
+            deregistered.extend(drain.map(|_| Arc::clone(&task)));
             accepted.push(task);
         }
     }
+    record_registrations(change, &deregistered);
     Ok(Output::Tasks { accepted, rejected })
 }
 
@@ -139,5 +145,6 @@ fn health_of(
     let is_running = task.last_status == TaskStatus::Running
         && task.desired_status == DesiredStatus::Running
         && instance().is_some_and(|instance| instance.connected || keeps_disconnected_tasks(service));
-    is_running.then(|| evaluate_status((task.health, task.started_at), definition, service, state.now))
+    let status = (task.health, task.target_health, task.started_at);
+    is_running.then(|| evaluate_status(status, definition, service, state.now))
 }

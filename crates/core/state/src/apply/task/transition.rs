@@ -8,19 +8,22 @@ use barque_model::{DesiredStatus, StopCode, Task, TaskId, TaskStatus, Timestamp}
 pub(super) fn set_stopped(task: &mut Task, now: Timestamp) {
     task.last_status = TaskStatus::Stopped;
     task.times.stopped_at = Some(now);
+    task.drain = None;
     for container in &mut task.containers {
         container.last_status = TaskStatus::Stopped;
     }
 }
 
 /// Sets the desired status to STOPPED. This is the only place that sets the stop code and reason, and it runs
-/// once per task.
+/// once per task. The assignment of a draining task changes only when the drain ends.
 pub(super) fn request_stop(task: &mut Task, now: Timestamp, index: u64, stop_code: StopCode, reason: &str) {
     task.desired_status = DesiredStatus::Stopped;
     task.times.stopping_at = Some(now);
     task.stop_code = Some(stop_code);
     task.stopped_reason = truncate_reason(reason);
-    task.generation = index;
+    if task.drain.is_none() {
+        task.generation = index;
+    }
 }
 
 /// Stops a task whose instance was removed, because no agent will report on it again.

@@ -18,6 +18,7 @@ fn table() -> Table {
                 is_udp: *is_udp,
             })
             .collect(),
+        vpc: String::new(),
     };
     let http = [("http", 80, false), ("stats", 8125, true)];
     let web = vec![task("0a", [10, 0, 0, 1], &http), task("0b", [10, 0, 0, 2], &http)];
@@ -56,7 +57,8 @@ fn query(table: &mut Table, name: &str, kind: TYPE) -> Result<Vec<u8>, &'static 
     let mut question = Packet::new_query(4711);
     question.questions.push(Question::new(Name::new_unchecked(name), kind.into(), CLASS::IN.into(), false));
     let host_address = Some(Ipv4Addr::new(10, 177, 0, 1));
-    match table.reply(&question, host_address, Instant::now(), &mut rand::rng()) {
+    let client = Client { host_address, vpc: Some("vpc-a".to_owned()), ..Client::default() };
+    match table.reply(&question, &client, Instant::now(), &mut rand::rng()) {
         Reply::Answer(answer) => {
             assert_eq!(answer.id(), 4711);
             Ok(answer.build_bytes_vec_compressed().unwrap())
@@ -178,8 +180,11 @@ fn distinguishes_missing_from_out_of_zone_names() {
 #[test]
 fn delta_preserves_other_entries() {
     let mut table = table();
-    let [first, second] =
-        [1, 2].map(|number| TaskAddress { task: format!("0{number}"), address: number, ports: Vec::new() });
+    let [first, second] = [1, 2].map(|number| TaskAddress {
+        task: format!("0{number}"),
+        address: number,
+        ..TaskAddress::default()
+    });
     let change = |tasks, left: &[&str]| NamedService {
         is_delta: true,
         left: left.iter().map(|id| (*id).to_owned()).collect(),
@@ -213,10 +218,31 @@ fn evicts_idle_services() {
 
 #[test]
 fn limits_answer_to_eight_tasks() {
-    let task =
-        |number: u32| TaskAddress { task: format!("{number:02x}"), address: number, ports: Vec::new() };
+    let task = |number: u32| TaskAddress {
+        task: format!("{number:02x}"),
+        address: number,
+        ..TaskAddress::default()
+    };
     let mut table = table_with(vec![service("default", "web", (1..=100).map(task).collect())]);
     let answer = query(&mut table, "web.default.barque.internal", TYPE::A).unwrap();
     assert!(answer.len() <= 512, "the response should fit in a 512-byte packet");
     assert_eq!(Packet::parse(&answer).unwrap().answers.len(), TASKS_MAX);
+}
+
+#[test]
+fn omits_tasks_of_other_vpcs() {
+    let task = |(address, vpc): (u32, &str)| TaskAddress {
+        task: vpc.into(),
+        address,
+        ports: Vec::new(),
+        vpc: vpc.into(),
+    };
+    let tasks = [(1, "vpc-a"), (2, "vpc-b"), (3, "")].map(task).to_vec();
+    let mut table = table_with(vec![service("default", "web", tasks)]);
+    let answer = query(&mut table, "web.default.barque.internal", TYPE::A).unwrap();
+    let records: Vec<String> = Packet::parse(&answer).unwrap().answers.iter().map(format_record).collect();
+    assert_eq!(
+        records,
+        ["0.0.0.1", "0.0.0.3"].map(|address| format!("[web.default.barque.internal 1 {address}]"))
+    );
 }

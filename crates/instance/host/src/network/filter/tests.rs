@@ -63,7 +63,7 @@ fn check(endpoints: &[(&str, Ipv4Addr, &[&str])], groups: &SecurityGroups, expec
         ((*port).to_owned(), TaskEndpoint { address: *address, groups })
     };
     let endpoints: BTreeMap<_, _> = endpoints.iter().map(endpoint).collect();
-    expected.assert_eq(&show(&Ruleset::build(&endpoints, groups)));
+    expected.assert_eq(&show(&Ruleset::build(&endpoints, groups, None)));
 }
 
 #[test]
@@ -76,6 +76,7 @@ fn tasks_in_same_groups_share_chains() {
             ("sg-b".to_owned(), [tcp(80, anywhere())].into()),
         ]),
         members: BTreeMap::from([("sg-b".to_owned(), Arc::new([WEB].into()))]),
+        ..SecurityGroups::default()
     };
     check(
         &[
@@ -183,6 +184,7 @@ impl Fixture {
                 "sg-friend".to_owned(),
                 Arc::new(BTreeSet::from_iter(members.to_vec())),
             )]),
+            ..SecurityGroups::default()
         };
         self.security_groups.send_replace(Some(Arc::new(groups)));
         self.on_host(bridge, |bridge| async move { bridge.update_rules().await }).await;

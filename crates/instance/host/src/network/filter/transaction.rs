@@ -77,6 +77,8 @@ const ARP_SOURCE: Field = Field { base: PayloadBase::NetworkHeader, offset: 14, 
 const SOURCE: Field = Field { base: PayloadBase::NetworkHeader, offset: 12, length: 4 };
 const DESTINATION: Field = Field { base: PayloadBase::NetworkHeader, offset: 16, length: 4 };
 const DESTINATION_PORT: Field = Field { base: PayloadBase::TransportHeader, offset: 2, length: 2 };
+const ICMP_TYPE: Field = Field { base: PayloadBase::TransportHeader, offset: 0, length: 1 };
+const ICMP_TYPE_AND_CODE: Field = Field { length: 2, ..ICMP_TYPE };
 
 const IPV4: [u8; 2] = [0x08, 0x00];
 const ARP: [u8; 2] = [0x08, 0x06];
@@ -431,6 +433,13 @@ fn match_rule<P: Pusher>(expressions: Expressions<P>, rule: &Rule) -> Expression
     let expressions = match rule.traffic {
         Traffic::All => expressions,
         Traffic::Icmp => protocol(expressions, 1),
+        Traffic::Protocol(number) => protocol(expressions, number),
+        Traffic::IcmpType(kind, None) => {
+            equals(load(protocol(expressions, 1), &ICMP_TYPE, register), &[kind])
+        }
+        Traffic::IcmpType(kind, Some(code)) => {
+            equals(load(protocol(expressions, 1), &ICMP_TYPE_AND_CODE, register), &[kind, code])
+        }
         Traffic::Ports(kind, first, last) => {
             let number = match kind {
                 Protocol::Tcp => 6,

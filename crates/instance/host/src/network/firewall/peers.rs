@@ -16,16 +16,20 @@ use super::{RuleGroup, change};
 use crate::NetworkError;
 use crate::network::BridgeConfig;
 use crate::network::interface;
+use crate::network::router::TRANSIT;
 
-/// Replaces a network's peer list and its filter.
+/// Replaces the peer list and the filter of the default VPC `network` and of all other VPCs. A host needs the latter
+/// even without interfaces in them, because its containers could otherwise send as this host.
 pub(in crate::network) async fn update(
     config: BridgeConfig,
     network: Ipv4Net,
     peers: BTreeSet<Ipv4Addr>,
 ) -> Result<(), NetworkError> {
     change(move || {
-        store(&config, network, &peers).map_err(NetworkError::write_state(&path(&config, network)))?;
-        RuleGroup::VxlanPeers { network, peers, bridge: config.name }.install()
+        [network, TRANSIT].into_iter().try_for_each(|network| {
+            store(&config, network, &peers).map_err(NetworkError::write_state(&path(&config, network)))?;
+            RuleGroup::VxlanPeers { network, peers: peers.clone(), bridge: config.name.clone() }.install()
+        })
     })
     .await
 }
@@ -47,5 +51,6 @@ fn store(config: &BridgeConfig, network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>) ->
 }
 
 fn path(config: &BridgeConfig, network: Ipv4Net) -> PathBuf {
-    config.state.join(format!("{}.peers", interface::bridge_name(network)))
+    let name = if network == TRANSIT { "vpcs".to_owned() } else { interface::bridge_name(network) };
+    config.state.join(format!("{name}.peers"))
 }

@@ -2,6 +2,7 @@
 //! `iptables`.
 
 mod reload;
+mod vpc;
 mod vxlan;
 
 use std::collections::BTreeMap;
@@ -96,7 +97,7 @@ impl Host {
     /// Delivers a master's list of hosts.
     async fn join(&self, hosts: &[Ipv4Addr]) {
         let agent = self.agent.clone().unwrap();
-        let network = TaskNetwork { address: NETWORK, prefix: 16, hosts: hosts.to_vec() };
+        let network = TaskNetwork { address: NETWORK, prefix: 16, hosts: hosts.to_vec(), is_used: true };
         run_in_netns_of(self.netns.pid(), move || async move { agent.join_network(&network).await })
             .await
             .unwrap();
@@ -105,7 +106,7 @@ impl Host {
     /// Starts a task in network mode `awsvpc`.
     async fn start_task(&self, address: Ipv4Addr) -> Netns {
         let (agent, task) = (self.agent.clone().unwrap(), Netns::new());
-        let interface = Interface { address, network: NETWORK, prefix: 16 };
+        let interface = Interface { address, network: NETWORK, prefix: 16, vpc: None };
         let (attachment, pid) = (Attachment { interface, security_groups: Vec::new() }, task.pid());
         let connect =
             move || async move { agent.connect(&TaskKey("task".to_owned()), attachment, pid).await };

@@ -27,6 +27,7 @@ fn security_groups() -> watch::Receiver<Option<Arc<SecurityGroups>>> {
     let groups = SecurityGroups {
         rules: BTreeMap::from([("sg-back".to_owned(), [rule].into())]),
         members: BTreeMap::from([("sg-front".to_owned(), Arc::new([TASKS[0]].into()))]),
+        ..SecurityGroups::default()
     };
     watch::Sender::new(Some(Arc::new(groups))).subscribe()
 }
@@ -54,7 +55,8 @@ async fn set_up(host: u32, task: u32, number: usize, state: PathBuf) {
         let groups = if number == 0 { Vec::new() } else { vec!["sg-back".to_owned()] };
         bridge.install_rules("task", FilteredEndpoint { address: TASKS[number], groups }).await?;
         bridge.connect(task, "task", Some(TASKS[number])).await?;
-        bridge.span(&super::OverlayPeers { source: None, hosts: BTreeSet::from([HOSTS[1 - number]]) }).await
+        let peers = super::OverlayPeers { source: None, hosts: BTreeSet::from([HOSTS[1 - number]]) };
+        bridge.span(&peers, 0x0a_be00).await
     };
     run_in_netns_of(host, work).await.unwrap();
 }

@@ -5,7 +5,7 @@ use barque_model::id::ServiceKey;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     ClusterName, ContainerDefinition, ContainerReport, DeploymentId, Family, HealthStatus, InstanceId,
-    LaunchType, Share, TaskDefinitionId, TaskId, TaskReport, TaskSet, TaskStatus, Verbatim,
+    LaunchType, Routing, Share, TaskDefinitionId, TaskId, TaskReport, TaskSet, TaskStatus, Verbatim,
 };
 use barque_operations::Caller;
 use barque_state::Command;
@@ -288,6 +288,7 @@ async fn keeps_image_of_task_set() {
         network: None,
         tags: Vec::new(),
         verbatim: Verbatim::default(),
+        routing: Routing::default(),
     };
     let (key, id) = (service_key(), DeploymentId(7));
     ecr.master

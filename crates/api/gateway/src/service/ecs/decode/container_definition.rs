@@ -1,7 +1,7 @@
 //! Decodes container definitions.
 
 mod linux;
-mod log;
+pub(super) mod log;
 mod port;
 
 use std::collections::BTreeMap;

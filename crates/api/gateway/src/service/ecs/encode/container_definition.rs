@@ -156,7 +156,7 @@ fn health_check(check: &HealthCheck) -> shapes::HealthCheck {
     }
 }
 
-fn log_configuration(log: &LogConfiguration) -> shapes::LogConfiguration {
+pub(super) fn log_configuration(log: &LogConfiguration) -> shapes::LogConfiguration {
     shapes::LogConfiguration {
         log_driver: Some(log.driver.to_string()),
         options: (!log.options.is_empty()).then(|| log.options.clone()),

@@ -10,10 +10,10 @@ use barque_operations::service::ServiceView;
 use super::rollout::rollout;
 use super::scalar::{count, tags, text, time};
 use super::task_set::task_set;
-use super::{capacity, network, placement};
+use super::{capacity, network, placement, routing};
 use crate::request_id::uuid;
 use crate::service::ecs::shapes;
-use crate::service::ecs::verbatim::restore;
+use crate::service::ecs::verbatim::{ROLE, restore};
 
 pub(in crate::service::ecs) fn service(
     view: &ServiceView,
@@ -23,12 +23,14 @@ pub(in crate::service::ecs) fn service(
     let service = &view.service;
     let is_external = service.controller == DeploymentController::External;
     let ecs_deployments = service.deployments.iter().filter(|_| !is_external);
+    let has_role =
+        is_external || view.network_mode == Some(NetworkMode::Awsvpc) || service.routing.receives_traffic();
     let shape = shapes::Service {
         service_arn: Some(view.arn.clone()),
         service_name: Some(service.key.name.to_string()),
         cluster_arn: Some(scope.cluster(&service.key.cluster)),
-        load_balancers: Some(Vec::new()),
-        service_registries: Some(Vec::new()),
+        load_balancers: Some(routing::load_balancers(&service.routing)),
+        service_registries: Some(routing::registries(&service.routing)),
         status: Some(service.status.to_string()),
         desired_count: count(service.desired_count),
         running_count: count(view.running_count),
@@ -48,8 +50,7 @@ pub(in crate::service::ecs) fn service(
             .then(|| view.task_sets.iter().map(|view| task_set(view, scope, include_tags)).collect()),
         events: Some(service.events.iter().map(|event| self::event(service, event)).collect()),
         created_at: Some(time(service.created_at)),
-        role_arn: (is_external || view.network_mode == Some(NetworkMode::Awsvpc))
-            .then(|| service_linked_role(scope)),
+        role_arn: given_role(service, scope).or_else(|| has_role.then(|| service_linked_role(scope))),
         resource_management_type: Some("CUSTOMER".to_owned()),
         created_by: text(&service.created_by),
         placement_constraints: Some(placement::constraints(&service.placement_constraints)),
@@ -83,7 +84,17 @@ pub(in crate::service::ecs) fn service(
     shape
 }
 
-/// Returns the role that ECS assigns to services with network mode `awsvpc` or an EXTERNAL controller.
+/// Returns the ARN of the `role` that the service was created with, which may have been given as a name.
+fn given_role(service: &Service, scope: &Scope) -> Option<String> {
+    let role: String = serde_json::from_str(service.verbatim.0.get(ROLE)?).ok()?;
+    if role.is_empty() || role.starts_with("arn:") {
+        return text(&role);
+    }
+    Some(format!("arn:aws:iam::{}:role/{}", scope.account, role.trim_start_matches('/')))
+}
+
+/// Returns the role that ECS assigns to services with network mode `awsvpc`, routing or an EXTERNAL
+/// controller.
 fn service_linked_role(scope: &Scope) -> String {
     format!("arn:aws:iam::{}:role/aws-service-role/ecs.amazonaws.com/AWSServiceRoleForECS", scope.account)
 }
@@ -153,6 +164,7 @@ fn deployment_shape(
         network_configuration: network::configuration(
             service.revision(deployment.id).and_then(|revision| revision.network.as_ref()),
         ),
+        service_connect_configuration: service.routing_of(deployment.id).and_then(routing::service_connect),
         rollout_state: Some(deployment.rollout_state.to_string()),
         rollout_state_reason: text(&deployment.rollout_state_reason),
         ..Default::default()

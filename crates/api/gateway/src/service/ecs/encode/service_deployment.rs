@@ -6,7 +6,7 @@ use barque_operations::service_deployment::{ServiceDeploymentView, ServiceRevisi
 
 use super::scalar::{count, text, time};
 use super::service::configuration;
-use super::{capacity, network, rollout};
+use super::{capacity, network, rollout, routing};
 use crate::service::ecs::shapes;
 use crate::service::ecs::verbatim::restore;
 
@@ -139,12 +139,12 @@ pub(in crate::service::ecs) fn revision(
         platform_family: is_fargate.then(|| fargate::PLATFORM_FAMILY.to_owned()),
         network_configuration: network::configuration(revision.network.as_ref()),
         container_images: Some(images.collect()),
-        load_balancers: Some(Vec::new()),
-        service_registries: Some(Vec::new()),
+        load_balancers: Some(routing::load_balancers(&revision.routing)),
+        resolved_configuration: routing::resolved(&revision.routing),
+        service_registries: Some(routing::registries(&revision.routing)),
         guard_duty_enabled: Some(false),
-        service_connect_configuration: Some(shapes::ServiceConnectConfiguration {
-            enabled: Some(false),
-            ..Default::default()
+        service_connect_configuration: routing::service_connect(&revision.routing).or_else(|| {
+            Some(shapes::ServiceConnectConfiguration { enabled: Some(false), ..Default::default() })
         }),
         created_at: Some(time(revision.created_at)),
         ..Default::default()

@@ -88,7 +88,7 @@ impl TaskContext<'_> {
             cpu: Some(task.reserved.cpu_units.to_string()),
             memory: Some(task.reserved.memory_mib.to_string()),
             desired_status: Some(task.desired_status.to_string()),
-            last_status: Some(task.last_status.to_string()),
+            last_status: Some(task.visible_status().to_string()),
             health_status: Some(task.health.to_string()),
             enable_execute_command: Some(task.enable_execute_command),
             group: text(&task.group),

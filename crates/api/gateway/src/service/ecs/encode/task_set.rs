@@ -5,7 +5,7 @@ use barque_operations::task_set::TaskSetView;
 
 use super::rollout::percent;
 use super::scalar::{count, tags, text, time};
-use super::{capacity, network};
+use super::{capacity, network, routing};
 use crate::service::ecs::shapes;
 use crate::service::ecs::verbatim::restore;
 
@@ -37,8 +37,8 @@ pub(in crate::service::ecs) fn task_set(
         platform_version: is_fargate.then(|| fargate::PLATFORM_VERSION.to_owned()),
         platform_family: is_fargate.then(|| fargate::PLATFORM_FAMILY.to_owned()),
         network_configuration: network::configuration(spec.as_ref().and_then(|spec| spec.network.as_ref())),
-        load_balancers: Some(Vec::new()),
-        service_registries: Some(Vec::new()),
+        load_balancers: spec.as_ref().map(|spec| routing::load_balancers(&spec.routing)),
+        service_registries: spec.as_ref().map(|spec| routing::registries(&spec.routing)),
         scale: spec.as_ref().map(|spec| scale(spec.scale)),
         stability_status: Some(view.stability.to_string()),
         stability_status_at: Some(time(view.read_at)),

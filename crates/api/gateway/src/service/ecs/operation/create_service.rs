@@ -1,6 +1,6 @@
 //! CreateService.
 
-use barque_model::{DeploymentController, Invalid, LaunchType, SchedulingStrategy};
+use barque_model::{DeploymentController, Invalid, LaunchType, Routing, SchedulingStrategy};
 use barque_operations::service::ServiceRequest;
 
 use super::{operation, principal};
@@ -8,7 +8,7 @@ use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
 use crate::service::ecs::decode::capacity::capacity;
-use crate::service::ecs::decode::{launch, network, number, placement, service as decode, tag};
+use crate::service::ecs::decode::{launch, network, number, placement, routing, service as decode, tag};
 use crate::service::ecs::encode::service::service;
 use crate::service::ecs::shapes::{CreateServiceRequest, CreateServiceResponse};
 use crate::service::ecs::verbatim::capture;
@@ -47,6 +47,17 @@ operation!(
         "enableExecuteCommand",
         "enableECSManagedTags",
         "propagateTags",
+        "loadBalancers",
+        "role",
+        "serviceRegistries",
+        "serviceConnectConfiguration.enabled",
+        "serviceConnectConfiguration.namespace",
+        "serviceConnectConfiguration.services.portName",
+        "serviceConnectConfiguration.services.discoveryName",
+        "serviceConnectConfiguration.services.clientAliases.port",
+        "serviceConnectConfiguration.services.clientAliases.dnsName",
+        "serviceConnectConfiguration.services.timeout",
+        "serviceConnectConfiguration.logConfiguration",
     ]
 );
 
@@ -69,6 +80,13 @@ async fn run(
     if controller == DeploymentController::Ecs && task_definition.is_empty() {
         return Err(Invalid::parameter("TaskDefinition can not be blank.").into());
     }
+    let routing =
+        routing::change(input.load_balancers, input.service_registries, input.service_connect_configuration)?;
+    let has_load_balancer = routing.load_balancers.as_ref().is_some_and(|list| !list.is_empty());
+    if input.role.is_some_and(|role| !role.is_empty()) && !has_load_balancer {
+        let message = "IAM roles are only valid for services configured to use load balancers.";
+        return Err(Invalid::parameter(message).into());
+    }
     let request = ServiceRequest {
         settings,
         name: input.service_name.unwrap_or_default(),
@@ -84,6 +102,7 @@ async fn run(
         launch_type: launch::launch_type(input.launch_type.as_deref())?.unwrap_or(LaunchType::Ec2),
         network: network::configuration(input.network_configuration)?,
         tags: tag::tags(input.tags),
+        routing: routing.applied_to(&Routing::default()),
         verbatim,
     };
     let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());

@@ -1,6 +1,6 @@
 //! CreateTaskSet.
 
-use barque_model::LaunchType;
+use barque_model::{LaunchType, Routing};
 use barque_operations::task_set::TaskSetRequest;
 
 use super::{operation, principal};
@@ -9,7 +9,7 @@ use crate::error::ApiError;
 use crate::service::ecs::Ecs;
 use crate::service::ecs::decode::capacity::capacity;
 use crate::service::ecs::decode::task_set::scale;
-use crate::service::ecs::decode::{launch, network, tag};
+use crate::service::ecs::decode::{launch, network, routing, tag};
 use crate::service::ecs::encode::task_set::task_set;
 use crate::service::ecs::shapes::{CreateTaskSetRequest, CreateTaskSetResponse};
 use crate::service::ecs::verbatim::capture;
@@ -29,6 +29,11 @@ operation!(
         "scale",
         "clientToken",
         "tags",
+        "loadBalancers.targetGroupArn",
+        "loadBalancers.loadBalancerName",
+        "loadBalancers.containerName",
+        "loadBalancers.containerPort",
+        "serviceRegistries",
     ]
 );
 
@@ -46,6 +51,8 @@ async fn run(
         capacity: capacity(&ecs.operations, input.launch_type.as_deref(), input.capacity_provider_strategy)?,
         network: network::configuration(input.network_configuration)?,
         tags: tag::tags(input.tags),
+        routing: routing::change(input.load_balancers, input.service_registries, None)?
+            .applied_to(&Routing::default()),
         verbatim,
     };
     let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());

@@ -1,4 +1,6 @@
-//! ListServicesByNamespace. Cloud Map namespaces are not supported, so the result is always empty.
+//! ListServicesByNamespace.
+
+use barque_operations::Consistency;
 
 use super::operation;
 use crate::credentials::Caller;
@@ -10,10 +12,13 @@ use crate::service::ecs::shapes::{ListServicesByNamespaceRequest, ListServicesBy
 operation!("ListServicesByNamespace", ["namespace", "maxResults", "nextToken"]);
 
 async fn run(
-    _ecs: &Ecs,
+    ecs: &Ecs,
     input: ListServicesByNamespaceRequest,
     _caller: Caller,
 ) -> Result<ListServicesByNamespaceResponse, ApiError> {
-    page(input.max_results, input.next_token, 10)?;
-    Ok(ListServicesByNamespaceResponse { service_arns: Some(Vec::new()), next_token: None })
+    let (page, namespace) =
+        (page(input.max_results, input.next_token, 10)?, input.namespace.unwrap_or_default());
+    let paged =
+        ecs.operations.list_services_by_namespace(&namespace, &page, Consistency::Linearizable).await?;
+    Ok(ListServicesByNamespaceResponse { service_arns: Some(paged.items), next_token: paged.next })
 }

@@ -8,7 +8,7 @@ use super::{operation, principal};
 use crate::credentials::Caller;
 use crate::error::ApiError;
 use crate::service::ecs::Ecs;
-use crate::service::ecs::decode::{capacity, network, number, placement, service as decode};
+use crate::service::ecs::decode::{capacity, network, number, placement, routing, service as decode};
 use crate::service::ecs::encode::service::service;
 use crate::service::ecs::shapes::{UpdateServiceRequest, UpdateServiceResponse};
 use crate::service::ecs::verbatim::capture_update;
@@ -43,6 +43,16 @@ operation!(
         "enableExecuteCommand",
         "enableECSManagedTags",
         "propagateTags",
+        "loadBalancers",
+        "serviceRegistries",
+        "serviceConnectConfiguration.enabled",
+        "serviceConnectConfiguration.namespace",
+        "serviceConnectConfiguration.services.portName",
+        "serviceConnectConfiguration.services.discoveryName",
+        "serviceConnectConfiguration.services.clientAliases.port",
+        "serviceConnectConfiguration.services.clientAliases.dnsName",
+        "serviceConnectConfiguration.services.timeout",
+        "serviceConnectConfiguration.logConfiguration",
     ]
 );
 
@@ -76,6 +86,11 @@ async fn run(
         network: network::configuration(input.network_configuration)?,
         force_new_deployment: input.force_new_deployment.unwrap_or_default(),
         revision: None,
+        routing: routing::change(
+            input.load_balancers,
+            input.service_registries,
+            input.service_connect_configuration,
+        )?,
         verbatim,
     };
     let view = ecs.operations.update_service(&principal(caller), cluster, &name, update).await?;

@@ -29,13 +29,12 @@ const NEVER_PRODUCED: &[(&str, &[&str])] = &[
         "the request member that enables the feature is rejected",
         &[
             "Cluster.serviceConnectDefaults",
-            "Deployment.serviceConnectResources",
             "Deployment.volumeConfigurations",
             "Deployment.vpcLatticeConfigurations",
             "DeploymentLifecycleHookDetail.targetArn",
+            "ResolvedConfiguration.vpcLatticeConfigurations",
             "ServiceRevision.gatewayConnectors",
             "ServiceRevision.monitoring",
-            "ServiceRevision.resolvedConfiguration",
             "ServiceRevision.volumeConfigurations",
             "ServiceRevision.vpcLatticeConfigurations",
             "TaskSet.startedBy",
@@ -59,6 +58,7 @@ const NEVER_PRODUCED: &[(&str, &[&str])] = &[
         &["Task.inferenceAccelerators", "TaskDefinition.inferenceAccelerators"],
     ),
     ("ECS sends it only for instances that support NVIDIA MPS", &["ContainerInstance.gpuDevices"]),
+    ("Service Connect creates no Cloud Map services", &["Deployment.serviceConnectResources"]),
     ("the task network is IPv4 only", &["NetworkInterface.ipv6Address"]),
     ("Barque never overrides a task definition's platform", &["ServiceRevision.overrides"]),
 ];

@@ -7,9 +7,10 @@ use std::time::SystemTime;
 use barque_consensus::{ConsensusConfig, Node};
 use barque_identity::Sealer;
 use barque_model::{
-    Attribute, ClusterName, DesiredStatus, InstanceId, Resources, Scope, TaskStatus, Verbatim,
+    Attribute, ClusterName, DesiredStatus, InstanceId, Resources, Routing, Scope, TaskStatus, Verbatim,
 };
-use barque_operations::Operations;
+use barque_operations::routing::{RoutingRequest, RoutingValidator};
+use barque_operations::{OperationError, Operations};
 use barque_replica::{Consistency, Replica, ReplicaConfig};
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
@@ -44,6 +45,20 @@ impl Streams for NoAgents {
     }
 }
 
+/// Accepts every routing, except that no namespace is named `missing`.
+struct AnyRouting;
+
+impl RoutingValidator for AnyRouting {
+    fn validate(&self, _request: &RoutingRequest<'_>, routing: &mut Routing) -> Result<(), OperationError> {
+        let Some(connect) = &mut routing.service_connect else { return Ok(()) };
+        if connect.namespace == "missing" {
+            return Err(OperationError::invalid("The namespace was not found."));
+        }
+        connect.namespace_arn = format!("arn:namespace/{}", connect.namespace);
+        Ok(())
+    }
+}
+
 impl Master {
     /// Starts a master with the cluster `default` and one instance with two cores and 1 GiB. `clock` is the
     /// gateway's clock.
@@ -69,7 +84,9 @@ impl Master {
         replica.ready(Consistency::Linearizable).await.expect("the only node becomes leader");
         let scope = Scope { region: "us-east-1".to_owned(), account: ACCOUNT.to_owned() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
-        let operations = Operations::new(replica.clone(), scope, agents).with_sealer(sealer);
+        let operations = Operations::new(replica.clone(), scope, agents)
+            .with_sealer(sealer)
+            .with_routing_validator(Arc::new(AnyRouting));
         let key = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
         let keys = Arc::new(UserKeys::new(operations.clone(), Some(key)));
         let gateway =

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use super::{OPERATIONS, schema};
+use super::{OPERATIONS, routing, schema};
 use crate::schema::{Schema, ShapeId};
 use crate::testing::recorded_at;
 use variation::Variation;
@@ -71,7 +71,7 @@ struct Harness {
 impl Harness {
     async fn start() -> Self {
         let master = Master::start(recorded_at).await;
-        master.propose(Command::RaiseFeatureLevel(4)).await;
+        master.propose(Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL)).await;
         let (name, description) = ("web".to_owned(), "Web servers".to_owned());
         master.propose(Command::CreateSecurityGroup(CreateSecurityGroup { name, description })).await;
         let name = ClusterName::new("services").unwrap();
@@ -92,6 +92,7 @@ impl Harness {
             let arn = registered["taskDefinition"]["taskDefinitionArn"].as_str().unwrap();
             harness.variables.insert(mode.to_owned(), arn.to_owned());
         }
+        harness.variables.insert("server".to_owned(), routing::register_server(&harness.master).await);
         let service = json!({"serviceName": "web", "taskDefinition": "bridge", "desiredCount": 1});
         let created = harness.master.ok("CreateService", service).await;
         let task = harness.master.start_for_service("web", &created["service"]["deployments"][0]["id"]).await;

@@ -2,10 +2,11 @@
 
 use super::nat::within;
 use super::{
-    DESTINATION, Expressions, INET4, SOURCE, Transaction, accept, c_string, differs, equals, load, meta,
+    DESTINATION, EARLY_PRIORITY, Expressions, FORWARD, INET4, SOURCE, Transaction, accept, c_string, differs,
+    equals, load, meta, verdict,
 };
 use ipnet::Ipv4Net;
-use netlink_bindings::nftables::{MetaKeys, Registers};
+use netlink_bindings::nftables::{MetaKeys, Registers, VerdictCode};
 use netlink_bindings::traits::Pusher;
 
 /// `NF_INET_POST_ROUTING` and the source NAT priority.
@@ -41,6 +42,17 @@ impl Transaction {
             let rule = within(load(rule, &SOURCE, Registers::Reg3200), subnet);
             let rule = differs(meta(rule, MetaKeys::Oifname, Registers::Reg3200), &interface_bytes(bridge));
             rule.nested_elem().push_name(c"masq").end_nested()
+        });
+    }
+
+    /// Adds a chain that drops what `bridge` sends to the interfaces whose names start with `prefix`.
+    pub(crate) fn drop_forwarding(&mut self, bridge: &str, prefix: &str) {
+        const CHAIN: &str = "forward";
+        self.base_chain(INET4, CHAIN, (FORWARD, EARLY_PRIORITY));
+        self.rule(INET4, CHAIN, |rule| {
+            let rule =
+                meta(match_interface(rule, MetaKeys::Iifname, bridge), MetaKeys::Oifname, Registers::Reg3200);
+            verdict(equals(rule, prefix.as_bytes()), VerdictCode::Drop)
         });
     }
 

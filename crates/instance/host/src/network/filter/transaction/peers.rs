@@ -8,7 +8,7 @@ use netlink_bindings::traits::Pusher;
 
 use super::{
     DESTINATION_PORT, EARLY_PRIORITY, Expressions, FORWARD, Field, INET4, Lookup, SOURCE, Set, Transaction,
-    equals, load, lookup, meta, verdict,
+    equals, load, lookup, mask, meta, verdict,
 };
 use crate::network::overlay;
 
@@ -16,17 +16,24 @@ use crate::network::overlay;
 /// the VNI.
 const INPUT: u32 = 1;
 const UDP: u8 = 17;
-/// The VXLAN network identifier, four bytes into the VXLAN header, which follows the eight-byte UDP header.
-const VNI: Field = Field { base: PayloadBase::TransportHeader, offset: 12, length: 3 };
+/// The VXLAN network identifier, four bytes into the VXLAN header, which follows the eight-byte UDP header. A
+/// reserved byte follows it.
+const VNI: Field = Field { base: PayloadBase::TransportHeader, offset: 12, length: 4 };
 
 impl Transaction {
-    /// Replaces the table with one that drops the packets of VXLAN network `vni` unless their source address
+    /// Replaces the table with one that drops the packets of the VXLAN networks `vni` (an ID and a prefix length)
+    /// unless their source address
     /// is in `peers`, and always if they arrive on one of `local_interfaces` (a trailing `*` matches any
     /// suffix). Other VXLAN networks may share the port and are not affected.
     ///
     /// Forwarded packets are filtered too: after masquerading, those of a container would have the address of
     /// a peer.
-    pub(crate) fn restrict_vxlan(&mut self, vni: u32, peers: &BTreeSet<Ipv4Addr>, local_interfaces: &[&str]) {
+    pub(crate) fn restrict_vxlan(
+        &mut self,
+        vni: (u32, u32),
+        peers: &BTreeSet<Ipv4Addr>,
+        local_interfaces: &[&str],
+    ) {
         self.recreate_table(INET4);
         self.create_set(Set::Peers);
         self.add(Set::Peers, peers.iter().map(|peer| (peer.octets().to_vec(), None)));
@@ -48,9 +55,12 @@ impl Transaction {
     }
 }
 
-fn is_vxlan<P: Pusher>(rule: Expressions<P>, vni: u32) -> Expressions<P> {
-    let [_, vni @ ..] = vni.to_be_bytes();
+fn is_vxlan<P: Pusher>(rule: Expressions<P>, (vni, prefix): (u32, u32)) -> Expressions<P> {
+    let bits = u32::MAX << (32 - prefix);
     let rule = equals(meta(rule, MetaKeys::L4Proto, Registers::Reg3200), &[UDP]);
     let rule = equals(load(rule, &DESTINATION_PORT, Registers::Reg3200), &overlay::PORT.to_be_bytes());
-    equals(load(rule, &VNI, Registers::Reg3200), &vni)
+    equals(
+        mask(load(rule, &VNI, Registers::Reg3200), &bits.to_be_bytes(), &[0; 4]),
+        &(vni << 8).to_be_bytes(),
+    )
 }

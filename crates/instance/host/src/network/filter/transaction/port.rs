@@ -1,7 +1,8 @@
 //! Rules that redirect one TCP port of a local address to another.
 
 use super::{
-    DESTINATION, DESTINATION_PORT, Expressions, Field, INET4, SOURCE, Transaction, equals, header, load, meta,
+    DESTINATION, DESTINATION_PORT, Expressions, Field, INET4, SOURCE, Transaction, equals, header, load,
+    mask, meta,
 };
 use netlink_bindings::nftables::{MetaKeys, PayloadBase, Registers};
 use netlink_bindings::traits::Pusher;
@@ -43,6 +44,26 @@ impl Transaction {
             });
         }
     }
+
+    /// Flips `bits` of the port in local connections to the addresses that start with `prefix`. The commit fails
+    /// with `AlreadyExists` if the table exists.
+    pub(crate) fn flip_port_bits(&mut self, prefix: [u8; 2], bits: u16) {
+        let (table, [high, low]) = (self.table.clone(), bits.to_be_bytes());
+        let request = self.request().set_create().set_excl();
+        request.op_newtable_do(&header(INET4)).encode().push_name(&table);
+        let directions =
+            [("requests", -150, DESTINATION, DESTINATION_PORT), ("replies", -300, SOURCE, SOURCE_PORT)];
+        for (chain, priority, address, port) in directions {
+            let network = Field { length: 2, ..address };
+            self.base_chain(INET4, chain, (OUTPUT, priority));
+            self.rule(INET4, chain, |rule| {
+                let rule = equals(load(rule, &network, Registers::Reg3200), &prefix);
+                let rule = equals(meta(rule, MetaKeys::L4Proto, Registers::Reg3200), &[TCP]);
+                let rule = mask(load(rule, &port, Registers::Reg3200), &[0xff; 4], &[high, low, 0, 0]);
+                store_register(rule, &port)
+            });
+        }
+    }
 }
 
 /// Writes a value into a TCP header field and updates the checksum.
@@ -50,6 +71,12 @@ fn store<P: Pusher>(list: Expressions<P>, field: &Field, value: &[u8]) -> Expres
     let register = Registers::Reg3200 as u32;
     let immediate = list.nested_elem().nested_data_immediate().push_dreg(register);
     let list = immediate.nested_data().push_value(value).end_nested().end_nested().end_nested();
+    store_register(list, field)
+}
+
+/// Writes the first register into a TCP header field and updates the checksum.
+fn store_register<P: Pusher>(list: Expressions<P>, field: &Field) -> Expressions<P> {
+    let register = Registers::Reg3200 as u32;
     let payload = list.nested_elem().nested_data_payload().push_sreg(register).push_base(field.base as u32);
     let payload = payload.push_offset(field.offset).push_len(field.length);
     payload.push_csum_type(CHECKSUM).push_csum_offset(CHECKSUM_OFFSET).end_nested().end_nested()

@@ -59,7 +59,7 @@ impl Fixture {
 async fn assert_restored_after(script: &str) {
     let fixture = Fixture::new().await;
     let tables = fixture.host.ruleset().await;
-    assert_eq!(tables.len(), 4, "{tables:#?}");
+    assert_eq!(tables.len(), 5, "{tables:#?}");
     fixture.host.shell(script).await;
     fixture.wait_for_tables(&tables, script).await;
     wait_until("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
@@ -103,6 +103,7 @@ async fn restarted_agent_restores_rules_without_task_or_master() {
     fixture.host.shell("nft flush ruleset").await;
     let missing = [
         "the VXLAN sender filter of 10.190.0.0/16",
+        "the VXLAN sender filter of the VPCs",
         "the masquerade rule of bqn0abe000016",
         "the masquerade rule of restarted0",
     ];
@@ -132,5 +133,5 @@ async fn intact_rules_are_not_reported_as_missing() {
     let update = move || super::super::peers::update(config, network, peers.into_iter().collect());
     run_in_netns_of(fixture.host.netns.pid(), update).await.unwrap();
     let status = fixture.host.status().await;
-    assert_eq!((status.installed.len(), status.missing.len()), (8, 0), "{status:?}");
+    assert_eq!((status.installed.len(), status.missing.len()), (9, 0), "{status:?}");
 }

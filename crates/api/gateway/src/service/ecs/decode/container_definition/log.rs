@@ -4,7 +4,9 @@ use barque_model::container_definition::{FirelensConfiguration, FirelensType, Lo
 use super::{enum_value, secrets};
 use crate::service::ecs::shapes;
 
-pub(super) fn configuration(input: shapes::LogConfiguration) -> Result<LogConfiguration, Invalid> {
+pub(in crate::service::ecs::decode) fn configuration(
+    input: shapes::LogConfiguration,
+) -> Result<LogConfiguration, Invalid> {
     Ok(LogConfiguration {
         driver: enum_value("logDriver", input.log_driver.as_deref(), LogDriver::parse)?,
         options: input.options.unwrap_or_default(),

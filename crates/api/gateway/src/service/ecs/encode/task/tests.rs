@@ -4,7 +4,7 @@ use barque_model::id::{ClusterName, Family, InstanceId, ServiceName, TaskId};
 use barque_model::task::TaskTimes;
 use barque_model::{
     DeploymentId, DesiredStatus, HealthStatus, LaunchType, PlacementRules, Protocol, Resources, StopCode,
-    Tag, TaskStatus,
+    Tag, TargetHealth, TaskStatus,
 };
 use expect_test::expect;
 
@@ -85,6 +85,9 @@ fn view() -> TaskView {
             stopped_at: Some(at(2500)),
             ..TaskTimes::default()
         },
+        routing: None,
+        target_health: TargetHealth::Initial,
+        drain: None,
     };
     TaskView {
         task: Arc::new(task),

@@ -9,6 +9,7 @@ use barque_state::command::{AdvanceDeployment, DeploymentStep};
 use serde_json::{Value, json};
 
 use super::Recorder;
+use crate::service::ecs::tests::routing;
 
 pub(super) async fn run(api: &mut Recorder) {
     api.master.propose(Command::RaiseFeatureLevel(4)).await;
@@ -20,6 +21,7 @@ pub(super) async fn run(api: &mut Recorder) {
     blue_green_service(api).await;
     fargate(api).await;
     api.ok("ListAccountSettings", json!({"effectiveSettings": true})).await;
+    load_balanced_service(api).await;
 }
 
 async fn cluster(api: &mut Recorder) {
@@ -157,6 +159,12 @@ async fn fargate(api: &mut Recorder) {
     let task_set = json!({"cluster": "default", "service": "sets", "taskDefinition": "own", "externalId": "blue",
         "launchType": "FARGATE", "networkConfiguration": network});
     api.ok("CreateTaskSet", task_set).await;
+}
+
+async fn load_balanced_service(api: &mut Recorder) {
+    routing::prepare(&api.master).await;
+    api.ok("CreateService", routing::service(json!({"loadBalancers": [routing::blue_green()]}))).await;
+    describe_history(api, "site").await;
 }
 
 /// Takes a step of a service's primary deployment.

@@ -23,6 +23,7 @@ const NORMALIZATIONS: &[Normalization] = &[
     ("clusterName", |given, returned| given == "" && returned == "default"),
     ("taskDefinition", |given, returned| given == "" && returned.is_string()),
     ("containerInstanceArn", |given, returned| given == "" && returned.is_string()),
+    ("role", |given, _| given == ""),
     ("principalArn", |given, returned| given == "" && returned.is_string()),
     // Only resources of the type STRINGSET have a set.
     ("totalResources.stringSetValue", |given, returned| is_empty(given) && returned.is_null()),
@@ -58,6 +59,9 @@ const INDIRECT_MESSAGES: &[(&str, &str)] = &[
     ("autoScalingGroupProvider", "The Auto Scaling group must be specified"),
     ("maximumScalingStepSize", "minimumScalingStepSize must be between"),
     ("deploymentController", "TaskDefinition"),
+    ("advancedConfiguration", "The target group ARN is not valid"),
+    ("serviceConnectConfiguration", "Namespace is missing"),
+    ("taskDefinition", "did not have a container port"),
     ("name", "You can no longer disable Long Arn settings"),
 ];
 

@@ -1,0 +1,49 @@
+//! Tests that hosts and `bridge` tasks reach the `awsvpc` tasks of other hosts.
+
+use super::site::{Site, agent_token};
+use chaos_tests::{binary, image, machines};
+use serde_json::json;
+
+#[test]
+#[ignore = "boots two machines: cargo xtask machines"]
+fn hosts_and_bridge_tasks_reach_remote_tasks() {
+    if !machines::available() {
+        return;
+    }
+    let mut site = Site::new(binary::path());
+    site.add("near", "10.0.1.10");
+    site.add("far", "10.0.2.10");
+    let (near, far) = (&site["near"], &site["far"]);
+    let token = agent_token(&near.run("barque init")).to_owned();
+    near.run(&format!("barque join --zone near {token}"));
+    far.run(&format!("barque join --zone far {token}"));
+    let dir = tempfile::tempdir().unwrap();
+    near.copy_in(&image::archive(dir.path()), "/var/tmp/image.tar");
+    near.run("barque image load /var/tmp/image.tar; barque security-group create web");
+    let run = |mode: &str, zone: &str, options: &str| {
+        let container = json!({ "name": "main", "image": image::name(dir.path()), "memory": 32,
+            "command": ["serve", "80", "1"] });
+        let constraint =
+            json!({ "type": "memberOf", "expression": format!("attribute:ecs.availability-zone == {zone}") });
+        let definition = json!({ "family": mode, "networkMode": mode, "containerDefinitions": [container],
+            "placementConstraints": [constraint] });
+        near.run(&format!("echo '{definition}' > task.json; barque taskdef register task.json"));
+        near.run(&format!(
+            "barque service create {mode} --taskdef {mode} --healthy-after 0 --wait {options}"
+        ));
+        site.json("near", &format!("task ls --service {mode}"))["tasks"][0]["task"].take()
+    };
+    let (server, client) = (run("awsvpc", "far", "--security-group web"), run("bridge", "near", ""));
+    let address = server["interface"]["address"].as_str().unwrap();
+    let from_host = format!("curl -sSf --max-time 2 http://{address}/ | grep hello");
+    let from_task = format!("barque exec {} -- {} reach {address} 80", client["id"], image::PROGRAM);
+
+    near.run("barque security-group allow web tcp:80 --from 10.178.0.0/16");
+    near.wait_until(&from_host);
+    far.wait_until(&from_host);
+    near.wait_until(&format!("{from_task} | grep reached"));
+
+    near.run("barque security-group revoke web tcp:80 --from 10.178.0.0/16");
+    near.wait_until(&format!("{from_task} | grep silence"));
+    near.try_run(&from_host).unwrap_err();
+}

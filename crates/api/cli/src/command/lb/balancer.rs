@@ -1,0 +1,144 @@
+//! A load balancer of either API, with its listeners, nodes and URLs.
+
+use super::{classic, elb, items};
+use crate::error::Error;
+use crate::invoke::{Invoker, text, timestamp_ms};
+use barque_proto::control::v1::ListResourcesRequest;
+use barque_proto::control::v1::resources_client::ResourcesClient;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use tonic::transport::Channel;
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Balancer {
+    pub(super) name: String,
+    /// Empty for a Classic load balancer, as are the state and its reason.
+    pub(super) arn: String,
+    #[serde(rename = "type")]
+    pub(super) kind: String,
+    pub(super) scheme: String,
+    pub(super) state: String,
+    pub(super) reason: String,
+    pub(super) dns_name: String,
+    pub(super) created_at_ms: u64,
+    /// The listeners of a Classic load balancer.
+    #[serde(skip)]
+    classic_listeners: Vec<Value>,
+}
+
+/// The stored form of a node.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Node {
+    pub(super) instance: String,
+    pub(super) zone: String,
+    pub(super) ingress_address: String,
+    pub(super) is_ready: bool,
+    pub(super) errors: Vec<String>,
+    substituted_ports: BTreeMap<u64, u64>,
+}
+
+impl Balancer {
+    pub(super) fn from_v2(described: &Value) -> Self {
+        Self {
+            name: text(&described["LoadBalancerName"]),
+            arn: text(&described["LoadBalancerArn"]),
+            kind: text(&described["Type"]),
+            scheme: text(&described["Scheme"]),
+            state: text(&described["State"]["Code"]),
+            reason: text(&described["State"]["Reason"]),
+            dns_name: text(&described["DNSName"]),
+            created_at_ms: timestamp_ms(&described["CreatedTime"]),
+            classic_listeners: Vec::new(),
+        }
+    }
+
+    fn from_classic(described: &Value) -> Self {
+        let listeners = items(&described["ListenerDescriptions"]).map(|entry| &entry["Listener"]);
+        let listeners =
+            listeners.map(|it| json!({"Protocol": it["Protocol"], "Port": it["LoadBalancerPort"]}));
+        Self { kind: "classic".into(), classic_listeners: listeners.collect(), ..Self::from_v2(described) }
+    }
+
+    pub(super) async fn list(invoker: &Invoker) -> Result<Vec<Self>, Error> {
+        let v2 = pages(invoker, &elb("DescribeLoadBalancers"), json!({}), "LoadBalancers").await?;
+        let old =
+            pages(invoker, &classic("DescribeLoadBalancers"), json!({}), "LoadBalancerDescriptions").await?;
+        Ok(v2.iter().map(Self::from_v2).chain(old.iter().map(Self::from_classic)).collect())
+    }
+
+    pub(super) async fn find(invoker: &Invoker, name: &str) -> Result<Self, Error> {
+        let missing = || Error::Input(format!("the load balancer {name} does not exist: see `barque lb ls`"));
+        Self::list(invoker).await?.into_iter().find(|balancer| balancer.name == name).ok_or_else(missing)
+    }
+
+    pub(super) const fn is_classic(&self) -> bool {
+        self.arn.is_empty()
+    }
+
+    pub(super) async fn delete(&self, invoker: &Invoker) -> Result<(), Error> {
+        let (action, input) = if self.is_classic() {
+            (classic("DeleteLoadBalancer"), json!({"LoadBalancerName": self.name}))
+        } else {
+            (elb("DeleteLoadBalancer"), json!({"LoadBalancerArn": self.arn}))
+        };
+        invoker.call(&action, input).await.map(drop)
+    }
+
+    /// Returns the nodes, or none if the caller may not inspect resources.
+    pub(super) async fn nodes(&self, channel: Channel) -> Result<Vec<Node>, Error> {
+        let id = self.arn.split_once(":loadbalancer/").map_or(self.name.as_str(), |(_, id)| id);
+        let request = ListResourcesRequest {
+            kind: "elb:node".into(),
+            id_prefix: format!("{id}:"),
+            ..Default::default()
+        };
+        let rows = match ResourcesClient::new(channel).list_resources(request).await {
+            Err(status) if status.code() == tonic::Code::PermissionDenied => Vec::new(),
+            listed => listed?.into_inner().resources,
+        };
+        Ok(rows.iter().filter_map(|row| serde_json::from_str(&row.json).ok()).collect())
+    }
+
+    /// Returns the URL of each listener, with the port that the nodes have bound.
+    pub(super) async fn urls(&self, invoker: &Invoker, nodes: &[Node]) -> Result<Vec<String>, Error> {
+        let listeners = if self.is_classic() {
+            self.classic_listeners.clone()
+        } else {
+            pages(invoker, &elb("DescribeListeners"), json!({"LoadBalancerArn": self.arn}), "Listeners")
+                .await?
+        };
+        let urls = listeners.iter().map(|listener| {
+            let (scheme, port) =
+                (text(&listener["Protocol"]).to_lowercase(), listener["Port"].as_u64().unwrap_or(0));
+            let port =
+                nodes.iter().find_map(|node| node.substituted_ports.get(&port)).map_or(port, |port| *port);
+            match (scheme.as_str(), port) {
+                ("http", 80) | ("https", 443) => format!("{scheme}://{}/", self.dns_name),
+                ("http" | "https", _) => format!("{scheme}://{}:{port}/", self.dns_name),
+                _ => format!("{scheme}://{}:{port}", self.dns_name),
+            }
+        });
+        Ok(urls.collect())
+    }
+}
+
+/// Returns the items of all pages. Elastic Load Balancing names its token differently in requests and responses.
+pub(super) async fn pages(
+    invoker: &Invoker,
+    action: &str,
+    mut input: Value,
+    member: &str,
+) -> Result<Vec<Value>, Error> {
+    let mut all = Vec::new();
+    loop {
+        let page = invoker.call(action, input.clone()).await?;
+        all.extend(items(&page[member]).cloned());
+        match page.get("NextMarker") {
+            Some(next) => input["Marker"] = next.clone(),
+            None => return Ok(all),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The bodies of requests and responses. Neither is buffered beyond one frame.
+
+use crate::error::Failure;
+use crate::exchange::Exchange;
+use crate::server::Connection;
+use crate::upstream::{http1, http2};
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Response, StatusCode};
+use http_body::{Body, Frame, SizeHint};
+use hyper::body::Incoming;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::task::{Context, Poll, ready};
+
+pub(crate) type NextFrame = Poll<Option<Result<Frame<Bytes>, Failure>>>;
+
+/// The state of a request body, which hyper reads in another task for HTTP/2 targets.
+pub(crate) struct UploadProgress {
+    pub(crate) bytes: AtomicU64,
+    /// Whether the client, and not the target, delays the body.
+    pub(crate) is_waiting_for_client: AtomicBool,
+    connection: Arc<Connection>,
+}
+
+/// The body of a request. The default is empty.
+#[derive(Default)]
+pub(crate) struct RequestBody(Option<(Incoming, Arc<UploadProgress>)>);
+
+impl RequestBody {
+    pub(crate) fn new(body: Incoming, connection: &Arc<Connection>) -> Self {
+        Self((!body.is_end_stream()).then(|| {
+            let (bytes, is_waiting_for_client) = Default::default();
+            (body, Arc::new(UploadProgress { bytes, is_waiting_for_client, connection: connection.clone() }))
+        }))
+    }
+
+    pub(crate) fn progress(&self) -> Option<Arc<UploadProgress>> {
+        self.0.as_ref().map(|(_, progress)| progress.clone())
+    }
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = Failure;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> NextFrame {
+        let Some((body, progress)) = &mut self.0 else { return Poll::Ready(None) };
+        let frame = Pin::new(body).poll_frame(context);
+        progress.is_waiting_for_client.store(frame.is_pending(), Relaxed);
+        if let Poll::Ready(Some(Ok(frame))) = &frame {
+            progress.bytes.fetch_add(data_length(frame), Relaxed);
+            progress.connection.activity.touch();
+        }
+        frame.map_err(|_| Failure::MalformedBody)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.as_ref().is_none_or(|(body, _)| body.is_end_stream())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.0.as_ref().map_or_else(|| SizeHint::with_exact(0), |(body, _)| body.size_hint())
+    }
+}
+
+/// Where the body of a response comes from.
+pub(crate) enum Source {
+    Fixed(Bytes),
+    Http1(http1::Transfer),
+    Http2(http2::Transfer),
+}
+
+impl Source {
+    /// Returns a response of the load balancer itself.
+    pub(crate) fn status_page(status: StatusCode) -> Response<Self> {
+        let reason = match status.as_u16() {
+            463 => "Too Many Forwarded Addresses",
+            464 => "Incompatible Protocol Version",
+            _ => status.canonical_reason().unwrap_or_default(),
+        };
+        let title = format!("{} {reason}", status.as_str());
+        let page = format!("<html><head><title>{title}</title></head><body><h1>{title}</h1></body></html>\n");
+        let mut response = Response::new(Self::Fixed(page.into()));
+        *response.status_mut() = status;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/html"));
+        response
+    }
+}
+
+/// The body of a response. The request is in flight until hyper drops it.
+pub(crate) struct ResponseBody {
+    pub(crate) source: Source,
+    /// `None` if the request had no listener, or continues as a WebSocket.
+    pub(crate) exchange: Option<Exchange>,
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = Failure;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> NextFrame {
+        let Self { source, exchange } = &mut *self;
+        let frame = match source {
+            Source::Fixed(bytes) => {
+                Poll::Ready((!bytes.is_empty()).then(|| Ok(Frame::data(std::mem::take(bytes)))))
+            }
+            Source::Http1(transfer) => transfer.poll_frame(context),
+            Source::Http2(transfer) => {
+                Pin::new(&mut transfer.body).poll_frame(context).map_err(Failure::Http2)
+            }
+        };
+        let Some(exchange) = exchange else { return frame };
+        match &frame {
+            Poll::Ready(Some(Ok(frame))) => exchange.record_sent(data_length(frame)),
+            Poll::Ready(None | Some(Err(_))) => {}
+            Poll::Pending => return Poll::Ready(Some(Err(ready!(exchange.poll_expired(context))))),
+        }
+        frame
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match &self.source {
+            Source::Fixed(bytes) => bytes.is_empty(),
+            Source::Http1(transfer) => transfer.remaining_bytes() == Some(0),
+            Source::Http2(transfer) => transfer.body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match &self.source {
+            Source::Fixed(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Source::Http1(transfer) => {
+                transfer.remaining_bytes().map_or_else(SizeHint::new, SizeHint::with_exact)
+            }
+            Source::Http2(transfer) => transfer.body.size_hint(),
+        }
+    }
+}
+
+fn data_length(frame: &Frame<Bytes>) -> u64 {
+    frame.data_ref().map_or(0, |data| data.len() as u64)
+}

@@ -1,0 +1,132 @@
+//! Opens sockets inside network namespaces.
+
+use barque_proxy_http::{Connector, Stream};
+use parking_lot::RwLock;
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use std::fs::File;
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::net::{TcpSocket, TcpStream, UdpSocket};
+
+/// A network namespace. The default is that of this process.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Namespace(Option<Arc<Foreign>>);
+
+#[derive(Debug)]
+struct Foreign {
+    inode: u64,
+    file: File,
+    /// The namespace of this process.
+    home: File,
+    /// Whether the ports of Service Connect aliases are known to be redirected.
+    redirects_aliases: AtomicBool,
+}
+
+impl Namespace {
+    pub(crate) fn open(path: &str) -> io::Result<Self> {
+        let (file, home) = (File::open(path)?, File::open("/proc/thread-self/ns/net")?);
+        let inode = file.metadata()?.ino();
+        if inode == home.metadata()?.ino() {
+            return Ok(Self(None));
+        }
+        let namespace =
+            Self(Some(Arc::new(Foreign { inode, file, home, redirects_aliases: AtomicBool::new(false) })));
+        // Fails without the privilege, or if the file is not a namespace.
+        namespace.socket(([0, 0, 0, 0], 0).into(), SocketType::DGRAM)?;
+        Ok(namespace)
+    }
+
+    /// Returns the inode number, or 0 for the namespace of this process.
+    pub(crate) fn id(&self) -> u64 {
+        self.0.as_ref().map_or(0, |foreign| foreign.inode)
+    }
+
+    /// Returns the port on which to listen for connections to `port` of a Service Connect alias. Inside a task it
+    /// is another one, so that the task can use `port` itself.
+    pub(crate) fn alias_port(&self, port: u16) -> u16 {
+        if self.0.is_some() { barque_host::network::alias_listen_port(port) } else { port }
+    }
+
+    /// Redirects connections to aliases to their [`Self::alias_port`].
+    pub(crate) fn redirect_aliases(&self) -> io::Result<()> {
+        if let Some(foreign) = self.0.as_ref().filter(|it| !it.redirects_aliases.load(Ordering::Relaxed)) {
+            barque_host::network::redirect_aliases(&foreign.file)?;
+            foreign.redirects_aliases.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Creates a non-blocking socket of the family of `address`. A socket stays in the namespace in which it
+    /// was created, so the thread is there for only one system call.
+    pub(crate) fn socket(&self, address: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
+        let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+        let create = || rustix::net::socket_with(family, kind, flags, None);
+        let Some(foreign) = &self.0 else { return Ok(create()?) };
+        move_into_link_name_space(foreign.file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        let socket = create();
+        if let Err(error) = move_into_link_name_space(foreign.home.as_fd(), Some(LinkNameSpaceType::Network))
+        {
+            // The thread would open the sockets of other nodes in this namespace.
+            tracing::error!(%error, "failed to leave a network namespace");
+            std::process::abort();
+        }
+        Ok(socket?)
+    }
+}
+
+/// Opens a node's connections to its targets.
+#[derive(Debug, Default)]
+pub(crate) struct Dialer {
+    /// `None` while the node waits for its namespace.
+    namespace: Arc<RwLock<Option<Namespace>>>,
+    /// Whether the targets are host ports, which are reached from the machine's own namespace.
+    uses_host_network: AtomicBool,
+}
+
+impl Dialer {
+    /// Returns a dialer for one target group. It follows the namespace of this one.
+    pub(crate) fn for_group(&self) -> Self {
+        Self { namespace: Arc::clone(&self.namespace), uses_host_network: AtomicBool::new(false) }
+    }
+
+    pub(crate) fn use_host_network(&self, is_used: bool) {
+        self.uses_host_network.store(is_used, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_namespace(&self, namespace: Option<Namespace>) {
+        *self.namespace.write() = namespace;
+    }
+
+    fn socket(&self, address: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
+        if self.uses_host_network.load(Ordering::Relaxed) {
+            return Namespace::default().socket(address, kind);
+        }
+        self.namespace.read().as_ref().ok_or(io::ErrorKind::NetworkDown)?.socket(address, kind)
+    }
+
+    pub(crate) async fn tcp(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        let socket = TcpSocket::from_std_stream(self.socket(address, SocketType::STREAM)?.into());
+        let stream = socket.connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    }
+
+    pub(crate) fn udp(&self, address: SocketAddr) -> io::Result<UdpSocket> {
+        let socket = std::net::UdpSocket::from(self.socket(address, SocketType::DGRAM)?);
+        socket.connect(address)?;
+        UdpSocket::from_std(socket)
+    }
+}
+
+#[async_trait::async_trait]
+impl Connector for Dialer {
+    async fn connect(&self, address: SocketAddr) -> io::Result<Box<dyn Stream>> {
+        Ok(Box::new(self.tcp(address).await?))
+    }
+}

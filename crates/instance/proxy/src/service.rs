@@ -1,0 +1,175 @@
+//! A listener, compiled for serving.
+
+use crate::catalog::Catalog;
+use crate::certificate::{self, Certificate};
+use crate::error::NodeError;
+use crate::group::Upstream;
+use barque_proxy_api::{self as api, Field, NodeKind, Protocol, StickinessKind, rule};
+use barque_proxy_http::{Counters, Listener, NodeResources};
+use ipnet::IpNet;
+use rustls::ServerConfig;
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+const TCP_IDLE_TIMEOUT: Duration = Duration::from_secs(350);
+const UDP_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// What the listeners of a node share.
+pub(crate) struct Environment<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) node: &'a api::Node,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) upstreams: &'a BTreeMap<String, Arc<Upstream>>,
+    pub(crate) resources: NodeResources,
+    pub(crate) connections: &'a Arc<Semaphore>,
+}
+
+/// A listener of a node.
+pub(crate) struct Service {
+    pub(crate) node: String,
+    pub(crate) kind: NodeKind,
+    pub(crate) listener: String,
+    pub(crate) protocol: Protocol,
+    pub(crate) port: u16,
+    /// The address inside the node's namespaces, or `None` for all.
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) ingress_address: Option<IpAddr>,
+    pub(crate) allowed_sources: Vec<IpNet>,
+    /// The load balancer's own names.
+    pub(crate) host_names: Vec<String>,
+    /// The names in the certificates and rules, which can start with `*.`.
+    pub(crate) served_names: Vec<String>,
+    pub(crate) tls: Option<Arc<ServerConfig>>,
+    pub(crate) handler: Handler,
+    pub(crate) counters: Arc<Counters>,
+    /// The connections that the node may still accept.
+    pub(crate) connections: Arc<Semaphore>,
+}
+
+pub(crate) enum Handler {
+    Http(Arc<Listener>),
+    Forward(Forward),
+}
+
+impl Service {
+    pub(crate) fn compile(
+        listener: &api::Listener,
+        environment: &Environment<'_>,
+    ) -> Result<Self, NodeError> {
+        let (node, protocol) = (environment.node, listener.protocol());
+        let handler = match protocol {
+            Protocol::Http | Protocol::Https => {
+                Handler::Http(Listener::compile(node, listener, &environment.resources)?)
+            }
+            Protocol::Tcp | Protocol::Tls | Protocol::Udp => {
+                Handler::Forward(Forward::compile(listener, environment)?)
+            }
+            Protocol::Unspecified => return Err(NodeError::invalid("listener protocol", listener.protocol)),
+        };
+        let ids = listener.tls.iter().flat_map(|tls| &tls.certificates);
+        let certificates: Vec<Arc<Certificate>> =
+            ids.map(|id| environment.catalog.certificate(id)).collect::<Result<_, _>>()?;
+        let conditions = listener.rules.iter().flat_map(|rule| &rule.conditions);
+        let hosts = conditions.filter(|condition| condition.field() == Field::HostHeader);
+        let served_names = hosts.flat_map(|condition| &condition.values);
+        let served_names = served_names.chain(certificates.iter().flat_map(|certificate| &certificate.names));
+        let source = |range: &String| range.parse().map_err(|_| NodeError::invalid("source range", range));
+        let port = u16::try_from(listener.port).ok().filter(|port| *port > 0);
+        let address = optional_address(&listener.address)?;
+        // In a task that uses the host's network, the listener would otherwise be open to other machines.
+        if node.kind() == NodeKind::ServiceConnect && !address.is_some_and(|address| address.is_loopback()) {
+            return Err(NodeError::invalid("Service Connect address", &listener.address));
+        }
+        Ok(Self {
+            node: environment.id.to_owned(),
+            kind: node.kind(),
+            listener: listener.id.clone(),
+            protocol,
+            port: port.ok_or_else(|| NodeError::invalid("listener port", listener.port))?,
+            address,
+            ingress_address: optional_address(&node.ingress_address)?,
+            allowed_sources: listener.allowed_sources.iter().map(source).collect::<Result<_, _>>()?,
+            host_names: node.host_names.clone(),
+            served_names: served_names.map(|name| name.to_ascii_lowercase()).collect(),
+            tls: tls_config(node, listener, certificates)?,
+            handler,
+            counters: Arc::clone(&environment.resources.counters),
+            connections: Arc::clone(environment.connections),
+        })
+    }
+}
+
+fn optional_address(text: &str) -> Result<Option<IpAddr>, NodeError> {
+    let parse = || text.parse().map_err(|_| NodeError::invalid("IP address", text));
+    (!text.is_empty()).then(parse).transpose()
+}
+
+fn tls_config(
+    node: &api::Node,
+    listener: &api::Listener,
+    certificates: Vec<Arc<Certificate>>,
+) -> Result<Option<Arc<ServerConfig>>, NodeError> {
+    let tls = listener.tls.clone().unwrap_or_default();
+    let alpn_protocols = match listener.protocol() {
+        Protocol::Https if node.http.as_ref().is_some_and(|http| http.is_http2_disabled) => {
+            vec!["http/1.1".into(), "http/1.0".into()]
+        }
+        Protocol::Https => vec!["h2".into(), "http/1.1".into(), "http/1.0".into()],
+        Protocol::Tls => tls.alpn_protocols.into_iter().map(String::into_bytes).collect(),
+        Protocol::Http | Protocol::Tcp | Protocol::Udp | Protocol::Unspecified => return Ok(None),
+    };
+    certificate::server_config(certificates, tls.requires_tls13, alpn_protocols).map(Some)
+}
+
+/// The action of a TCP, TLS or UDP listener.
+pub(crate) struct Forward {
+    /// The groups that have a weight.
+    groups: Vec<(Arc<Upstream>, u64)>,
+    is_sticky: bool,
+    pub(crate) idle_timeout: Duration,
+}
+
+impl Forward {
+    fn compile(listener: &api::Listener, environment: &Environment<'_>) -> Result<Self, NodeError> {
+        let [api::Rule { action: Some(rule::Action::Forward(forward)), .. }] = listener.rules.as_slice()
+        else {
+            return Err(NodeError::invalid("action of listener", &listener.id));
+        };
+        let weighted = forward.groups.iter().filter(|group| group.weight > 0);
+        let groups = weighted.filter_map(|group| {
+            Some((Arc::clone(environment.upstreams.get(&group.target_group)?), group.weight.into()))
+        });
+        let idle_timeout = match listener.idle_timeout_ms {
+            0 if listener.protocol() == Protocol::Udp => UDP_IDLE_TIMEOUT,
+            0 => TCP_IDLE_TIMEOUT,
+            millis => Duration::from_millis(millis),
+        };
+        Ok(Self { groups: groups.collect(), is_sticky: forward.stickiness_duration_s > 0, idle_timeout })
+    }
+
+    /// Returns the group of a new flow, and the hash that selects its target. The hash has no random seed,
+    /// so another proxy process selects the same target.
+    pub(crate) fn select(&self, peer: SocketAddr) -> Option<(&Arc<Upstream>, u64)> {
+        let hash = |purpose: u8, is_sticky: bool| {
+            let mut hasher = DefaultHasher::new();
+            (purpose, peer.ip(), if is_sticky { 0 } else { peer.port() }).hash(&mut hasher);
+            hasher.finish()
+        };
+        let mut point = hash(0, self.is_sticky).checked_rem(self.groups.iter().map(|group| group.1).sum())?;
+        let (upstream, _) = self.groups.iter().find(|(_, weight)| {
+            let is_selected = point < *weight;
+            point = point.saturating_sub(*weight);
+            is_selected
+        })?;
+        let stickiness = upstream.setting(|settings| settings.stickiness.as_ref().map(api::Stickiness::kind));
+        Some((upstream, hash(1, stickiness == Some(StickinessKind::SourceIp))))
+    }
+
+    pub(crate) fn includes(&self, upstream: &Arc<Upstream>) -> bool {
+        self.groups.iter().any(|(group, _)| Arc::ptr_eq(group, upstream))
+    }
+}

@@ -1,0 +1,105 @@
+//! Derives the DNS zones from the rows and the tasks.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use barque_model::InterfaceId;
+use barque_proxy_api::dns::{Endpoint, PUBLIC_ZONE, RecordSet, Zone};
+use barque_routing::cloud_map::{Namespace, Registrations, Service};
+use barque_routing::elb::{LoadBalancer, Node};
+use barque_routing::service_connect::Directory;
+use barque_service_kit::{Resource, StoreError, View};
+use barque_state::State;
+
+/// The TTL of a load balancer's name, which bounds how long clients use a node that has failed.
+const LOAD_BALANCER_TTL_S: u32 = 5;
+/// The TTL of a Service Connect alias.
+const ALIAS_TTL_S: u32 = 5;
+
+type Zones = BTreeMap<String, Zone>;
+
+/// Returns the zones that have records, by ID.
+pub(super) fn zones(view: &View<'_>, state: &State) -> Result<Zones, StoreError> {
+    let mut zones = Zones::new();
+    add_namespaces(&mut zones, view, state)?;
+    for balancer in view.list::<LoadBalancer>("", None) {
+        add_load_balancer(&mut zones, view, state, &balancer?.value)?;
+    }
+    for (arn, endpoints) in Directory::new(view, state)?.namespaces() {
+        for (name, address) in endpoints.addresses() {
+            let records = records(&mut zones, arn, name);
+            records.address_ttl_s = Some(ALIAS_TTL_S);
+            records.endpoints.insert(String::new(), endpoint(*address, true));
+        }
+    }
+    Ok(zones)
+}
+
+fn records<'a>(zones: &'a mut Zones, zone: &str, name: &str) -> &'a mut RecordSet {
+    zones.entry(zone.to_owned()).or_default().names.entry(name.to_owned()).or_default()
+}
+
+const fn endpoint(address: Ipv4Addr, is_healthy: bool) -> Endpoint {
+    Endpoint { address: address.to_bits(), port: 0, is_healthy }
+}
+
+fn add_namespaces(zones: &mut Zones, view: &View<'_>, state: &State) -> Result<(), StoreError> {
+    let registrations = Registrations::new(state, view.scope());
+    for namespace in view.list::<Namespace>("", None) {
+        let namespace = namespace?.value;
+        if !namespace.has_dns() {
+            continue;
+        }
+        records(zones, &namespace.vpc, &namespace.domain()).soa_ttl_s = Some(namespace.soa_ttl_s);
+        for service in view.referrers::<Service>(&Namespace::key(&namespace.id), None) {
+            let service = service?.value;
+            if service.records.is_empty() {
+                continue;
+            }
+            let records = records(zones, &namespace.vpc, &service.dns_name(&namespace));
+            (records.address_ttl_s, records.srv_ttl_s) = (service.address_ttl_s(), service.srv_ttl_s());
+            records.is_weighted = service.is_weighted;
+            for (id, member) in registrations.members(view, &service)? {
+                // The address of a task in another VPC would denote a different task in this one.
+                let interface = member.task().and_then(|task| task.interface.as_ref());
+                if interface.is_none_or(|interface| interface.vpc.to_string() == namespace.vpc) {
+                    let address = member.address.unwrap_or(Ipv4Addr::UNSPECIFIED);
+                    let port = member.port.unwrap_or_default().into();
+                    let endpoint = Endpoint { port, ..endpoint(address, member.is_healthy != Some(false)) };
+                    records.endpoints.insert(id.to_ascii_lowercase(), endpoint);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Publishes the nodes' interfaces in the balancer's VPC, and their ingress addresses everywhere else. As on AWS,
+/// the name of an internal balancer resolves to its private addresses everywhere.
+fn add_load_balancer(
+    zones: &mut Zones,
+    view: &View<'_>,
+    state: &State,
+    balancer: &LoadBalancer,
+) -> Result<(), StoreError> {
+    let name = &balancer.dns_name;
+    if let Some((_, domain)) = name.split_once('.') {
+        records(zones, PUBLIC_ZONE, domain).soa_ttl_s = Some(LOAD_BALANCER_TTL_S);
+    }
+    records(zones, PUBLIC_ZONE, name).address_ttl_s = Some(LOAD_BALANCER_TTL_S);
+    for node in view.referrers::<Node>(&LoadBalancer::key(&balancer.id()), None) {
+        let node = node?.value;
+        let interface =
+            node.interface.parse::<InterfaceId>().ok().and_then(|id| state.network().interface(id));
+        let private = interface.map(|interface| interface.address);
+        let public = private.filter(|_| balancer.is_internal).or_else(|| node.ingress_address.parse().ok());
+        let is_healthy = node.is_ready && node.errors.is_empty();
+        for (zone, address) in [(balancer.vpc.as_str(), private), (PUBLIC_ZONE, public)] {
+            let Some(address) = address else { continue };
+            let records = records(zones, zone, name);
+            records.address_ttl_s = Some(LOAD_BALANCER_TTL_S);
+            records.endpoints.insert(node.instance.clone(), endpoint(address, is_healthy));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! The certificates and security policies of listeners.
+//!
+//! The proxy offers only TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers. That is at least as strict as each of
+//! the listed policies. FIPS and post-quantum policies promise more, so they are not listed.
+
+use barque_aws_protocol::protocol::shorten;
+use barque_routing::elb::{Arn, Certificate};
+use barque_service_kit::{Error, View};
+
+use crate::code;
+
+/// The policy of a listener that names none.
+pub(crate) const DEFAULT_POLICY: &str = "ELBSecurityPolicy-2016-08";
+
+/// The accepted security policies, sorted.
+pub(crate) const POLICIES: &[&str] = &[
+    "ELBSecurityPolicy-2015-05",
+    DEFAULT_POLICY,
+    "ELBSecurityPolicy-FS-1-1-2019-08",
+    "ELBSecurityPolicy-FS-1-2-2019-08",
+    "ELBSecurityPolicy-FS-1-2-Res-2019-08",
+    "ELBSecurityPolicy-FS-1-2-Res-2020-10",
+    "ELBSecurityPolicy-FS-2018-06",
+    "ELBSecurityPolicy-TLS-1-0-2015-04",
+    "ELBSecurityPolicy-TLS-1-1-2017-01",
+    "ELBSecurityPolicy-TLS-1-2-2017-01",
+    "ELBSecurityPolicy-TLS-1-2-Ext-2018-06",
+    "ELBSecurityPolicy-TLS13-1-0-2021-06",
+    "ELBSecurityPolicy-TLS13-1-1-2021-06",
+    "ELBSecurityPolicy-TLS13-1-2-2021-06",
+    "ELBSecurityPolicy-TLS13-1-2-Ext1-2021-06",
+    "ELBSecurityPolicy-TLS13-1-2-Ext2-2021-06",
+    "ELBSecurityPolicy-TLS13-1-2-Res-2021-06",
+    "ELBSecurityPolicy-TLS13-1-3-2021-06",
+];
+
+/// The proxy's cipher suites for TLS 1.3.
+pub(crate) const TLS13_CIPHERS: &[&str] =
+    &["TLS_AES_256_GCM_SHA384", "TLS_AES_128_GCM_SHA256", "TLS_CHACHA20_POLY1305_SHA256"];
+
+/// The proxy's cipher suites for TLS 1.2.
+pub(crate) const TLS12_CIPHERS: &[&str] = &[
+    "ECDHE-ECDSA-AES256-GCM-SHA384",
+    "ECDHE-ECDSA-AES128-GCM-SHA256",
+    "ECDHE-ECDSA-CHACHA20-POLY1305",
+    "ECDHE-RSA-AES256-GCM-SHA384",
+    "ECDHE-RSA-AES128-GCM-SHA256",
+    "ECDHE-RSA-CHACHA20-POLY1305",
+];
+
+/// Checks the name of a security policy.
+pub(crate) fn check_policy(name: &str) -> Result<(), Error> {
+    POLICIES.contains(&name).then_some(()).ok_or_else(|| {
+        let message = format!(
+            "SSL policy '{}' not found. DescribeSSLPolicies lists the policies that this server supports.",
+            shorten(name)
+        );
+        Error::new(code::SSL_POLICY_NOT_FOUND, message)
+    })
+}
+
+/// Returns the ID of the imported certificate with this ARN.
+pub(crate) fn certificate_id(view: &View<'_>, arn: &str) -> Result<String, Error> {
+    let certificate =
+        Certificate::id_in(view.scope(), arn).map(|id| view.get::<Certificate>(id)).transpose()?;
+    certificate.flatten().map(|certificate| certificate.value.uuid).ok_or_else(|| {
+        let message = format!("Certificate '{arn:.256}' not found. Import it with ACM's ImportCertificate.");
+        Error::new(code::CERTIFICATE_NOT_FOUND, message)
+    })
+}

@@ -1,0 +1,188 @@
+//! The instances of a service: those registered through the API, and the tasks of ECS services.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use barque_model::routing::ServiceRegistry;
+use barque_model::{HealthStatus, Scope, Task, attribute};
+use barque_service_kit::{StoreError, View};
+use barque_state::State;
+use barque_state::health::has_health_check;
+
+use super::{Instance, Service};
+
+/// The attribute that holds an instance's address.
+pub const IPV4_ATTRIBUTE: &str = "AWS_INSTANCE_IPV4";
+/// The attribute that holds an instance's port.
+pub const PORT_ATTRIBUTE: &str = "AWS_INSTANCE_PORT";
+
+/// The time beyond the TTL in which agents learn of a deregistration, and resolvers round the TTL up.
+const DRAIN_MARGIN_MS: u64 = 2_000;
+
+/// An instance of a service.
+#[derive(Debug, Clone)]
+pub struct Member {
+    /// The instance ID. That of an ECS task is the task ID.
+    pub id: String,
+    /// The address. It is `None` for a task on a host that has not reported one.
+    pub address: Option<Ipv4Addr>,
+    /// The port, if there is one.
+    pub port: Option<u16>,
+    /// The health, or `None` if nothing checks it.
+    pub is_healthy: Option<bool>,
+    origin: Origin,
+}
+
+#[derive(Debug, Clone)]
+enum Origin {
+    Row(Instance),
+    Task { task: Arc<Task>, zone: Option<String> },
+}
+
+impl Member {
+    /// Returns the task, for an instance that ECS registered.
+    #[must_use]
+    pub const fn task(&self) -> Option<&Arc<Task>> {
+        match &self.origin {
+            Origin::Task { task, .. } => Some(task),
+            Origin::Row(_) => None,
+        }
+    }
+
+    /// Returns the row, for an instance that was registered through the API.
+    #[must_use]
+    pub const fn row(&self) -> Option<&Instance> {
+        match &self.origin {
+            Origin::Row(row) => Some(row),
+            Origin::Task { .. } => None,
+        }
+    }
+
+    /// Returns the attributes. Those of a task are the ones that ECS sets.
+    #[must_use]
+    pub fn attributes(&self, scope: &Scope) -> BTreeMap<String, String> {
+        let (task, zone) = match &self.origin {
+            Origin::Row(row) => return row.attributes.clone(),
+            Origin::Task { task, zone } => (task, zone),
+        };
+        let attributes = [
+            (IPV4_ATTRIBUTE, Some(self.address.unwrap_or(Ipv4Addr::LOCALHOST).to_string())),
+            (PORT_ATTRIBUTE, self.port.map(|port| port.to_string())),
+            ("AVAILABILITY_ZONE", zone.clone()),
+            ("REGION", Some(scope.region.clone())),
+            ("ECS_CLUSTER_NAME", Some(task.cluster.to_string())),
+            ("ECS_SERVICE_NAME", task.service.as_ref().map(|(service, _)| service.to_string())),
+            ("ECS_TASK_DEFINITION_FAMILY", Some(task.definition.family.to_string())),
+        ];
+        attributes.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    }
+
+    fn of_task(state: &State, task: &Arc<Task>, registry: &ServiceRegistry) -> Self {
+        let zone = state.instance_of(task).and_then(|host| host.attribute(attribute::AVAILABILITY_ZONE));
+        let container_port =
+            registry.container_port.map(|port| task.reachable_port(&registry.container_name, port));
+        Self {
+            id: task.id.to_string(),
+            address: address_of(state, task),
+            port: registry.port.or(container_port),
+            is_healthy: Some(is_healthy(state, task)),
+            origin: Origin::Task { task: Arc::clone(task), zone: zone.map(str::to_owned) },
+        }
+    }
+
+    fn of_row(service: &Service, row: Instance) -> Self {
+        Self {
+            id: row.instance.clone(),
+            address: row.attributes.get(IPV4_ATTRIBUTE).and_then(|address| address.parse().ok()),
+            port: row.attributes.get(PORT_ATTRIBUTE).and_then(|port| port.parse().ok()),
+            is_healthy: service.has_custom_health.then_some(!row.is_unhealthy),
+            origin: Origin::Row(row),
+        }
+    }
+}
+
+/// The registered tasks of all services. A task is registered while it runs and its stop has not been requested.
+#[derive(Debug, Default)]
+pub struct Registrations(BTreeMap<String, Vec<Member>>);
+
+impl Registrations {
+    /// Collects the registered tasks.
+    #[must_use]
+    pub fn new(state: &State, scope: &Scope) -> Self {
+        let (prefix, mut by_service) = (Service::arn_of(scope, ""), BTreeMap::<String, Vec<Member>>::new());
+        for task in state.routed_tasks().filter(|task| task.is_registered()) {
+            for registry in task.registries() {
+                let Some(service) = registry.registry_arn.strip_prefix(&prefix) else { continue };
+                by_service
+                    .entry(service.to_owned())
+                    .or_default()
+                    .push(Member::of_task(state, task, registry));
+            }
+        }
+        Self(by_service)
+    }
+
+    /// Returns the tasks that are registered with a service, including those that a row hides.
+    #[must_use]
+    pub fn tasks(&self, service: &Service) -> &[Member] {
+        self.0.get(&service.id).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the instances of a service by ID. A row takes precedence over a task with the same ID.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a row cannot be decoded.
+    pub fn members(
+        &self,
+        view: &View<'_>,
+        service: &Service,
+    ) -> Result<BTreeMap<String, Member>, StoreError> {
+        let mut members: BTreeMap<_, _> =
+            self.tasks(service).iter().map(|member| (member.id.clone(), member.clone())).collect();
+        for row in view.list::<Instance>(&format!("{}/", service.id), None) {
+            let row = row?.value;
+            if row.is_deregistered {
+                members.remove(&row.instance);
+            } else {
+                members.insert(row.instance.clone(), Member::of_row(service, row));
+            }
+        }
+        Ok(members)
+    }
+}
+
+/// Returns how long after a task's deregistration Cloud Map clients may still connect to it, in milliseconds.
+/// It is 0 for a task without a registry.
+///
+/// # Errors
+///
+/// Returns an error if a row cannot be decoded.
+pub fn drain_ms(view: &View<'_>, task: &Task) -> Result<u64, StoreError> {
+    let mut longest_ms = 0;
+    for id in task.registries().iter().filter_map(|entry| Service::id_in(view.scope(), &entry.registry_arn)) {
+        let Some(service) = view.get::<Service>(id)? else { continue };
+        let ttl_s = service.records.iter().map(|record| record.ttl_s).max().unwrap_or_default();
+        longest_ms = longest_ms.max(u64::from(ttl_s) * 1000 + DRAIN_MARGIN_MS);
+    }
+    Ok(longest_ms)
+}
+
+/// Returns the address of a task's interface or, without one, of its host.
+pub(crate) fn address_of(state: &State, task: &Task) -> Option<Ipv4Addr> {
+    let host = || state.instance_of(task)?.attribute(attribute::ADDRESS)?.parse().ok();
+    task.interface.as_ref().map(|interface| interface.address).or_else(host)
+}
+
+/// Returns whether a task's agent is connected and its containers pass the health checks that they have.
+pub(crate) fn is_healthy(state: &State, task: &Task) -> bool {
+    state.instance_of(task).is_some_and(|instance| instance.connected)
+        && match task.health {
+            HealthStatus::Healthy => true,
+            HealthStatus::Unhealthy => false,
+            HealthStatus::Unknown => state
+                .task_definition(&task.definition)
+                .is_some_and(|definition| !has_health_check(definition)),
+        }
+}

@@ -1,0 +1,259 @@
+//! The IDs, indexes and references of the rows.
+
+use barque_service_kit::{IndexEntry, NETWORK_LEVEL, Reference, Resource};
+
+use super::{
+    Action, Certificate, Listener, LoadBalancer, LoadBalancerType, Node, Protocol, Rule, Target, TargetGroup,
+    TargetHealth, WeightedGroup,
+};
+
+/// The unique index of ELBv2 load balancers and target groups by name.
+pub const BY_NAME: &str = "name";
+/// The index of nodes by the ID of their container instance.
+pub const NODES_BY_INSTANCE: &str = "instance";
+/// The index of load balancers by subnet.
+pub(super) const BY_SUBNET: &str = "subnet";
+/// The index of load balancers by security group.
+pub(super) const BY_SECURITY_GROUP: &str = "security-group";
+
+impl Protocol {
+    /// Returns whether the protocol is HTTP or HTTPS.
+    #[must_use]
+    pub const fn is_http(self) -> bool {
+        matches!(self, Self::Http | Self::Https)
+    }
+
+    /// Returns whether the protocol is HTTPS or TLS.
+    #[must_use]
+    pub const fn is_encrypted(self) -> bool {
+        matches!(self, Self::Https | Self::Tls)
+    }
+
+    /// Returns whether the protocol is UDP or `TCP_UDP`.
+    #[must_use]
+    pub const fn has_udp(self) -> bool {
+        matches!(self, Self::Udp | Self::TcpUdp)
+    }
+
+    /// Returns ELBv2's name, such as `TCP_UDP`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        self.as_str_name().trim_start_matches("PROTOCOL_")
+    }
+}
+
+impl Resource for LoadBalancer {
+    const KIND: &'static str = "elb:load-balancer";
+    const QUOTA: u32 = 500;
+
+    fn id(&self) -> String {
+        match self.r#type() {
+            LoadBalancerType::Application => format!("app/{}/{}", self.name, self.suffix),
+            LoadBalancerType::Network => format!("net/{}/{}", self.name, self.suffix),
+            LoadBalancerType::Classic | LoadBalancerType::Unspecified => self.name.clone(),
+        }
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        let name = self.classic.is_none().then(|| IndexEntry::unique(BY_NAME, &self.name));
+        let subnets = self.zones.iter().map(|zone| IndexEntry::new(BY_SUBNET, &zone.subnet));
+        let groups = self.security_groups.iter().map(|group| IndexEntry::new(BY_SECURITY_GROUP, group));
+        name.into_iter().chain(subnets).chain(groups).collect()
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl Listener {
+    /// Returns whether the security policy refuses TLS 1.2.
+    #[must_use]
+    pub fn requires_tls13(&self) -> bool {
+        self.ssl_policy.contains("-TLS13-1-3-")
+    }
+
+    /// Returns the ALPN protocols of a TLS listener, in order of preference.
+    #[must_use]
+    pub fn alpn_protocols(&self) -> &'static [&'static str] {
+        match self.alpn_policy.as_str() {
+            "HTTP1Only" => &["http/1.1", "http/1.0"],
+            "HTTP2Only" => &["h2"],
+            "HTTP2Optional" => &["http/1.1", "http/1.0", "h2"],
+            "HTTP2Preferred" => &["h2", "http/1.1", "http/1.0"],
+            _ => &[],
+        }
+    }
+
+    /// Returns the IDs of all certificates, starting with the default.
+    pub fn all_certificates(&self) -> impl Iterator<Item = &String> {
+        let default = Some(&self.default_certificate).filter(|id| !id.is_empty());
+        default.into_iter().chain(self.certificates.iter().filter(|id| **id != self.default_certificate))
+    }
+}
+
+impl Resource for Listener {
+    const KIND: &'static str = "elb:listener";
+
+    fn id(&self) -> String {
+        format!("{}/{}", self.load_balancer, self.suffix)
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        let certificates = self.all_certificates().map(|id| Reference::restrict(Certificate::key(id)));
+        certificates.chain([Reference::cascade(LoadBalancer::key(&self.load_balancer))]).collect()
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl Rule {
+    /// Returns whether this is the listener's default rule.
+    #[must_use]
+    pub const fn is_default(&self) -> bool {
+        self.priority == 0
+    }
+
+    /// Returns the ID of the load balancer.
+    #[must_use]
+    pub fn load_balancer(&self) -> &str {
+        self.listener.rsplit_once('/').map_or("", |(load_balancer, _)| load_balancer)
+    }
+
+    /// Returns the target groups to which the rule forwards.
+    #[must_use]
+    pub fn groups(&self) -> &[WeightedGroup] {
+        match &self.action {
+            Some(Action::Forward(forward)) => &forward.groups,
+            _ => &[],
+        }
+    }
+}
+
+impl Resource for Rule {
+    const KIND: &'static str = "elb:rule";
+
+    fn id(&self) -> String {
+        format!("{}/{}", self.listener, self.suffix)
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        let groups =
+            self.groups().iter().map(|group| Reference::restrict(TargetGroup::key(&group.target_group)));
+        groups.chain([Reference::cascade(Listener::key(&self.listener))]).collect()
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl TargetGroup {
+    /// Returns the name of the groups of a Classic load balancer. Their IDs start with it and a slash.
+    #[must_use]
+    pub fn classic_name(load_balancer: &str) -> String {
+        format!("classic/{load_balancer}")
+    }
+
+    /// Returns whether the group belongs to a listener of a Classic load balancer.
+    #[must_use]
+    pub const fn is_classic(&self) -> bool {
+        !self.classic_load_balancer.is_empty()
+    }
+}
+
+impl Resource for TargetGroup {
+    const KIND: &'static str = "elb:target-group";
+    const QUOTA: u32 = 3000;
+
+    fn id(&self) -> String {
+        format!("{}/{}", self.name, self.suffix)
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        (!self.is_classic()).then(|| IndexEntry::unique(BY_NAME, &self.name)).into_iter().collect()
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        let owner = self.is_classic().then(|| LoadBalancer::key(&self.classic_load_balancer));
+        owner.map(Reference::cascade).into_iter().collect()
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl Resource for Target {
+    const KIND: &'static str = "elb:target";
+
+    fn id(&self) -> String {
+        let classic = || TargetGroup::classic_name(&self.classic_load_balancer);
+        let group = if self.target_group.is_empty() { classic() } else { self.target_group.clone() };
+        format!("{group}/{}:{}", self.target, self.port)
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        vec![Reference::cascade(if self.target_group.is_empty() {
+            LoadBalancer::key(&self.classic_load_balancer)
+        } else {
+            TargetGroup::key(&self.target_group)
+        })]
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl Resource for TargetHealth {
+    const KIND: &'static str = "elb:target-health";
+    const QUOTA: u32 = 1_000_000;
+
+    fn id(&self) -> String {
+        format!("{}/{}", self.target_group, self.key)
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        vec![Reference::cascade(TargetGroup::key(&self.target_group))]
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl Resource for Node {
+    const KIND: &'static str = "elb:node";
+
+    fn id(&self) -> String {
+        format!("{}:{}", self.load_balancer, self.instance)
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        vec![IndexEntry::new(NODES_BY_INSTANCE, &self.instance)]
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        vec![Reference::cascade(LoadBalancer::key(&self.load_balancer))]
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}
+
+impl Resource for Certificate {
+    const KIND: &'static str = "acm:certificate";
+    const QUOTA: u32 = 2500;
+
+    fn id(&self) -> String {
+        self.uuid.clone()
+    }
+
+    fn feature_level(&self) -> u32 {
+        NETWORK_LEVEL
+    }
+}

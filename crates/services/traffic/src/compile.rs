@@ -1,0 +1,194 @@
+//! Follows the replicated state and keeps the [`Model`] up to date.
+
+mod balancer;
+mod group;
+mod rule;
+mod security;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use barque_model::{ContainerInstance, InstanceId, InstanceStatus, Service, capability, routing};
+use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
+use barque_routing::elb::{self, LoadBalancer, TargetGroup};
+use barque_routing::service_connect::Proxies;
+use barque_service_kit::{Key, Resource, StoreError, Stored, View};
+use barque_state::{Event, State};
+
+use crate::Traffic;
+use crate::model::{INTERFACE_OWNER_PREFIX, Ingress, Model};
+
+/// The parts of the model that changes have invalidated.
+#[derive(Debug, Default)]
+struct Invalidated {
+    is_everything: bool,
+    /// The target groups of changed tasks.
+    task_groups: BTreeSet<routing::TargetGroup>,
+    /// The IDs of changed target and health rows, which start with the ID of their group.
+    rows: BTreeSet<String>,
+    has_routed_tasks: bool,
+    is_service_connect: bool,
+}
+
+impl Invalidated {
+    fn record(&mut self, state: &State, event: &Event) {
+        if let Event::TaskStarted(changed)
+        | Event::TaskStopRequested(changed)
+        | Event::TaskReachedRunning(changed)
+        | Event::TaskUpdated(changed)
+        | Event::TaskStopped(changed) = event
+        {
+            match state.task(changed.task) {
+                Some(task) => {
+                    self.has_routed_tasks |= task.routing.is_some();
+                    self.is_service_connect |= task.service_connect().is_some();
+                    self.task_groups.extend(task.targets().map(|target| target.group));
+                }
+                None => self.is_everything = true,
+            }
+        } else if let Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key) =
+            event
+        {
+            // An update may have removed the configuration, so any that the service has had counts.
+            let has_had = |service: &Arc<Service>| {
+                let revisions = service.revisions.iter().map(|revision| &revision.routing);
+                revisions.chain([&service.routing]).any(|routing| routing.service_connect.is_some())
+            };
+            self.is_service_connect |= state.service(key).is_none_or(has_had);
+        } else if let Event::ResourceChanged(Key { kind, id }) = event {
+            if [elb::Target::KIND, elb::TargetHealth::KIND].contains(&kind.as_str()) {
+                self.rows.insert(id.clone());
+            } else {
+                self.is_everything |= SERVICES.iter().any(|service| kind.starts_with(service));
+            }
+        } else {
+            self.is_everything |= matches!(
+                event,
+                Event::InstanceRegistered(_)
+                    | Event::InstanceUpdated(_)
+                    | Event::InstanceDeregistered(_)
+                    | Event::NetworkChanged
+                    | Event::SecurityGroupChanged(_)
+            );
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        !self.is_everything && !self.has_routed_tasks && !self.is_service_connect && self.rows.is_empty()
+    }
+
+    fn affects(&self, group: &crate::model::Group) -> bool {
+        // The name is a prefix of the group's ID, and also of the targets that a Classic load balancer's groups share.
+        let prefix = format!("{}/", group.row.name);
+        let first_row = self.rows.range(prefix.clone()..).next();
+        self.task_groups.contains(&group.ecs_name) || first_row.is_some_and(|id| id.starts_with(&prefix))
+    }
+}
+
+/// The prefixes of the resource kinds from which the model is compiled.
+const SERVICES: [&str; 3] = ["elb:", "acm:", "servicediscovery:"];
+
+impl Traffic {
+    /// Publishes a new model after every change that affects it.
+    pub(crate) async fn follow_state(&self) -> Infallible {
+        let (replica, mut cursor) = (self.operations.replica(), None);
+        let mut applied = replica.applied();
+        loop {
+            let (view, index, invalidated) = replica.with_state(|state| {
+                let mut invalidated = Invalidated::default();
+                match cursor.map(|after| replica.changes_after(after, usize::MAX)) {
+                    Some(Ok(changes)) => {
+                        let events = changes.iter().flat_map(|change| change.events.iter());
+                        events.for_each(|event| invalidated.record(state, event));
+                    }
+                    Some(Err(_)) | None => invalidated.is_everything = true,
+                }
+                let view = (!invalidated.is_empty()).then(|| self.view(state));
+                (view, state.last_applied(), invalidated)
+            });
+            if let Some(view) = view {
+                let model = self.compile(&view, index, &invalidated);
+                // Without nodes, instance events must not wake the stream of every agent.
+                let has_nodes = |it: &Model| !it.balancers.is_empty() || !it.service_connect.nodes.is_empty();
+                self.model.send_if_modified(|current| {
+                    let previous = std::mem::replace(current, Arc::new(model));
+                    has_nodes(&previous) || has_nodes(current)
+                });
+            }
+            cursor = Some(index);
+            self.compiled_index.send_replace(Some(index));
+            if applied.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    pub(crate) fn view(&self, state: &State) -> View<'_> {
+        let operations = &self.operations;
+        View::new(state, operations.replica().now(), operations.scope(), operations.sealer().ok())
+    }
+
+    /// Returns a model that reflects at least `index`. The state is locked for one group at a time.
+    fn compile(&self, view: &View<'_>, index: u64, invalidated: &Invalidated) -> Model {
+        let mut model = Model { index, ..Model::clone(&self.model.borrow()) };
+        let rows: Vec<TargetGroup> = if invalidated.is_everything {
+            self.compile_balancers(view, &mut model);
+            model.groups.clear();
+            decoded::<TargetGroup>(view).map(|row| row.value).collect()
+        } else {
+            model
+                .groups
+                .values()
+                .filter(|group| invalidated.affects(group))
+                .map(|group| group.row.clone())
+                .collect()
+        };
+        for row in rows {
+            let members = self.operations.replica().with_state(|state| group::members(view, state, &row));
+            let group = members.and_then(|members| group::compile(view, row, members));
+            model.groups.extend(logged(group).map(|group| (group.row.id(), Arc::new(group))));
+        }
+        if invalidated.is_everything || invalidated.is_service_connect {
+            let proxies = self.operations.replica().with_state(|state| Proxies::compile(view, state));
+            model.service_connect = logged(proxies).map_or(model.service_connect, Arc::new);
+        }
+        model
+    }
+
+    fn compile_balancers(&self, view: &View<'_>, model: &mut Model) {
+        let compiled = decoded::<LoadBalancer>(view).filter_map(|row| logged(balancer::compile(view, row)));
+        model.balancers = compiled.map(|balancer| (balancer.row.id(), Arc::new(balancer))).collect();
+        model.ingress = Arc::new(if model.balancers.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.operations
+                .replica()
+                .with_state(|state| state.instances().filter_map(|it| ingress(it)).collect())
+        });
+        let owned = view.network().interfaces().filter(|it| it.owner.starts_with(INTERFACE_OWNER_PREFIX));
+        model.interfaces =
+            Arc::new(owned.map(|interface| (interface.id.to_string(), interface.clone())).collect());
+    }
+}
+
+fn ingress(instance: &ContainerInstance) -> Option<(InstanceId, Ingress)> {
+    let ingress = Ingress {
+        address: instance.attribute(INGRESS_ADDRESS_ATTRIBUTE)?.parse().ok()?,
+        zone: instance.zone().to_owned(),
+        is_connected: instance.connected,
+        is_active: instance.status == InstanceStatus::Active,
+        // The simulated runtime accepts interfaces, but creates no namespace for them.
+        has_interfaces: instance.attribute(capability::VPCS).is_some() && instance.runtime_version != "sim",
+    };
+    (!instance.is_fargate()).then_some((instance.id, ingress))
+}
+
+fn decoded<'v, R: Resource>(view: &'v View<'_>) -> impl Iterator<Item = Stored<R>> + use<'v, R> {
+    view.list("", None).filter_map(logged)
+}
+
+/// Skips a resource that cannot be read, so that it does not stop the updates of all others.
+fn logged<T>(result: Result<T, StoreError>) -> Option<T> {
+    result.inspect_err(|error| tracing::error!(%error, "failed to compile a load balancing resource")).ok()
+}

@@ -1,0 +1,161 @@
+//! Chooses the instances that host each load balancer, and manages the nodes' network interfaces.
+//!
+//! A node stays on an instance that is draining or disconnected, because clients may still reach it there. It no
+//! longer counts, so another is added.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use barque_model::{InstanceId, InterfaceId, SecurityGroupId};
+use barque_routing::elb::{LoadBalancer, Node};
+use barque_service_kit::{Resource, StoreError, Transaction};
+use barque_state::command::NetworkChange;
+
+use super::Pass;
+use crate::model::{Balancer, INTERFACE_OWNER_PREFIX, Ingress, Model};
+
+/// The number of nodes that a load balancer has at least, if there are enough instances.
+const NODES_MIN: usize = 2;
+
+enum Change<'a> {
+    AddNode { balancer: &'a str, instance: InstanceId, ingress: &'a Ingress, zone: &'a str },
+    RemoveNode(&'a Node),
+    Network(NetworkChange),
+}
+
+/// Commits each change by itself, so that a full subnet does not block other load balancers.
+pub(super) async fn place(pass: Pass) -> Result<(), StoreError> {
+    let mut outcome = Ok(());
+    for change in plan(&pass.model) {
+        outcome = outcome.and(pass.traffic.transact(|tx| apply(tx, &change)).await);
+    }
+    outcome
+}
+
+fn plan(model: &Model) -> Vec<Change<'_>> {
+    let mut load = BTreeMap::<InstanceId, usize>::new();
+    let mut interfaces_in_use = BTreeSet::new();
+    for (instance, node) in model.balancers.values().flat_map(|balancer| &balancer.nodes) {
+        *load.entry(*instance).or_default() += 1;
+        interfaces_in_use.insert(&node.interface);
+    }
+    let unused = model.interfaces.iter().filter(|(id, _)| !interfaces_in_use.contains(id));
+    let mut changes: Vec<_> =
+        unused.map(|(_, it)| Change::Network(NetworkChange::DeleteInterface(it.id))).collect();
+    for (id, balancer) in &model.balancers {
+        let mut hosts = BTreeMap::new();
+        for (instance, node) in &balancer.nodes {
+            if is_valid(model, balancer, *instance, node) {
+                hosts.insert(*instance, node.zone.as_str());
+                changes.extend(update_groups(model, balancer, node));
+            } else {
+                changes.push(Change::RemoveNode(node));
+            }
+        }
+        while let Some((instance, ingress, zone)) = next_host(model, balancer, &hosts, &load) {
+            hosts.insert(instance, zone);
+            *load.entry(instance).or_default() += 1;
+            changes.push(Change::AddNode { balancer: id, instance, ingress, zone });
+        }
+    }
+    changes
+}
+
+fn is_valid(model: &Model, balancer: &Balancer, instance: InstanceId, node: &Node) -> bool {
+    let zone = balancer.row.zones.iter().find(|zone| zone.name == node.zone);
+    let (Some(ingress), Some(zone)) = (model.ingress.get(&instance), zone) else { return false };
+    match model.interfaces.get(&node.interface) {
+        Some(interface) => ingress.has_interfaces && interface.subnet.to_string() == zone.subnet,
+        None => {
+            let is_allowed = ingress.address.is_loopback() || !balancer.row.is_internal;
+            !ingress.has_interfaces && node.interface.is_empty() && is_allowed
+        }
+    }
+}
+
+fn update_groups<'a>(model: &Model, balancer: &Balancer, node: &Node) -> Option<Change<'a>> {
+    let (interface, security_groups) = (model.interfaces.get(&node.interface)?, groups_of(&balancer.row));
+    let is_same = BTreeSet::from_iter(&security_groups) == BTreeSet::from_iter(&interface.security_groups);
+    (!is_same)
+        .then_some(Change::Network(NetworkChange::SetInterfaceGroups { id: interface.id, security_groups }))
+}
+
+fn groups_of(balancer: &LoadBalancer) -> Vec<SecurityGroupId> {
+    balancer.security_groups.iter().filter_map(|id| id.parse().ok()).collect()
+}
+
+/// Returns the instance and zone of a further node, if the load balancer needs one. `hosts` has the zone of each
+/// existing node.
+fn next_host<'a>(
+    model: &'a Model,
+    balancer: &'a Balancer,
+    hosts: &BTreeMap<InstanceId, &str>,
+    load: &BTreeMap<InstanceId, usize>,
+) -> Option<(InstanceId, &'a Ingress, &'a str)> {
+    let available = || model.ingress.iter().filter(|(_, ingress)| ingress.is_available());
+    let serving: Vec<_> = available().filter_map(|(id, ingress)| Some((ingress, *hosts.get(id)?))).collect();
+    let own_zone = |ingress: &Ingress| balancer.row.zones.iter().find(|zone| zone.name == ingress.zone);
+    let fills_zone = |ingress: &Ingress| {
+        own_zone(ingress).is_some() && serving.iter().all(|(other, _)| other.zone != ingress.zone)
+    };
+    // Names below `localhost` resolve to this address, whatever the nodes are.
+    let is_localhost = |ingress: &Ingress| {
+        balancer.row.dns_name.ends_with(".localhost")
+            && ingress.address == Ipv4Addr::LOCALHOST
+            && serving.iter().all(|(other, _)| other.address != ingress.address)
+    };
+    let (id, ingress) = available()
+        .filter(|(id, _)| !hosts.contains_key(id))
+        // A node without an interface listens on its ingress address, which would expose an internal load balancer.
+        .filter(|(_, it)| it.has_interfaces || it.address.is_loopback() || !balancer.row.is_internal)
+        .filter(|(_, ingress)| is_localhost(ingress) || fills_zone(ingress) || serving.len() < NODES_MIN)
+        .min_by_key(|(id, it)| (!is_localhost(it), !fills_zone(it), own_zone(it).is_none(), load.get(id)))?;
+    let nodes_in = |name: &str| serving.iter().filter(|(_, zone)| *zone == name).count();
+    let zone =
+        own_zone(ingress).or_else(|| balancer.row.zones.iter().min_by_key(|zone| nodes_in(&zone.name)))?;
+    Some((*id, ingress, &zone.name))
+}
+
+fn apply(tx: &mut Transaction<'_>, change: &Change<'_>) -> Result<(), StoreError> {
+    match change {
+        Change::AddNode { balancer, instance, ingress, zone } => {
+            add_node(tx, balancer, *instance, ingress, zone)
+        }
+        // The next pass deletes the interface, as it does after the deletion of a load balancer.
+        Change::RemoveNode(node) => tx.delete::<Node>(&node.id()).map(drop),
+        Change::Network(change) => tx.change_network(change.clone()),
+    }
+}
+
+fn add_node(
+    tx: &mut Transaction<'_>,
+    balancer: &str,
+    instance: InstanceId,
+    ingress: &Ingress,
+    zone: &str,
+) -> Result<(), StoreError> {
+    let Some(row) = tx.get::<LoadBalancer>(balancer)? else { return Ok(()) };
+    let subnet = row.zones.iter().find(|it| it.name == zone).and_then(|zone| zone.subnet.parse().ok());
+    let mut node = Node {
+        load_balancer: balancer.to_owned(),
+        instance: instance.to_string(),
+        zone: zone.to_owned(),
+        ingress_address: ingress.address.to_string(),
+        ..Node::default()
+    };
+    let (Some(subnet), None) = (subnet, tx.get::<Node>(&node.id())?) else { return Ok(()) };
+    if ingress.has_interfaces {
+        let (id, owner) = (InterfaceId::of(&tx.uuid()), format!("{INTERFACE_OWNER_PREFIX}{balancer}"));
+        let security_groups = groups_of(&row);
+        tx.change_network(NetworkChange::CreateInterface {
+            id,
+            owner,
+            subnet,
+            security_groups,
+            instance,
+            address: None,
+        })?;
+        node.interface = id.to_string();
+    }
+    tx.put(&node)
+}

@@ -1,0 +1,119 @@
+//! The control plane of load balancing: it connects the stored load balancers and the tasks with the proxies.
+//!
+//! ```text
+//! rows + tasks --compile--> model --sync--> each machine's configuration        (every master)
+//! proxy statuses --reports--> leader: nodes, target health, drains, weights     (the leader)
+//! ```
+//!
+//! # Invariants
+//! - An agent receives only the configuration of its own instance, so a private key reaches only the machines that
+//!   host a load balancer which uses it.
+//! - A configuration with index N reflects every change up to N.
+//! - A target is unhealthy only if a majority of its nodes report that. Silence changes nothing.
+//! - A task that is being stopped is released only when every proxy has applied its deregistration and has nothing
+//!   in flight to it, or when the time to wait for that is over.
+//! - Statuses are kept in memory. Only the decisions that follow from them enter the log.
+//!
+//! # Not here
+//! The APIs (`barque-elb`), the rows (`barque-routing`), the proxy (`barque-proxy`), and what ECS does about health
+//! and drains (`barque-reconcile`).
+#![warn(missing_docs)]
+
+mod compile;
+mod leader;
+mod model;
+mod reports;
+mod shift;
+mod sync;
+mod validator;
+
+pub use validator::Validator;
+
+use std::convert::Infallible;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use barque_identity::Security;
+use barque_operations::Operations;
+use barque_proxy_api::MAX_MESSAGE_BYTES;
+use barque_proxy_api::proxy_report_service_server::ProxyReportServiceServer;
+use barque_proxy_api::proxy_service_server::ProxyServiceServer;
+use model::Model;
+use reports::Reports;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+
+/// The load balancing loops and services of one master. Cheap to clone.
+#[derive(Clone)]
+pub struct Traffic(Arc<Shared>);
+
+/// The state that the clones of a [`Traffic`] share.
+pub struct Shared {
+    operations: Operations,
+    security: Security,
+    model: watch::Sender<Arc<Model>>,
+    /// The index up to which the model is current. It also advances with changes that leave the model as it is.
+    compiled_index: watch::Sender<Option<u64>>,
+    reports: Reports,
+    /// Ends the agents' streams.
+    stop: CancellationToken,
+}
+
+impl Deref for Traffic {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
+impl std::fmt::Debug for Traffic {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Traffic").field("index", &*self.compiled_index.borrow()).finish_non_exhaustive()
+    }
+}
+
+impl Traffic {
+    /// Creates the handle. `security` authenticates this master to the leader. Nothing works until [`Traffic::run`]
+    /// is polled.
+    #[must_use]
+    pub fn new(operations: Operations, security: Security) -> Self {
+        let (model, compiled_index) = (watch::Sender::default(), watch::Sender::default());
+        let (reports, stop) = (Reports::default(), CancellationToken::new());
+        Self(Arc::new(Shared { operations, security, model, compiled_index, reports, stop }))
+    }
+
+    /// Runs all loops until the future is dropped, which also ends the agents' streams.
+    pub async fn run(&self) -> Infallible {
+        let _stop = self.stop.clone().drop_guard();
+        tokio::select! {
+            never = self.follow_state() => never,
+            never = self.forward_reports() => never,
+            never = self.lead() => never,
+        }
+    }
+
+    /// Adds the gRPC services for agents and for other masters.
+    #[must_use]
+    pub fn add_services(&self, routes: Routes) -> Routes {
+        routes
+            .add_service(ProxyServiceServer::new(self.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES))
+            .add_service(
+                ProxyReportServiceServer::new(self.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES),
+            )
+    }
+
+    /// Waits until the model reflects `index`, and returns the index that it reflects.
+    async fn compiled(&self, index: u64) -> u64 {
+        let mut compiled = self.compiled_index.subscribe();
+        let reached = compiled.wait_for(|compiled| *compiled >= Some(index)).await;
+        reached.ok().and_then(|compiled| *compiled).unwrap_or(index)
+    }
+}
