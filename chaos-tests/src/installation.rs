@@ -248,6 +248,9 @@ impl Installation {
             command
                 .arg("--function-runtime=python3.13=000000000000.dkr.ecr.us-east-1.amazonaws.com/runtime:1");
         }
+        if self.options.allows_kubernetes_nodes {
+            command.arg("--kubernetes-nodes");
+        }
         if self.options.demo {
             command.arg("--demo");
         }

@@ -79,6 +79,16 @@ pub fn otlp() -> bool {
     })
 }
 
+/// Checks for Chromium, its driver and Selenium, which only the full tier installs.
+#[must_use]
+pub fn browser() -> bool {
+    python()
+        && full_tier_programs(&["chromium", "chromedriver"])
+        && require("full-tier-programs", "selenium is not installed in the test Python", || {
+            imports("selenium")
+        })
+}
+
 fn imports(modules: &str) -> bool {
     let mut command = Command::new(crate::python::program());
     command.args(["-c", &format!("import {modules}")]).stdout(Stdio::null()).stderr(Stdio::null());
@@ -121,6 +131,14 @@ pub fn programs(names: &[&str]) -> bool {
 #[must_use]
 pub fn full_tier_programs(names: &[&str]) -> bool {
     require_programs("full-tier-programs", names)
+}
+
+/// Checks for the archives of `cargo xtask kubernetes-images`, and for the programs that the tests of EKS run.
+#[must_use]
+pub fn kubernetes() -> bool {
+    let reason = "no images of Kubernetes (set BARQUE_TEST_KUBERNETES_IMAGES)";
+    require("full-tier-programs", reason, || std::env::var_os("BARQUE_TEST_KUBERNETES_IMAGES").is_some())
+        && full_tier_programs(&["kubectl", "busybox", "openssl"])
 }
 
 fn require_programs(requirement: &str, names: &[&str]) -> bool {

@@ -56,6 +56,8 @@ pub struct Options {
     pub runs_user_data: bool,
     /// Whether the Lambda runtime `python3.13` is the image `runtime:1` of the built-in registry.
     pub has_function_runtime: bool,
+    /// Whether the agents run Kubernetes nodes.
+    pub allows_kubernetes_nodes: bool,
     /// Whether the demo is deployed.
     pub demo: bool,
     /// Whether to use a non-default region and account, and let `barque dev` select the runtime.
@@ -84,6 +86,7 @@ impl Options {
             switched: false,
             runs_user_data: false,
             has_function_runtime: false,
+            allows_kubernetes_nodes: false,
             demo: false,
             custom_scope: false,
             secrets: "",

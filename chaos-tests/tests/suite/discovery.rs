@@ -172,6 +172,41 @@ async fn cloud_map_name_survives_scale_in_and_loss_of_masters() {
     wait::until("the restarted agent answers from its stored zones", TIMEOUT, resolves).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: run by `cargo xtask verify --full`"]
+async fn short_names_and_addresses_resolve_in_a_task() {
+    if !need::programs(&["dig", "nsenter"]) {
+        return;
+    }
+    let Some(world) = World::start("awsvpc").await else { return };
+    world.register("shop-api", &["web", "80", "1"], "").await;
+    let server = world.create("shop-api", 1, None).await.remove(0);
+    let address = world.api.task(&server).await.unwrap().task.unwrap().interface.unwrap().address;
+    let mut spec = workload::definition(&world.installation.image(), "client", &["web", "80", "1"]);
+    spec.network_mode = world.network_mode.into();
+    let labels = [("barque.dns.service-prefix", "shop-"), ("barque.dns.aliases", "backend.local=shop-api")];
+    spec.containers[0].docker_labels = labels.map(|(name, value)| (name.into(), value.into())).into();
+    let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    world.api.task_definitions().register_task_definition(request).await.unwrap();
+    let client = world.create("client", 1, None).await.remove(0);
+
+    let agent = world.api.task(&client).await.unwrap().instance_name;
+    let containers = processes::oci_containers(&world.installation.agent(&agent).data_dir);
+    let pid = containers.iter().find(|(name, _)| name.contains(&client)).unwrap().1.pid.to_string();
+    let resolv_conf = std::fs::read_to_string(format!("/proc/{pid}/root/etc/resolv.conf")).unwrap();
+    assert!(resolv_conf.lines().any(|line| line == "search barque.internal"), "{resolv_conf}");
+    let resolve = |query: &[&str]| {
+        dig(&[&["nsenter", "-n", "-t", &pid, "dig", "@169.254.170.2", "+short"], query].concat())
+    };
+    for name in ["api", "api.barque.internal", "backend.local"] {
+        let resolves = async || Some(resolve(&[name])).filter(|found| *found == address).ok_or("no address");
+        wait::until(&format!("{name} resolves"), TIMEOUT, resolves).await;
+    }
+    let name = resolve(&["-x", &address]);
+    assert_eq!(name, format!("ip-{}.ec2.internal.", address.replace('.', "-")));
+    assert_eq!(resolve(&[&name]), address);
+}
+
 fn dig(command: &[&str]) -> String {
     let output =
         Command::new(command[0]).args(&command[1..]).args(["+tries=1"]).output_with_timeout().unwrap();

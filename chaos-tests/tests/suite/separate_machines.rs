@@ -26,7 +26,10 @@ fn every_documented_command_block_has_a_scenario() {
     let runbooks = std::fs::read_dir(docs_dir().join("runbooks")).unwrap();
     let runbooks: Vec<String> =
         runbooks.map(|file| format!("runbooks/{}", file.unwrap().file_name().display())).collect();
-    let pages: Vec<&str> = runbooks.iter().map(String::as_str).chain(GUIDES).collect();
+    // `kubernetes::` runs the blocks of this one.
+    let runbooks =
+        runbooks.iter().map(String::as_str).filter(|page| *page != "runbooks/kubernetes-restore.md");
+    let pages: Vec<&str> = runbooks.chain(GUIDES).collect();
     let guide = Guide::read(&pages);
     let mut untested = guide.remaining();
     assert!(untested.len() > pages.len(), "{untested:?}");

@@ -64,7 +64,7 @@ async fn supervise(options: DevOptions) -> Result<(), Error> {
             tracing::warn!(%error, "failed to set the task address range; it may overlap with other installations on this host");
         }
         supervisor.publish(&layout)?;
-        announce::ready(&layout);
+        announce::ready(&layout, &ready::console_link(&layout).await);
         if options.demo {
             tokio::select! {
                 demo = demo::deploy(&layout, options.ports_from) => announce::demo(&demo),

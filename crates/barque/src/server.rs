@@ -12,6 +12,7 @@ pub(crate) mod encryption;
 pub(crate) mod functions;
 mod health_events;
 mod join;
+pub(crate) mod kubernetes;
 mod leader_tasks;
 pub(crate) mod logs;
 mod machines;
@@ -33,6 +34,7 @@ use crate::error::Error;
 use crate::self_update::{Update, trial};
 use crate::{config as file, descriptors, logging, shutdown, systemd};
 use barque_consensus::{ConsensusConfig, current_cluster_id};
+use barque_console::Console;
 use barque_control::NodeIdentity;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
 use barque_gateway::{Gateway, Limits, UserKeys, serve_with_monitoring};
@@ -196,14 +198,14 @@ async fn serve(
     let traffic = Traffic::new(operations.clone(), security.clone());
     let leading = LeaderTasks::start(&config, &operations, &traffic)?;
     let has_key = administrator.is_some();
-    let gateway = gateway(&operations, UserKeys::new(operations.clone(), administrator));
-    let node = NodeIdentity { cluster_id, version: env!("CARGO_PKG_VERSION").into() };
+    let listeners_stop = stop.child_token();
+    let credentials = UserKeys::new(operations.clone(), administrator);
+    let (api, gateway) = front_ends(&operations, cluster_id, credentials, listeners_stop.clone());
     let grpc =
-        routes(&operations, node, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
+        routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
     let grpc = traffic.add_services(grpc);
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 
-    let listeners_stop = stop.child_token();
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
     let metrics =
         metrics::start(&config, &operations, &dispatcher, &blobs, &security, aws_certificate.clone());
@@ -238,11 +240,29 @@ async fn serve(
     exit.map_err(|reason| format!("the master halted: {reason}").into())
 }
 
-fn gateway(operations: &Operations, credentials: UserKeys) -> Gateway {
+/// Builds the native API, and the AWS endpoint with the console.
+fn front_ends(
+    operations: &Operations,
+    cluster_id: String,
+    credentials: UserKeys,
+    stop: CancellationToken,
+) -> (Routes, Gateway) {
+    let node = NodeIdentity { cluster_id: cluster_id.clone(), version: env!("CARGO_PKG_VERSION").into() };
+    let api = barque_control::routes(
+        operations.clone(),
+        node,
+        barque_services::catalog(),
+        barque_services::shared(),
+    );
+    let console = Console::new(operations.clone(), api.clone(), &cluster_id, stop);
     let credentials = Arc::new(credentials);
-    Gateway::new(operations.clone(), barque_services::all(), credentials.clone(), Limits::default())
-        .with_routes(barque_services::routes(operations))
-        .with_routes(cloudwatch_export::router(operations, credentials))
+    let gateway =
+        Gateway::new(operations.clone(), barque_services::all(), credentials.clone(), Limits::default())
+            .with_routes(barque_services::routes(operations))
+            .with_routes(cloudwatch_export::router(operations, credentials))
+            .with_routes(console.routes())
+            .with_signed_routes(console.signed_routes());
+    (api, gateway)
 }
 
 /// Runs the loops that follow this master's membership and health.
@@ -275,6 +295,7 @@ fn configured_operations(config: &ServerConfig, replica: &Replica, dispatcher: &
     let operations = Operations::new(replica.clone(), scope(config), Arc::new(dispatcher.clone()));
     let networks = config.api_destination_networks.iter().filter_map(|network| network.parse().ok());
     barque_services::allow_api_destination_networks(&operations, networks.collect());
+    barque_services::configure_kubernetes(&operations, config.kubernetes.settings());
     operations
         .with_load_balancer_domain(config.load_balancer_domain())
         .with_function_settings(config.functions.settings())
@@ -327,23 +348,18 @@ async fn start(
 /// Builds the gRPC routes: the native API and the internal services of masters and agents.
 fn routes(
     operations: &Operations,
-    node: NodeIdentity,
+    api: Routes,
     dispatcher: &Dispatcher,
     authority: Option<Arc<CertificateAuthority>>,
     gateway: &Gateway,
 ) -> Routes {
-    let mut routes = barque_control::routes(
-        operations.clone(),
-        node,
-        barque_services::catalog(),
-        barque_services::shared(),
-    )
-    .add_service(dispatcher.agent_service())
-    .add_service(dispatcher.name_service())
-    .add_service(barque_services::LogServer::new(operations.clone()).service())
-    .add_service(barque_services::ZoneServer::new(operations.clone()).service())
-    .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
-    .add_service(dispatcher.peer_service());
+    let mut routes = api
+        .add_service(dispatcher.agent_service())
+        .add_service(dispatcher.name_service())
+        .add_service(barque_services::LogServer::new(operations.clone()).service())
+        .add_service(barque_services::ZoneServer::new(operations.clone()).service())
+        .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
+        .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {
         routes = routes
             .add_service(CertificateIssuer::service(authority, background::join_auditor(operations.clone())));

@@ -5,6 +5,8 @@ mod audit;
 mod backup;
 mod capacity;
 mod cluster;
+mod compose;
+mod console;
 mod context;
 mod cp;
 mod drill;
@@ -16,6 +18,7 @@ mod group;
 mod image;
 mod instance;
 mod key;
+mod kubernetes;
 pub(crate) mod lb;
 mod logs;
 mod master;
@@ -40,6 +43,7 @@ mod taskset;
 mod top;
 mod upgrade;
 mod user;
+mod volume;
 
 pub use revocation::Revocation;
 
@@ -52,6 +56,8 @@ use std::process::ExitCode;
 pub enum Command {
     /// Show the health of the installation, its masters and its alarms; exits with 3 if it is degraded
     Status(status::Status),
+    /// Print a link that signs one browser in to the web console, with your permissions
+    Console(console::Console),
     /// Show past events, and with -f new ones
     Events(events::Events),
     /// Manage clusters
@@ -77,6 +83,8 @@ pub enum Command {
     /// Manage services
     #[command(subcommand)]
     Service(service::Service),
+    /// Deploy and manage the services of a Compose file
+    Compose(compose::Compose),
     /// Manage load balancers
     #[command(subcommand)]
     Lb(lb::Lb),
@@ -95,6 +103,9 @@ pub enum Command {
     /// Show rules and schedules, with their runs and failures
     #[command(subcommand)]
     Schedule(schedule::Schedule),
+    /// List, take and restore the snapshots of Kubernetes clusters
+    #[command(subcommand)]
+    Kubernetes(kubernetes::Kubernetes),
     /// Show the resources of AWS services other than ECS, without their secret values
     Get(get::Get),
     /// Manage the tags of any resource with an ARN
@@ -120,7 +131,10 @@ pub enum Command {
     /// Manage images on instances
     #[command(subcommand)]
     Image(image::Image),
-    /// Manage secrets, which tasks receive as environment variables
+    /// Manage shared volumes, which keep data on an instance after its tasks stop
+    #[command(subcommand)]
+    Volume(volume::Volume),
+    /// Manage secrets, which tasks receive as environment variables or files
     #[command(subcommand)]
     Secret(secret::Secret),
     /// Manage users, who sign requests to the AWS endpoint and have policies
@@ -161,6 +175,7 @@ impl Command {
     pub(crate) async fn run(self, decode: crate::DefinitionDecoder) -> Result<ExitCode, Error> {
         match self {
             Self::Status(command) => command.run().await,
+            Self::Console(command) => command.run().await.map(success),
             Self::Events(command) => command.run().await.map(success),
             Self::Cluster(command) => command.run().await.map(success),
             Self::Top(command) => command.run().await.map(success),
@@ -169,6 +184,7 @@ impl Command {
             Self::Taskdef(command) => command.run(decode).await.map(success),
             Self::Task(command) => command.run().await.map(success),
             Self::Service(command) => command.run().await.map(success),
+            Self::Compose(command) => command.run(decode).await.map(success),
             Self::Lb(command) => command.run().await.map(success),
             Self::Taskset(command) => command.run().await.map(success),
             Self::Network(command) => command.run().await.map(success),
@@ -187,7 +203,9 @@ impl Command {
             Self::PortForward(command) => command.run().await.map(success),
             Self::Secret(command) => command.run().await.map(success),
             Self::Image(command) => command.run().await,
+            Self::Volume(command) => command.run().await.map(success),
             Self::User(command) => command.run().await.map(success),
+            Self::Kubernetes(command) => command.run().await.map(success),
             Self::Key(command) => command.run().await.map(success),
             Self::Group(command) => command.run().await.map(success),
             Self::Role(command) => command.run().await.map(success),

@@ -82,7 +82,8 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
     if kind.starts_with("ServiceNotFound") {
         return Some("`barque service ls` lists the services.");
     }
-    if kind.starts_with("AccessDenied") {
+    // No policy gives access to the resources of EKS.
+    if kind.starts_with("AccessDenied") && !status.message().contains("is managed by EKS") {
         return Some("An administrator can give you a policy that allows it: `barque policy attach`.");
     }
     // ECS distinguishes these errors only by their message.

@@ -79,6 +79,15 @@ const CALLS: &[(&str, &[Rule])] = &[
     ("Instances/LoadImage", &[Rule::changes("barque:LoadImage", &[INSTANCE]).in_cluster()]),
     ("Instances/PullImage", &[Rule::changes("barque:PullImage", &[INSTANCE]).in_cluster()]),
     ("Machines/RunCommand", &[Rule::changes("barque:RunCommand", &[INSTANCE]).in_cluster()]),
+    ("Machines/ListVolumes", &[Rule::reads("barque:ListVolumes", &[INSTANCE]).in_cluster()]),
+    (
+        "Machines/CreateVolume",
+        &[Rule::changes("barque:CreateVolume", &[INSTANCE]).in_cluster().with_audit_resources(NAMED)],
+    ),
+    (
+        "Machines/DeleteVolume",
+        &[Rule::changes("barque:DeleteVolume", &[INSTANCE]).in_cluster().with_audit_resources(NAMED)],
+    ),
     ("Machines/UpdateAgent", &[Rule::changes("ecs:UpdateContainerAgent", &[INSTANCE]).in_cluster()]),
     ("CapacityProviders/CreateCapacityProvider", &[Rule::changes("ecs:CreateCapacityProvider", &[PROVIDER])]),
     ("CapacityProviders/UpdateCapacityProvider", &[Rule::changes("ecs:UpdateCapacityProvider", &[PROVIDER])]),
@@ -317,6 +326,19 @@ const CALLS: &[(&str, &[Rule])] = &[
             (ResourceType::Named, "drill.target"),
         ])],
     ),
+    ("Console/GetSigninToken", &[Rule::changes("barque:GetSigninToken", &[])]),
+    (
+        "Summaries/ListInstanceSummaries",
+        &[
+            Rule::reads("ecs:ListContainerInstances", &[CLUSTER]),
+            Rule::reads("ecs:ListTasks", &[(ResourceType::Instance, "")]).in_cluster().if_present("service"),
+        ],
+    ),
+    (
+        "Summaries/ListTaskSummaries",
+        &[Rule::reads("ecs:ListTasks", &[(ResourceType::Instance, "instances")]).in_cluster()],
+    ),
+    ("Summaries/ListServiceSummaries", &[Rule::reads("ecs:ListServices", &[]).in_cluster()]),
     ("Audit/ListCalls", &[Rule::reads("barque:ListCalls", &[])]),
 ];
 

@@ -17,7 +17,8 @@ use barque_proto::agent::v1::task_service_server::TaskService;
 use barque_proto::agent::v1::{
     GetFunctionPackageRequest, GetFunctionPackageResponse, GetRegistryLoginRequest, GetRegistryLoginResponse,
     GetRoleCredentialsRequest, GetRoleCredentialsResponse, GetTaskSecretsRequest, GetTaskSecretsResponse,
-    GetTaskTagsRequest, GetTaskTagsResponse, ProtectTaskRequest, ProtectTaskResponse,
+    GetTaskTagsRequest, GetTaskTagsResponse, ProtectTaskRequest, ProtectTaskResponse, ReviewAccessRequest,
+    ReviewAccessResponse,
 };
 use futures::stream::{self, BoxStream, StreamExt};
 use std::net::IpAddr;
@@ -114,12 +115,27 @@ impl TaskService for Api {
         &self,
         request: Request<GetRegistryLoginRequest>,
     ) -> Result<Response<GetRegistryLoginResponse>, Status> {
-        let (extensions, GetRegistryLoginRequest { instance, task }) =
+        let (extensions, GetRegistryLoginRequest { instance, task, for_pods }) =
             (request.extensions(), request.get_ref());
         self.read(true, async {
             let task = self.live_task(extensions, "barque:GetRegistryLogin", instance, task).await?;
             let definition = self.admit_delivery(&task)?;
-            self.registry_login(&task, &definition.spec, source(extensions)).await
+            self.registry_login(&task, &definition.spec, *for_pods, source(extensions)).await
+        })
+        .await
+    }
+
+    async fn review_access(
+        &self,
+        request: Request<ReviewAccessRequest>,
+    ) -> Result<Response<ReviewAccessResponse>, Status> {
+        let ReviewAccessRequest { instance, task, review } = request.get_ref();
+        // `live_task` performs the linearizable read.
+        self.read(true, async {
+            let task = self.live_task(request.extensions(), "barque:ReviewAccess", instance, task).await?;
+            let reviewer = self.operations.reviewer().map_err(status)?;
+            let review = reviewer.review(&self.operations, &task, review).await.map_err(status)?;
+            Ok(ReviewAccessResponse { review: review.into() })
         })
         .await
     }

@@ -45,6 +45,11 @@ pub(crate) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
         .expect("descriptors are generated at build time and verified by a test")
 });
 
+/// The request extension with which a front end in this process, such as the web console, passes the caller that it
+/// has authenticated. Remote callers cannot set extensions.
+#[derive(Debug, Clone)]
+pub struct InProcess(pub Requester);
+
 /// Middleware that authorizes each call and builds the inner service for its caller.
 pub(crate) struct Guard<S> {
     api: Api,
@@ -121,6 +126,9 @@ fn error_type(response: &Response<Body>) -> Option<&str> {
 /// Identifies the caller. The listener has already authenticated it; a connection without peer information is
 /// rejected.
 fn authenticate(request: &Request<Body>) -> Result<Requester, Status> {
+    if let Some(InProcess(requester)) = request.extensions().get() {
+        return Ok(requester.clone());
+    }
     let peer = request.extensions().get::<Peer>();
     let (principal, is_tls) = match peer.map(|peer| &peer.caller) {
         Some(Caller::Unchecked) => (Principal::Root, false),
@@ -154,9 +162,9 @@ struct Admitted {
 /// but is decoded only if authorization or the audit trail needs it.
 async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Result<Admitted, Status> {
     let (mut parts, body) = request.into_parts();
+    parts.extensions.insert(requester.clone());
     if parts.uri.path() == INVOKE_PATH {
-        let ((_, body), principal) = (first_message(body).await?, requester.principal.clone());
-        parts.extensions.insert(requester);
+        let ((_, body), principal) = (first_message(body).await?, requester.principal);
         return Ok(Admitted {
             principal,
             request: Request::from_parts(parts, body),

@@ -27,6 +27,7 @@
 //!   `security_groups`, `masters`, `tags`, `account_settings`, `watches` with `past_events`.
 //! - One per service of `access.proto` (`users`, `policies`, `identities`, `audit`), `backups`, `drills`
 //!   and `resources`.
+//! - `console` issues and verifies the sessions of the web console, and `summaries` has its compact lists.
 //! - `agents` serves agents on behalf of their tasks: credentials, secrets, registry logins and protection.
 //! - `guard` authorizes calls with the rules in `access`.
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
@@ -34,6 +35,8 @@
 //!   call handling.
 //! - `telemetry` assigns request IDs and records metrics and spans.
 //! - `health` and `reflection` are the standard gRPC services.
+
+pub mod console;
 
 mod access;
 mod account_settings;
@@ -64,6 +67,7 @@ mod security_groups;
 mod service_deployments;
 mod services;
 mod stream;
+mod summaries;
 mod tags;
 mod task_definitions;
 mod task_sets;
@@ -77,6 +81,7 @@ pub use access::mutating_action;
 pub use agents::SecretReference;
 pub use call::{CALL_TIMEOUT, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
 pub use error::{ERROR_KEY, INDEX_KEY};
+pub use guard::InProcess;
 pub use telemetry::{REQUEST_ID_KEY, Telemetry, TelemetryLayer};
 
 use barque_operations::Operations;
@@ -87,6 +92,7 @@ use barque_proto::control::v1::audit_server::AuditServer;
 use barque_proto::control::v1::backups_server::BackupsServer;
 use barque_proto::control::v1::capacity_providers_server::CapacityProvidersServer;
 use barque_proto::control::v1::clusters_server::ClustersServer;
+use barque_proto::control::v1::console_server::ConsoleServer;
 use barque_proto::control::v1::drills_server::DrillsServer;
 use barque_proto::control::v1::identities_server::IdentitiesServer;
 use barque_proto::control::v1::instances_server::InstancesServer;
@@ -98,6 +104,7 @@ use barque_proto::control::v1::policies_server::PoliciesServer;
 use barque_proto::control::v1::resources_server::ResourcesServer;
 use barque_proto::control::v1::security_groups_server::SecurityGroupsServer;
 use barque_proto::control::v1::services_server::ServicesServer;
+use barque_proto::control::v1::summaries_server::SummariesServer;
 use barque_proto::control::v1::tags_server::TagsServer;
 use barque_proto::control::v1::task_definitions_server::TaskDefinitionsServer;
 use barque_proto::control::v1::task_sets_server::TaskSetsServer;
@@ -157,6 +164,8 @@ pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog, serv
         .add_service(guarded!(AuditServer))
         .add_service(guarded!(BackupsServer))
         .add_service(guarded!(DrillsServer))
+        .add_service(guarded!(ConsoleServer))
+        .add_service(guarded!(SummariesServer))
         .add_service(TaskServiceServer::new(api))
         .add_service(health)
         .add_service(reflection::service())

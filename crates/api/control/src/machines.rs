@@ -1,8 +1,14 @@
+use barque_operations::Consistency;
 use barque_proto::control::v1::machines_server::Machines;
-use barque_proto::control::v1::{RunCommandRequest, UpdateAgentRequest, UpdateAgentResponse};
+use barque_proto::control::v1::{
+    CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse, ListVolumesRequest,
+    ListVolumesResponse, RunCommandRequest, UpdateAgentRequest, UpdateAgentResponse,
+};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::call::Api;
+use crate::error::status;
+use crate::input::non_empty;
 use crate::stream::machine::{self, Commands};
 
 #[tonic::async_trait]
@@ -11,6 +17,51 @@ impl Machines for Api {
 
     async fn run_command(&self, request: Request<RunCommandRequest>) -> Result<Response<Commands>, Status> {
         machine::run(self, &self.caller().principal, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_volumes(
+        &self,
+        request: Request<ListVolumesRequest>,
+    ) -> Result<Response<ListVolumesResponse>, Status> {
+        let ListVolumesRequest { cluster, instance } = request.into_inner();
+        // `get_instance` performs the linearizable read.
+        self.read(true, async {
+            let view =
+                self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
+            let volumes = self.operations.list_volumes(view.await.map_err(status)?.instance.id).await;
+            Ok(ListVolumesResponse { volumes: volumes.map_err(status)? })
+        })
+        .await
+    }
+
+    async fn create_volume(
+        &self,
+        request: Request<CreateVolumeRequest>,
+    ) -> Result<Response<CreateVolumeResponse>, Status> {
+        let CreateVolumeRequest { cluster, instance, name } = request.into_inner();
+        self.change(async {
+            let view =
+                self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
+            let instance = view.await.map_err(status)?.instance.id;
+            self.operations.create_volume(self.caller(), instance, &name).await.map_err(status)?;
+            Ok(CreateVolumeResponse {})
+        })
+        .await
+    }
+
+    async fn delete_volume(
+        &self,
+        request: Request<DeleteVolumeRequest>,
+    ) -> Result<Response<DeleteVolumeResponse>, Status> {
+        let DeleteVolumeRequest { cluster, instance, name } = request.into_inner();
+        self.change(async {
+            let view =
+                self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
+            let instance = view.await.map_err(status)?.instance.id;
+            self.operations.delete_volume(self.caller(), instance, &name).await.map_err(status)?;
+            Ok(DeleteVolumeResponse {})
+        })
+        .await
     }
 
     async fn update_agent(

@@ -15,6 +15,7 @@ use axum::handler::Handler as _;
 use axum::response::Response;
 use barque_identity::ConnectionSlot;
 use barque_operations::Operations;
+use barque_operations::access::Requester;
 use barque_service_kit::Output;
 use barque_telemetry::{ApiRequest, Outcome, UNKNOWN_OPERATION};
 use http::HeaderValue;
@@ -28,6 +29,7 @@ use crate::credentials::{Credentials, Signer};
 use crate::data_channel::{self, Sessions, Tickets};
 use crate::error::{ApiError, Code};
 use crate::limits::Limits;
+use crate::presigned::Verifier;
 use crate::protocol::Protocol;
 use crate::service::ecs::Ecs;
 use crate::service::{Head, KitService, Service, Services, built_in};
@@ -41,10 +43,8 @@ struct Inner {
     services: Services,
     /// `ExecuteCommand` terminal sessions.
     sessions: Option<Sessions>,
-    credentials: Arc<dyn Credentials>,
-    region: String,
+    verifier: Arc<Verifier>,
     limits: Limits,
-    clock: Clock,
     admission: Admission,
     /// Ends the event streams.
     closing: CancellationToken,
@@ -83,7 +83,9 @@ impl Gateway {
         for service in others {
             services.push(Box::new(KitService { service, operations: operations.clone() }));
         }
-        Self::with_services(services, Some(sessions), credentials, region, limits, clock)
+        let gateway = Self::with_services(services, Some(sessions), credentials, region, limits, clock);
+        operations.set_presigned_url_verifier(Arc::<Verifier>::downgrade(&gateway.0.verifier));
+        gateway
     }
 
     pub(crate) fn with_services(
@@ -96,7 +98,8 @@ impl Gateway {
     ) -> Self {
         let services = Services::new(services);
         let (admission, closing) = (Admission::new(limits), CancellationToken::new());
-        let inner = Inner { services, sessions, credentials, region, limits, clock, admission, closing };
+        let verifier = Arc::new(Verifier { credentials, region, clock });
+        let inner = Inner { services, sessions, verifier, limits, admission, closing };
         Self(Arc::new(inner), Router::new())
     }
 
@@ -106,6 +109,14 @@ impl Gateway {
     #[must_use]
     pub fn with_routes(self, routes: Router) -> Self {
         Self(self.0, self.1.merge(routes.layer(axum::middleware::map_request(add_origin))))
+    }
+
+    /// Adds routes for requests without a body that are signed with SigV4, under any signing name. Each request has
+    /// a [`Signed`] among its extensions.
+    #[must_use]
+    pub fn with_signed_routes(self, routes: Router) -> Self {
+        let verify = axum::middleware::map_request_with_state(self.clone(), verify_signature);
+        self.with_routes(routes.route_layer(verify))
     }
 
     /// Returns the endpoint's limits.
@@ -140,7 +151,8 @@ impl Gateway {
         head: &Head<'_>,
         request: &mut ApiRequest,
     ) -> Result<Response, ApiError> {
-        let Inner { services, credentials, region, limits, clock, admission, closing, .. } = self.0.as_ref();
+        let Inner { services, verifier, limits, admission, closing, .. } = self.0.as_ref();
+        let Verifier { credentials, region, clock } = verifier.as_ref();
         let (scope, protocol) = (scope?, head.protocol);
         // Only awsQuery services have operations that accept unsigned requests.
         if scope.is_none() && protocol != Some(Protocol::Query) {
@@ -189,6 +201,28 @@ impl Gateway {
             }
         })
     }
+}
+
+/// The verified sender of a request to a route of [`Gateway::with_signed_routes`].
+#[derive(Debug, Clone)]
+pub struct Signed {
+    /// The sender's credentials and connection.
+    pub requester: Requester,
+    /// The scheme and host under which the sender reached this endpoint.
+    pub endpoint: String,
+}
+
+async fn verify_signature(State(gateway): State<Gateway>, request: Request) -> Result<Request, Response> {
+    let Verifier { credentials, region, clock } = gateway.0.verifier.as_ref();
+    let (mut parts, _) = request.into_parts();
+    let signer = async {
+        let scope = sigv4::scope(&parts)?.ok_or_else(missing_signature)?;
+        sigv4::verify(&parts, &bytes::Bytes::new(), &scope, region, credentials, clock()).await
+    };
+    let signer = signer.await.map_err(|error| Protocol::Json11.failure(&error, "").map(Body::from))?;
+    let endpoint = format!("{}://{}", if signer.is_tls { "https" } else { "http" }, signer.host);
+    parts.extensions.insert(Signed { requester: signer.requester(), endpoint });
+    Ok(Request::from_parts(parts, Body::empty()))
 }
 
 fn missing_signature() -> ApiError {

@@ -42,6 +42,7 @@ mod error;
 mod event_stream;
 mod gateway;
 mod limits;
+mod presigned;
 mod query_string;
 mod reference;
 mod request_id;
@@ -58,7 +59,7 @@ pub use barque_service_kit::Caller;
 pub use credentials::{
     AccessKey, BadSecret, Credentials, SECRET_ACCESS_KEY_LENGTH, StaticKey, Unavailable, UserKeys,
 };
-pub use gateway::Gateway;
+pub use gateway::{Gateway, Signed};
 pub use limits::Limits;
 pub use reference::services_reference;
 pub use serve::{serve, serve_router, serve_with_monitoring};

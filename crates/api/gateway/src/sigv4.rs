@@ -81,6 +81,20 @@ pub(crate) async fn verify(
     credentials: &Arc<dyn Credentials>,
     now: SystemTime,
 ) -> Result<Signer, ApiError> {
+    let (signer, age) = verify_signature(parts, body, scope, region, credentials, now).await?;
+    check_expiry(parts, age)?;
+    Ok(signer)
+}
+
+/// Like [`verify`], but ignores `X-Amz-Expires` and also returns the age of the signature.
+pub(crate) async fn verify_signature(
+    parts: &request::Parts,
+    body: &Bytes,
+    scope: &Scope,
+    region: &str,
+    credentials: &Arc<dyn Credentials>,
+    now: SystemTime,
+) -> Result<(Signer, TimeDelta), ApiError> {
     let is_global = scope.region == GLOBAL_REGION && GLOBAL_SERVICES.contains(&scope.service.as_str());
     if scope.region != region && !is_global {
         return Err(wrong_region(&scope.region, region));
@@ -112,9 +126,10 @@ pub(crate) async fn verify(
         .now_or_never()
         .ok_or_else(|| ApiError::new(Code::Internal, "The signature could not be verified."))?
         .map_err(to_api_error)?;
-    check_expiry(parts, now - authenticator.request_timestamp())?;
     let caller = caller.ok_or_else(unknown_key)?;
-    Ok(Signer { caller, access_key_id: id.clone(), session_token, host, is_tls, source, is_encrypted })
+    let signer =
+        Signer { caller, access_key_id: id.clone(), session_token, host, is_tls, source, is_encrypted };
+    Ok((signer, now - authenticator.request_timestamp()))
 }
 
 fn authenticator(

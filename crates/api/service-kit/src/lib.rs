@@ -59,7 +59,8 @@ mod view;
 pub use access::Access;
 pub use barque_aws_protocol::{Code, Error};
 pub use barque_store::{
-    IAM_LEVEL, IndexEntry, Key, MONITORING_LEVEL, NETWORK_LEVEL, Reference, STORE_LEVEL, StoreRejection,
+    IAM_LEVEL, IndexEntry, KUBERNETES_LEVEL, Key, MONITORING_LEVEL, NETWORK_LEVEL, Reference, STORE_LEVEL,
+    StoreRejection,
 };
 pub use catalog::{Catalog, CatalogError, Kind};
 pub use guard::{Guard, Origin};

@@ -23,6 +23,7 @@ pub(crate) async fn remove_tasks(config: &AgentFile) -> Result<usize, Error> {
     }
     for task in &tasks {
         runtime.remove_sandbox(task).await?;
+        barque_agent::remove_secret_files(task);
     }
     Ok(tasks.len())
 }

@@ -21,8 +21,11 @@ pub(super) async fn stop_all(runtime: &dyn Runtime) -> Result<(), RuntimeError> 
         signal(runtime, sent).await?;
         tokio::time::timeout(timeout, wait_for_exits(runtime)).await.unwrap_or(Ok(()))?;
     }
-    // The other sandboxes stop by themselves when the agent exits.
     let mut containers = runtime.list().await?;
+    for container in &containers {
+        barque_agent::remove_secret_files(&container.id.task);
+    }
+    // The other sandboxes stop by themselves when the agent exits.
     containers.retain(|container| !matches!(container.state, ContainerState::Exited { .. }));
     let tasks: BTreeSet<_> = containers.into_iter().map(|container| container.id.task).collect();
     for task in &tasks {

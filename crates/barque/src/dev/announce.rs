@@ -11,7 +11,7 @@ pub(super) fn starting(layout: &Layout, reason: &str) {
 }
 
 /// Prints the addresses and usage hints once the installation is ready.
-pub(super) fn ready(layout: &Layout) {
+pub(super) fn ready(layout: &Layout, console_link: &Result<String, Error>) {
     let aws = layout.aws();
     println!("\nBarque is ready.\n");
     println!("  {:<10} {:<12} {:<16} {:<16} Raft", "", "zone", "gRPC", "AWS");
@@ -26,6 +26,12 @@ pub(super) fn ready(layout: &Layout) {
         println!("  {:<10} {:<12} introspection {}", agent.name, agent.zone, agent.introspection_addr);
     }
     println!("\n  data, logs, dev.json   {}\n", layout.data_dir.display());
+    match console_link {
+        Ok(link) => {
+            println!("Open the console (the link works once; `barque console` prints another):\n  {link}\n")
+        }
+        Err(error) => println!("Failed to create a link to the console: {error}\n"),
+    }
     println!("Try, in another terminal:");
     // Lists all endpoints, so that the CLI fails over if a master is killed.
     println!("  export BARQUE_ENDPOINT={}", layout.grpc().join(","));

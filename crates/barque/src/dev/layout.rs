@@ -209,6 +209,7 @@ impl Layout {
                 api_rate_users: 1,
                 api_rate_administrators: 1000,
                 disk_free_percent_min: 10,
+                kubernetes: crate::server::kubernetes::KubernetesConfig::default(),
                 functions: crate::server::functions::FunctionsConfig {
                     runtimes: options.function_runtimes.iter().cloned().collect(),
                     ..Default::default()
@@ -251,6 +252,7 @@ impl Layout {
         let tasks = TaskPolicy {
             denied_paths: vec![self.data_dir.clone()],
             allowed_paths: options.allowed_paths.clone(),
+            kubernetes_nodes: options.kubernetes_nodes,
             ..TaskPolicy::default()
         };
         // Configured secrets are available to the tasks of every agent.

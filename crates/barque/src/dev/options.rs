@@ -44,6 +44,10 @@ pub(crate) struct DevOptions {
     /// `tasks.allowed_paths`)
     #[arg(long, value_name = "PATH,...", value_delimiter = ',')]
     pub(super) allowed_paths: Vec<PathBuf>,
+    /// Allow EKS to run Kubernetes nodes, which are privileged containers (the agents' `tasks.kubernetes_nodes`);
+    /// requires root
+    #[arg(long)]
+    pub(super) kubernetes_nodes: bool,
     /// Execute the user data of Auto Scaling groups on this host, if an administrator wrote it
     #[arg(long)]
     pub(super) run_user_data: bool,

@@ -4,9 +4,11 @@
 use super::layout::Layout;
 use crate::error::Error;
 use barque_proto::control::v1::clusters_client::ClustersClient;
+use barque_proto::control::v1::console_client::ConsoleClient;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{
-    CreateClusterRequest, GetStatusRequest, GetStatusResponse, RaiseFeatureLevelRequest,
+    CreateClusterRequest, GetSigninTokenRequest, GetStatusRequest, GetStatusResponse,
+    RaiseFeatureLevelRequest,
 };
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
@@ -47,6 +49,14 @@ pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
         )
         .into()),
     }
+}
+
+/// Returns a sign-in link to the console of the first master.
+pub(super) async fn console_link(layout: &Layout) -> Result<String, Error> {
+    let channel = channels(layout, CALL_TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
+    let token = ConsoleClient::new(channel).get_signin_token(GetSigninTokenRequest {}).await;
+    let token = token.map_err(|status| status.message().to_owned())?.into_inner();
+    Ok(format!("{}{}", token.endpoint, token.path))
 }
 
 /// Returns a channel to each master, with the given RPC timeout.

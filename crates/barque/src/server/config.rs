@@ -17,6 +17,7 @@ use super::backup::BackupConfig;
 use super::blobs::BlobsConfig;
 use super::encryption::EncryptionConfig;
 use super::functions::FunctionsConfig;
+use super::kubernetes::KubernetesConfig;
 use super::logs::{LogsConfig, MetricsConfig};
 use super::machines::MachinesConfig;
 use barque_consensus::Timing;
@@ -154,6 +155,9 @@ pub(crate) struct ServerConfig {
     /// Where and how Lambda functions run, identical on all masters.
     #[serde(default, skip_serializing_if = "FunctionsConfig::is_default")]
     pub(crate) functions: FunctionsConfig,
+    /// Where and how Kubernetes clusters run, identical on all masters.
+    #[serde(default, skip_serializing_if = "KubernetesConfig::is_default")]
+    pub(crate) kubernetes: KubernetesConfig,
     /// Backup destination and schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<BackupConfig>,

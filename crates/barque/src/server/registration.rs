@@ -3,11 +3,13 @@
 use barque_dispatcher::is_cluster_available;
 use barque_identity::{Caller as PeerCaller, CertificateAuthority, JoinToken, Peer, Role};
 use barque_model::{ClusterName, InstanceId};
-use barque_operations::{Caller, Consistency, Operations};
+use barque_operations::{Consistency, Operations};
 use barque_proto::agent::v1::registration_service_server::{RegistrationService, RegistrationServiceServer};
 use barque_proto::agent::v1::{
     DeregisterRequest, DeregisterResponse, GetRegistrationRequest, GetRegistrationResponse,
 };
+use barque_state::Command;
+use barque_state::command::DeregisterInstance;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -92,10 +94,13 @@ impl RegistrationService for Registrations {
         self.wait_for_current_state().await?;
         let cluster = self.operations.replica().with_state(|state| Some(state.instance(id)?.cluster.clone()));
         if let Some(cluster) = cluster {
-            let (caller, instance) = (Caller { principal: format!("barque:agent/{id}") }, id.to_string());
-            let result =
-                self.operations.deregister_instance(&caller, Some(cluster.as_str()), &instance, true);
-            result.await.map_err(|error| Status::unavailable(error.to_string()))?;
+            // The host has already removed its containers, so the protection of etcd members does not apply, even
+            // though the instance may still count as connected.
+            let command =
+                Command::DeregisterInstance(DeregisterInstance { cluster, instance: id, force: true });
+            let applied = self.operations.replica().propose(&format!("barque:agent/{id}"), command).await;
+            let outcome = applied.map_err(|error| Status::unavailable(error.to_string()))?.outcome;
+            outcome.map_err(|rejection| Status::unavailable(rejection.to_string()))?;
             let action = "ecs:DeregisterContainerInstance";
             self.operations.audit_non_principal_call(&format!("agent/{id}"), source, action, "OK");
         }

@@ -30,7 +30,7 @@ use barque_state::{Command, SCHEDULING_LEVEL};
 use thiserror::Error;
 
 /// The feature levels that this release supports.
-pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=8;
+pub const FEATURE_LEVEL: RangeInclusive<u32> = 1..=9;
 
 /// Returns whether this release supports `level`. A new state has level 0, which is treated as 1.
 #[must_use]

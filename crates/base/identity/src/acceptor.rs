@@ -173,8 +173,12 @@ impl Acceptor {
         {
             return Ok((self.handshake(socket).await?, self.is_tls()));
         }
-        let peer =
-            Peer { address: socket.socket.peer_addr().ok(), caller: Caller::Anonymous, issued_at: None };
+        let peer = Peer {
+            address: socket.socket.peer_addr().ok(),
+            caller: Caller::Anonymous,
+            issued_at: None,
+            expires_at: None,
+        };
         let (slot, preamble) =
             (Some(socket.slot.clone()), Some(Preamble::with_timeout(self.preamble_timeout)));
         let socket = self.isolation.gate(socket, Traffic::All, peer.address);
@@ -193,20 +197,20 @@ impl Acceptor {
         let socket = self.isolation.gate(socket, class, address);
         let greeting = Some(Preamble::with_timeout(self.preamble_timeout));
         let Some(tls) = &self.tls else {
-            let peer = Peer { address, caller: Caller::Unchecked, issued_at: None };
+            let peer = Peer { address, caller: Caller::Unchecked, issued_at: None, expires_at: None };
             let stream: Box<dyn Socket> = Box::new(socket);
             return Ok(Connection { stream, peer, admitted: None, preamble: greeting, slot: Some(slot) });
         };
         let register = self.register.as_ref().map(|register| (register, register.trusted()));
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await??;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let mut issued_at = None;
+        let (mut issued_at, mut expires_at) = (None, None);
         let (caller, admitted) = match certificate.zip(register) {
             None => (Caller::Anonymous, None),
             Some((certificate, (register, trusted))) => {
                 let owner = Owner::parse(certificate).map_err(io::Error::other)?;
                 let (identity, is_valid) = (owner.identity.clone(), owner.is_valid_at(SystemTime::now()));
-                issued_at = Some(owner.issued_at);
+                (issued_at, expires_at) = (Some(owner.issued_at), Some(owner.valid_period.end));
                 match register.admit(owner, certificate, &trusted) {
                     None => (Caller::Revoked(identity), None),
                     admitted if !is_valid => (Caller::Expired(identity), admitted),
@@ -230,7 +234,7 @@ impl Acceptor {
         let stream: Box<dyn Socket> = Box::new(stream);
         Ok(Connection {
             stream,
-            peer: Peer { address, caller, issued_at },
+            peer: Peer { address, caller, issued_at, expires_at },
             admitted,
             preamble: greeting,
             slot: Some(slot),

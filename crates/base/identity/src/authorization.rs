@@ -138,7 +138,7 @@ where
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         // Treat a connection without peer information as anonymous.
-        let anonymous = Peer { address: None, caller: Caller::Anonymous, issued_at: None };
+        let anonymous = Peer { address: None, caller: Caller::Anonymous, issued_at: None, expires_at: None };
         let peer = request.extensions().get::<Peer>().unwrap_or(&anonymous);
         let path = request.uri().path();
         if !is_grpc(&request) && !path.strip_prefix(AWS_PATH).is_some_and(|rest| rest.starts_with('/')) {

@@ -21,6 +21,8 @@ pub struct Peer {
     pub caller: Caller,
     /// When the peer's certificate was issued, if it presented one. An operator's revocation applies up to its time.
     pub issued_at: Option<SystemTime>,
+    /// When the certificate of a client expires, if it presented one.
+    pub expires_at: Option<SystemTime>,
 }
 
 /// The authentication result for a caller.
@@ -60,7 +62,7 @@ impl<S: AsyncRead + AsyncWrite + std::fmt::Debug + Send + Unpin> Socket for S {}
 impl Connection {
     /// Wraps a socket as a plaintext, unauthenticated connection.
     pub fn plain(socket: impl Socket + 'static, address: Option<SocketAddr>) -> Self {
-        let peer = Peer { address, caller: Caller::Unchecked, issued_at: None };
+        let peer = Peer { address, caller: Caller::Unchecked, issued_at: None, expires_at: None };
         Self { stream: Box::new(socket), peer, admitted: None, preamble: None, slot: None }
     }
 

@@ -352,5 +352,6 @@ async fn connect_tls(tls: &Tls, socket: GatedSocket, address: Option<SocketAddr>
         return Err(io::Error::other(format!("the certificate of {identity} was revoked")));
     }
     let (stream, caller): (Box<dyn Socket>, _) = (Box::new(stream), Caller::Authenticated(identity));
-    Ok(Connection { stream, peer: Peer { address, caller, issued_at }, admitted, preamble: None, slot: None })
+    let peer = Peer { address, caller, issued_at, expires_at: None };
+    Ok(Connection { stream, peer, admitted, preamble: None, slot: None })
 }

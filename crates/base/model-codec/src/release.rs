@@ -45,7 +45,7 @@ const LENGTH_MAX: usize = 128;
 
 /// The levels end with that of `barque_codec::FEATURE_LEVEL`; a test compares them.
 static STAMP: &str =
-    concat!("barque release ", env!("CARGO_PKG_VERSION"), " runs at feature levels ", "1 to 8.");
+    concat!("barque release ", env!("CARGO_PKG_VERSION"), " runs at feature levels ", "1 to 9.");
 
 static CURRENT: LazyLock<Release> = LazyLock::new(|| {
     // Read the stamp at run time, without constant folding: tests simulate an earlier release by patching it

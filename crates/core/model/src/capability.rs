@@ -37,6 +37,9 @@ pub const VPCS: &str = "barque.capability.vpcs";
 /// The host can serve the Service Connect aliases of its tasks.
 pub const SERVICE_CONNECT: &str = "ecs.capability.service-connect-v1";
 
+/// The host can deliver secrets as files in memory.
+pub const SECRET_FILES: &str = "barque.capability.secret-files";
+
 /// An attribute name and a predicate that returns whether it is required.
 type Requirement<T> = (&'static str, fn(&T) -> bool);
 
@@ -74,6 +77,8 @@ const CONTAINER_REQUIREMENTS: &[Requirement<ContainerDefinition>] = &[
     ("ecs.capability.private-registry-authentication.secretsmanager", |subject| {
         !subject.repository_credentials.is_empty()
     }),
+    (SECRET_FILES, |subject| subject.secrets.iter().any(Secret::is_file)),
+    (crate::managed::NODE_CAPABILITY, crate::managed::is_node),
     ("ecs.capability.gmsa", |subject| !subject.credential_specs.is_empty()),
     ("barque.capability.gpu", |subject| {
         subject.resource_requirements.iter().any(|requirement| requirement.kind == ResourceType::Gpu)

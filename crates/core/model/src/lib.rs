@@ -16,7 +16,7 @@
 //! - Tasks: [`task_definition`], [`container_definition`], [`volume`], [`task`], [`on_disconnect`].
 //! - Services: [`service`], [`deployment`], [`rollout`], [`task_set`], [`rebalancing`], [`healthy_after`],
 //!   [`alarm`].
-//! - Networking: [`network`], [`routing`], [`vpc`], [`security_group`].
+//! - Networking: [`network`], [`routing`], [`vpc`], [`security_group`], [`prefix`], [`short_names`].
 //! - Properties: [`placement`], [`resource`], [`device`], [`share`], [`attribute`], [`capability`], [`tag`],
 //!   [`status`], [`verbatim`].
 //! - Accounts and access: [`account_setting`], [`user`], [`revocation`], [`audit`].
@@ -62,10 +62,12 @@ pub mod function;
 pub mod healthy_after;
 pub mod id;
 pub mod limits;
+pub mod managed;
 pub mod network;
 pub mod on_disconnect;
 pub mod past_event;
 pub mod placement;
+pub mod prefix;
 pub mod rebalancing;
 pub mod report;
 pub mod resource;
@@ -75,6 +77,7 @@ pub mod routing;
 pub mod security_group;
 pub mod service;
 pub mod share;
+pub mod short_names;
 pub mod status;
 pub mod tag;
 pub mod task;
@@ -85,6 +88,7 @@ pub mod user;
 pub mod verbatim;
 pub mod volume;
 pub mod vpc;
+pub mod webhook;
 
 pub use account_setting::{AccountSetting, AccountSettingName};
 pub use alarm::Alarm;

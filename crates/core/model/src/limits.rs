@@ -144,3 +144,5 @@ pub const AUDIT_BATCH_MAX: usize = 200;
 pub const SESSIONS_PER_START: u64 = 1_000_000;
 /// Services that one host may watch for name resolution at a time.
 pub const NAMED_SERVICES_MAX: usize = 1000;
+/// Secrets of one container that are delivered as files. Each is a mount.
+pub const SECRET_FILES_MAX: usize = 64;

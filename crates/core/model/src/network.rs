@@ -33,6 +33,11 @@ impl AddressRange {
         Some(Self { first, prefix })
     }
 
+    /// Returns the range of length `prefix`, from 1 to 30, that contains `address`.
+    pub(crate) const fn containing(address: Ipv4Addr, prefix: u8) -> Self {
+        Self { first: Ipv4Addr::from_bits(address.to_bits() & !(u32::MAX >> prefix)), prefix }
+    }
+
     /// Returns the first address.
     #[must_use]
     pub const fn first(self) -> Ipv4Addr {

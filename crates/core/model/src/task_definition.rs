@@ -134,6 +134,15 @@ impl NetworkMode {
 }
 
 impl TaskDefinitionSpec {
+    /// Returns the names of the volumes that outlive the task and that all tasks on an instance share.
+    pub fn shared_volumes(&self) -> impl Iterator<Item = &str> {
+        use crate::volume::{VolumeScope, VolumeSource};
+        self.volumes.iter().filter_map(|volume| {
+            let VolumeSource::Docker(docker) = &volume.source else { return None };
+            (docker.scope == Some(VolumeScope::Shared)).then_some(volume.name.as_str())
+        })
+    }
+
     /// Creates a definition with the given containers and defaults for all other fields.
     #[must_use]
     pub fn new(family: Family, containers: Vec<ContainerDefinition>) -> Self {

@@ -51,6 +51,15 @@ pub(crate) fn stopped(key: &ServiceKey, tasks: &[TaskId]) -> String {
     format!("(service {}) has stopped {} running tasks:{}.", key.name, tasks.len(), task_list(tasks))
 }
 
+/// Reports a task that the scheduler leaves on a draining instance.
+pub(crate) fn held(key: &ServiceKey, task: TaskId) -> String {
+    format!(
+        "(service {}) keeps (task {task}) on a draining container instance until EKS has replaced it, because it \
+         holds data of a Kubernetes cluster. See the health of that cluster.",
+        key.name
+    )
+}
+
 /// Reports a task that fails the health check of a load balancer. Returns `None` for other tasks.
 pub(crate) fn unhealthy_target(key: &ServiceKey, task: &Task) -> Option<String> {
     let TargetHealth::Unhealthy(failure) = &task.target_health else { return None };

@@ -5,6 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, TaskDefinitionId};
+use barque_model::managed::is_stateful;
 use barque_model::{ContainerInstance, DesiredStatus, Service, Task, TaskDefinition, TaskStatus, Timestamp};
 use barque_state::State;
 use barque_state::health::{Health, evaluate, instance_counts};
@@ -37,6 +38,8 @@ pub(crate) struct Member<'a> {
     /// Whether the task belongs to an earlier deployment and serves until a task of the primary one is
     /// healthy: see [`fallback`](crate::deployment::fallback).
     pub(crate) stand_in: bool,
+    /// Whether the task stays on its draining instance until EKS replaces it: see [`is_stateful`].
+    pub(crate) held: bool,
 }
 
 impl Member<'_> {
@@ -56,9 +59,9 @@ impl Member<'_> {
         self.is_retained_and_healthy() || self.is_up() && !self.retained
     }
 
-    /// Returns whether the task's instance is draining.
+    /// Returns whether the task has to leave its instance, which is draining.
     pub(crate) fn is_draining(&self) -> bool {
-        self.instance.is_some_and(is_being_drained)
+        !self.held && self.instance.is_some_and(is_being_drained)
     }
 }
 
@@ -138,7 +141,8 @@ impl<'a> ServiceTasks<'a> {
                     Some(service_tasks.next_transition_at.map_or(at, |earlier| earlier.min(at)));
             }
             let is_draining = instance.is_some_and(is_being_drained);
-            let retained = is_primary && !is_draining && health != Some(Health::Unhealthy);
+            let held = is_draining && definition.is_some_and(is_stateful);
+            let retained = is_primary && (held || !is_draining) && health != Some(Health::Unhealthy);
             // Protection covers scale-in and deployments; an unhealthy task is replaced regardless.
             let protected = health != Some(Health::Unhealthy) && task.is_protected(now);
             if let Some(until) = task.protected_until.filter(|_| protected) {
@@ -152,6 +156,7 @@ impl<'a> ServiceTasks<'a> {
                 retained,
                 protected,
                 stand_in: false,
+                held,
             });
         }
         service_tasks

@@ -44,3 +44,6 @@ pub const NETWORK_LEVEL: u32 = 7;
 
 /// The feature level that introduces metrics, logs, autoscaling, events, schedules and functions.
 pub const MONITORING_LEVEL: u32 = 8;
+
+/// The feature level that introduces the console, Compose projects and Kubernetes clusters.
+pub const KUBERNETES_LEVEL: u32 = 9;

@@ -44,7 +44,7 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 29] = [
+pub const TARGETS: [Target; 30] = [
     Target {
         name: "query",
         about: "the cluster query language: parsing, evaluation and printing",
@@ -170,6 +170,13 @@ pub const TARGETS: [Target; 29] = [
         form: Form::Text,
         iterations: 3000,
         run: target::cloudwatch::rule,
+    },
+    Target {
+        name: "compose",
+        about: "Compose files: interpolation, merging and translation",
+        form: Form::Text,
+        iterations: 1000,
+        run: target::compose::project,
     },
     Target {
         name: "engine",

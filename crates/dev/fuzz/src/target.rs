@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod cloudwatch;
+pub mod compose;
 pub mod disk;
 pub mod dns;
 pub mod ecr;

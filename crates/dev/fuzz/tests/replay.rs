@@ -39,4 +39,4 @@ macro_rules! targets {
     };
 }
 
-targets! { query names policy identity jwt entry state snapshot disk archive image manifest lifecycle registry logfilter events math alarmrule engine endpoint http dns aws services form cbor rest signature grpc }
+targets! { query names policy identity jwt entry state snapshot disk archive image manifest lifecycle registry logfilter events math alarmrule compose engine endpoint http dns aws services form cbor rest signature grpc }

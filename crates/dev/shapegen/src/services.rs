@@ -3,6 +3,7 @@
 mod application_autoscaling;
 mod autoscaling;
 mod cloudwatch;
+mod eks;
 mod events;
 mod lambda;
 mod logs;
@@ -86,6 +87,7 @@ pub const SERVICES: &[Service] = &[
     application_autoscaling::SERVICE,
     autoscaling::SERVICE,
     cloudwatch::SERVICE,
+    eks::SERVICE,
     events::SERVICE,
     events::SCHEDULER,
     lambda::SERVICE,

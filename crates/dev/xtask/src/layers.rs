@@ -11,7 +11,7 @@ use crate::Finding;
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 81] = [
+pub const LAYERS: [(&str, u8); 84] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -82,6 +82,9 @@ pub const LAYERS: [(&str, u8); 81] = [
     ("barque-autoscaling", 8),
     ("barque-events", 8),
     ("barque-lambda", 8),
+    ("barque-eks", 8),
+    ("barque-compose", 7),
+    ("barque-console", 9),
     ("barque-services", 9),
     ("barque", 9),
     ("barque-bench", 10),

@@ -8,6 +8,7 @@
 //! cargo xtask cgroup-v2   the limit, isolation and statistics tests on cgroup v2, under QEMU
 //! cargo xtask counts      instruction counts of hot paths, compared with the recorded ones
 //! cargo xtask fuzz        fuzzes the input parsers
+//! cargo xtask kubernetes-images  builds and pushes the images of EKS clusters
 //! cargo xtask machines    the installation guide and the runbooks, on separate machines
 //! cargo xtask package     builds the Debian package, the tarball and the container image
 //! cargo xtask proto-lock  freezes the protocol after an addition

@@ -23,8 +23,9 @@ const TEST_SILENCE_MAX: Duration = Duration::from_secs(10 * 60);
 const SLOW_SCENARIOS: &str = "cargo test --package chaos-tests --test suite -- --ignored \
                               --skip upgrade::from_an_earlier_commit --skip separate_machines:: --skip packaging::";
 
-/// Scenarios that wait several minutes for schedules and alarms. Only the full tier runs them.
-const LONG_SCENARIOS: [&str; 3] = ["schedules::", "service_scaling::", "terraform::production::"];
+/// Scenarios that wait several minutes for Kubernetes, schedules and alarms. Only the full tier runs them.
+const LONG_SCENARIOS: [&str; 4] =
+    ["kubernetes::", "schedules::", "service_scaling::", "terraform::production::"];
 
 /// Tests of the packages, which need tools that only the full tier installs.
 const PACKAGING_TESTS: &str =

@@ -253,7 +253,8 @@ impl Components {
         serves_containers: bool,
     ) -> Arc<Names> {
         let proxy = config.proxy.as_ref().map(|link| link.status.subscribe());
-        let (names, address) = (Arc::new(Names::new(shared.views.clone(), proxy)), config.ingress_dns);
+        let names = Arc::new(Names::new(shared.views.clone(), Arc::clone(&shared.scope), proxy));
+        let address = config.ingress_dns;
         if serves_containers || address.is_some() {
             let data_dir = config.state.mountable_dir();
             let sync = names::ZoneSync::restore(

@@ -8,7 +8,7 @@
 //!   the relay.
 //! - The registry authorizes every task's use of an image, whether or not the image is cached.
 
-mod relay;
+pub(crate) mod relay;
 
 use crate::task_client::{InitializationError, TaskClient};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -56,17 +56,17 @@ impl BuiltinRegistry {
         let normalized = normalize(reference).ok()?;
         let (host, path) = normalized.split_once('/')?;
         // A task that names a relay must not get a cached image without authorization.
-        let is_builtin =
-            relay::is_relay(host) || self.hosts().iter().any(|own| own.eq_ignore_ascii_case(host));
+        let is_builtin = relay::is_relay(host)
+            || self.masters.registry_hosts().iter().any(|own| own.eq_ignore_ascii_case(host));
         is_builtin.then(|| Image { reference, path: path.to_owned() })
     }
 
     /// Returns the references by which tasks can name the runtime's image `local`, starting with `local` itself.
     pub(crate) fn aliases(&self, local: &str) -> Vec<String> {
         let path = local.split_once('/').filter(|(host, _)| relay::is_relay(host)).map(|(_, path)| path);
-        let others = path
-            .into_iter()
-            .flat_map(|path| self.hosts().into_iter().map(move |host| format!("{host}/{path}")));
+        let others = path.into_iter().flat_map(|path| {
+            self.masters.registry_hosts().into_iter().map(move |host| format!("{host}/{path}"))
+        });
         [local.to_owned()].into_iter().chain(others).collect()
     }
 
@@ -121,16 +121,6 @@ impl BuiltinRegistry {
     /// Discards the records of a task that has been cleaned up.
     pub(crate) fn remove_task(&self, task: TaskId) {
         self.pulled.lock().remove(&task);
-    }
-
-    /// Returns the registry's hosts. There are none if the master's release has no registry.
-    fn hosts(&self) -> Vec<String> {
-        let identity = &self.masters.session.lock().identity;
-        if identity.registry_address.is_empty() {
-            return Vec::new();
-        }
-        let aws_host = format!("{}.dkr.ecr.{}.amazonaws.com", identity.account, identity.region);
-        vec![identity.registry_address.clone(), aws_host]
     }
 }
 

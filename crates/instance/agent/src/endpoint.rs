@@ -22,6 +22,7 @@ mod document;
 mod listeners;
 mod locator;
 mod metadata_file;
+mod node_registry;
 mod offline;
 mod path_id;
 mod protection;
@@ -31,6 +32,7 @@ mod runtime_api;
 mod state;
 mod stats;
 mod tags;
+mod webhook;
 
 pub(crate) use listeners::serve;
 pub(crate) use locator::EndpointLocator;

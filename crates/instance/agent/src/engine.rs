@@ -39,6 +39,7 @@ use crate::outbox::Outbox;
 use crate::policy::TaskPolicy;
 use crate::registry::RegistryAuth;
 use crate::role::RoleCredentials;
+use crate::secret_files::SecretFiles;
 use crate::task_client::TaskClient;
 use crate::task_secrets::TaskSecrets;
 use barque_log_driver::DRIVERS;
@@ -52,7 +53,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{RwLock, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 /// State shared by all workers of an agent.
@@ -75,7 +76,7 @@ pub(crate) struct Shared {
     /// Resources reserved by admitted tasks. Receivers are notified when a task releases its reservation.
     reservations: watch::Sender<Reservations>,
     /// The region and account, once received from a master.
-    pub(crate) scope: Mutex<Scope>,
+    pub(crate) scope: Arc<Mutex<Scope>>,
     pub(crate) views: Views,
     /// Points containers at the metadata endpoint, if it is available.
     locator: Option<Arc<EndpointLocator>>,
@@ -86,6 +87,10 @@ pub(crate) struct Shared {
     /// The host's restrictions on tasks.
     pub(crate) policy: Arc<TaskPolicy>,
     pub(crate) secrets: TaskSecrets,
+    secret_files: SecretFiles,
+    /// Held exclusively while a shared volume is deleted, and shared while a container that may mount one is
+    /// created.
+    pub(crate) shared_volumes: RwLock<()>,
     /// Credentials by role.
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
     pub(crate) registry_auth: RegistryAuth,
@@ -126,6 +131,8 @@ impl Shared {
         if let StateLocation::Directory(state_dir) = &config.state {
             policy.denied_paths.push(state_dir.clone());
         }
+        let secret_files = SecretFiles::detect();
+        policy.denied_paths.extend(secret_files.root().map(PathBuf::from));
         let capabilities = runtime.capabilities();
         let agent_log_drivers: Vec<_> =
             DRIVERS.into_iter().filter(|driver| is_agent_driver(driver, &capabilities)).collect();
@@ -151,7 +158,7 @@ impl Shared {
             pulls: pulls::PullLimiter::new(config.pulls_max),
             starts: Semaphore::new(config.starts_max.max(1)),
             reservations: watch::Sender::new(Reservations::new(crate::machine::resources(config))),
-            scope: Mutex::new(scope),
+            scope: Arc::new(Mutex::new(scope)),
             views: Views::default(),
             locator,
             metadata_files,
@@ -160,6 +167,8 @@ impl Shared {
             log_client: LogClient::new(masters.clone()),
             builtin_registry: BuiltinRegistry::new(masters.clone(), stop.clone()),
             secrets: TaskSecrets::new(config.secrets.clone(), masters),
+            secret_files,
+            shared_volumes: RwLock::new(()),
             roles: config.roles.clone(),
             registry_auth: config.registry_auth.clone(),
             aws_logs: config.aws_logs.clone(),

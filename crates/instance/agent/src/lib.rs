@@ -68,6 +68,7 @@ mod readiness;
 mod registry;
 mod role;
 mod secret;
+mod secret_files;
 mod security_groups;
 mod session;
 mod session_view;
@@ -99,6 +100,7 @@ pub use readiness::Readiness;
 pub use registry::{RegistryAuth, RegistryAuthError};
 pub use role::RoleCredentials;
 pub use secret::{Secrets, environment_variables};
+pub use secret_files::remove_secret_files;
 pub use session::FailureLog;
 
 /// The `stoppedReason` of a task that was reported as RUNNING but is no longer known to the checkpoint or the

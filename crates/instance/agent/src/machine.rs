@@ -4,10 +4,11 @@ use crate::config::{AgentConfig, IngressAddress};
 use crate::endpoint::EndpointLocator;
 use crate::firelens::LogRouters;
 use crate::log_delivery;
+use crate::secret_files::SecretFiles;
 use crate::task_network::{host_address, source_address};
 use barque_model::container_definition::ResourceType;
 use barque_model::device::Device;
-use barque_model::{Attribute, Resources, attribute, capability};
+use barque_model::{Attribute, Resources, attribute, capability, managed};
 use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_runtime::Runtime;
 
@@ -86,6 +87,16 @@ pub(crate) fn attributes(
     if config.proxy.is_some() && capabilities.iter().any(|name| name == capability::VPCS) {
         capabilities.push(capability::SERVICE_CONNECT.to_owned());
     }
+    if config.tasks.allows_kubernetes_nodes() {
+        if capabilities.iter().any(|name| name == PRIVILEGED) {
+            capabilities.push(managed::NODE_CAPABILITY.to_owned());
+        } else {
+            tracing::warn!("Kubernetes nodes are allowed, but the runtime cannot run privileged containers");
+        }
+    }
+    if SecretFiles::detect().root().is_some() {
+        capabilities.push(capability::SECRET_FILES.to_owned());
+    }
     for name in capabilities.into_iter().filter(allowed) {
         add(Attribute { name, value: None });
     }
@@ -147,6 +158,20 @@ mod tests {
                 offered.iter().any(|it| it.name == capability::SERVICE_CONNECT),
                 config.proxy.is_some()
             );
+        }
+    }
+
+    #[test]
+    fn kubernetes_nodes_require_the_opt_in() {
+        let runtime = SimRuntime::new(SimConfig::default());
+        let state = StateLocation::Memory(MemoryCheckpoint::default());
+        let mut config = AgentConfig::new("default", "vm", "a", Vec::new(), state);
+        for (allowed, untrusted, expected) in
+            [(false, false, false), (true, false, true), (true, true, false)]
+        {
+            (config.tasks.kubernetes_nodes, config.tasks.untrusted) = (allowed, untrusted);
+            let offered = attributes(&config, &runtime, None);
+            assert_eq!(offered.iter().any(|it| it.name == managed::NODE_CAPABILITY), expected);
         }
     }
 

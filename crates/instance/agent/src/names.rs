@@ -10,8 +10,11 @@
 //! first query for a built-in name waits for a master's response, after which the master streams changes. Zones
 //! are subscribed as soon as a task is assigned. All records are still served while no master is reachable.
 //!
+//! A task also resolves its [short names](barque_model::short_names) and the addresses of its VPC (`addresses`).
+//!
 //! Resolvers outside the installation get only the load balancers' names, and their queries are never relayed.
 
+mod addresses;
 mod client;
 mod offline;
 mod relay;
@@ -27,9 +30,11 @@ pub(crate) use watch::Watch;
 pub(crate) use zones::ZoneSync;
 
 use crate::engine::Views;
+use barque_model::Scope;
 use barque_proxy_api::ProxyStatus;
 use barque_proxy_api::dns::Zones;
 use parking_lot::{Mutex, RwLock};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use table::{ServiceKey, Table};
@@ -46,6 +51,8 @@ pub(crate) struct Names {
     /// Whether a master is likely to send a missing zone soon.
     expects_zones: AtomicBool,
     views: Views,
+    /// The region, which is part of the private DNS names of addresses.
+    scope: Option<Arc<Mutex<Scope>>>,
     /// The status of the proxy, if the agent has one.
     proxy: Option<signal::Receiver<ProxyStatus>>,
     /// Signals that a new service should be watched.
@@ -55,8 +62,12 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    pub(crate) fn new(views: Views, proxy: Option<signal::Receiver<ProxyStatus>>) -> Self {
-        Self { views, proxy, ..Self::default() }
+    pub(crate) fn new(
+        views: Views,
+        scope: Arc<Mutex<Scope>>,
+        proxy: Option<signal::Receiver<ProxyStatus>>,
+    ) -> Self {
+        Self { views, scope: Some(scope), proxy, ..Self::default() }
     }
 
     /// Waits until a master has sent the service's records. After [`LOOKUP_TIMEOUT`] it returns with the

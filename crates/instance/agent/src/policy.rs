@@ -6,6 +6,7 @@
 
 mod device;
 mod host_path;
+mod managed;
 mod mount_error;
 mod mounts;
 mod protected;
@@ -32,6 +33,9 @@ pub struct TaskPolicy {
     /// Allows privileged containers (the inverse of `ECS_DISABLE_PRIVILEGED`). They are always rejected if
     /// any capability is denied.
     pub privileged: bool,
+    /// Allows EKS to run Kubernetes nodes. They are privileged, regardless of `privileged` and
+    /// `denied_capabilities`.
+    pub kubernetes_nodes: bool,
     /// Allows `networkMode` `host`.
     pub host_network: bool,
     /// Allows `pidMode` `host`.
@@ -59,6 +63,7 @@ impl Default for TaskPolicy {
         Self {
             untrusted: false,
             privileged: true,
+            kubernetes_nodes: false,
             host_network: true,
             host_processes: true,
             host_ipc: true,

@@ -20,6 +20,7 @@ pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::SecurityGro
         // The VPCs are always replaced as a whole.
         known.rules.clear();
         known.members.clear();
+        known.prefixes.clear();
     }
     if let Some(vpcs) = update.vpcs
         && let Err(error) = crate::vpcs::apply_update(known, vpcs)
@@ -39,6 +40,10 @@ pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::SecurityGro
         known.rules.insert(group.id, rules);
     }
     for change in update.members {
+        if let Ok(vpc) = change.group.parse() {
+            crate::vpcs::apply_prefix_owners(known, vpc, &change);
+            continue;
+        }
         let members = known.members.entry(change.group).or_default();
         let members = Arc::make_mut(members);
         if change.complete {

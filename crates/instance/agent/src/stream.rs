@@ -18,6 +18,7 @@ pub(crate) mod machine;
 mod port;
 mod pull;
 mod spool_dir;
+mod volumes;
 
 use crate::checkpoint::StateLocation;
 use crate::cleanup::GarbageCollector;
@@ -203,6 +204,7 @@ impl Streams {
             Some(StreamRequest::Function(request)) => {
                 function::serve(&self.shared, request, input, caller).await
             }
+            Some(StreamRequest::Volumes(request)) => volumes::serve(&self.shared, request, caller).await,
             None => Err(StreamError::Unsupported),
         }
     }

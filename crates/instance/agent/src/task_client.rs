@@ -58,8 +58,32 @@ impl TaskClient {
         &self,
         task: TaskId,
     ) -> Result<RegistryCredentials, InitializationError> {
+        self.login(task, false).await
+    }
+
+    /// Returns a login that stands for the role of the Kubernetes node that `task` runs.
+    pub(crate) async fn pod_registry_login(
+        &self,
+        task: TaskId,
+    ) -> Result<RegistryCredentials, InitializationError> {
+        self.login(task, true).await
+    }
+
+    /// Returns the registry's hosts. There are none if the master's release has no registry.
+    pub(crate) fn registry_hosts(&self) -> Vec<String> {
+        let identity = &self.session.lock().identity;
+        if identity.registry_address.is_empty() {
+            return Vec::new();
+        }
+        let aws_host = format!("{}.dkr.ecr.{}.amazonaws.com", identity.account, identity.region);
+        vec![identity.registry_address.clone(), aws_host]
+    }
+
+    async fn login(&self, task: TaskId, for_pods: bool) -> Result<RegistryCredentials, InitializationError> {
         let login = self.call(|mut client, instance| async move {
-            client.get_registry_login(GetRegistryLoginRequest { instance, task: task.to_string() }).await
+            client
+                .get_registry_login(GetRegistryLoginRequest { instance, task: task.to_string(), for_pods })
+                .await
         });
         let login = login.await?;
         if !login.failure_reason.is_empty() {

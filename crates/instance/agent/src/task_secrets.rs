@@ -10,12 +10,13 @@ use barque_model::container_definition::Secret;
 use barque_model::{ContainerDefinition, TaskId};
 use barque_proto::agent::v1::{GetTaskSecretsResponse, TaskSecret};
 use barque_runtime::RegistryCredentials;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 
-type Lookup = Result<String, InitializationError>;
+type Lookup = Result<TaskSecret, InitializationError>;
 type Delivery = Result<GetTaskSecretsResponse, InitializationError>;
 
 /// Resolves the secrets of all tasks of an agent.
@@ -43,22 +44,39 @@ impl TaskSecrets {
             }
         }
         for container in &spec.containers {
-            self.values(task, &container.secrets).await?;
+            self.variables(task, container).await?;
             self.log_options(task, container).await?;
             self.registry_credentials(task, container).await?;
         }
         Ok(())
     }
 
-    /// Returns the values of `secrets` by name.
-    pub(crate) async fn values(
+    /// Returns the values of a container's `secrets` that are environment variables, by name.
+    pub(crate) async fn variables(
+        &self,
+        task: TaskId,
+        container: &ContainerDefinition,
+    ) -> Result<BTreeMap<String, String>, InitializationError> {
+        let variables: Vec<Secret> =
+            container.secrets.iter().filter(|secret| !secret.is_file()).cloned().collect();
+        self.values(task, &variables).await
+    }
+
+    /// Returns the contents of a secret file.
+    pub(crate) async fn bytes(&self, task: TaskId, reference: &str) -> Result<Bytes, InitializationError> {
+        let secret = self.value(task, reference, |response| &response.secrets).await?;
+        Ok(if secret.binary_value.is_empty() { secret.value.into() } else { secret.binary_value })
+    }
+
+    async fn values(
         &self,
         task: TaskId,
         secrets: &[Secret],
     ) -> Result<BTreeMap<String, String>, InitializationError> {
         let mut values = BTreeMap::new();
         for Secret { name, value_from } in secrets {
-            values.insert(name.clone(), self.value(task, value_from, |response| &response.secrets).await?);
+            let secret = self.value(task, value_from, |response| &response.secrets).await?;
+            values.insert(name.clone(), secret.value);
         }
         Ok(values)
     }
@@ -83,7 +101,7 @@ impl TaskSecrets {
         if reference.is_empty() {
             return Ok(None);
         }
-        let value = self.value(task, reference, |response| &response.repository_credentials).await?;
+        let value = self.value(task, reference, |response| &response.repository_credentials).await?.value;
         let document: serde_json::Value = serde_json::from_str(&value).unwrap_or_default();
         let field = |key: &str| document.get(key)?.as_str().map(str::to_owned);
         let (user, password) = field("username").zip(field("password")).ok_or_else(|| {
@@ -107,7 +125,7 @@ impl TaskSecrets {
     ) -> Lookup {
         let unusable = |cause: String| InitializationError::Unusable(cause);
         if let Some(value) = self.host.value(reference).map_err(|error| unusable(error.to_string()))? {
-            return Ok(value);
+            return Ok(TaskSecret { value, ..TaskSecret::default() });
         }
         let delivery = self.delivery(task).await?;
         if *delivery == Err(InitializationError::Unsupported) {
@@ -117,7 +135,7 @@ impl TaskSecrets {
             )));
         }
         match select(accepted(&delivery)?).get(reference) {
-            Some(secret) if secret.failure_reason.is_empty() => Ok(secret.value.clone()),
+            Some(secret) if secret.failure_reason.is_empty() => Ok(secret.clone()),
             Some(secret) => Err(InitializationError::Refused(secret.failure_reason.clone())),
             None => Err(unusable(format!("the master did not deliver the secret {reference}"))),
         }

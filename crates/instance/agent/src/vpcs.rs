@@ -1,12 +1,15 @@
 //! Converts this instance's part of the VPCs for the runtime.
 
 use barque_model::network::AddressRange;
-use barque_model::{ManagedInterface, Vpc, VpcId};
+use barque_model::{ManagedInterface, Vpc, VpcId, prefix};
 use barque_model_codec::{DecodeError, FromProto, convert::required};
 use barque_proto::agent::v1 as wire;
 use barque_runtime::{self as runtime, Interface, LocalVpc, SecurityGroups};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+const _: () = assert!(SecurityGroups::PREFIX_LENGTH == prefix::LENGTH);
 
 /// Returns the runtime's description of an interface in the VPC `vpc` with the CIDR block `range`.
 pub(crate) fn interface(vpc: VpcId, range: AddressRange, address: Ipv4Addr) -> Interface {
@@ -35,4 +38,21 @@ pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::LocalVpcs) 
     }
     (known.vpcs, known.interfaces) = (vpcs, interfaces);
     Ok(())
+}
+
+/// Applies a change to the tasks of a VPC that own a prefix.
+pub(crate) fn apply_prefix_owners(
+    known: &mut SecurityGroups,
+    vpc: VpcId,
+    change: &wire::SecurityGroupMembers,
+) {
+    let prefixes = Arc::make_mut(known.prefixes.entry((vpc != VpcId::DEFAULT).then_some(vpc.0)).or_default());
+    if change.complete {
+        prefixes.clear();
+    }
+    for owner in &change.left {
+        prefixes.remove(&Ipv4Addr::from_bits(*owner));
+    }
+    let joined = change.joined.iter().copied().map(Ipv4Addr::from_bits);
+    prefixes.extend(joined.map(|owner| (owner, prefix::of(owner).first())));
 }

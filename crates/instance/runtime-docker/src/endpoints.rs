@@ -21,7 +21,10 @@ pub(super) async fn open_listener(engine: &Engine, id: &ContainerId, pid: u32) {
         return;
     }
     let container = engine.inspect(id).await.unwrap_or_default();
-    open(engine, id, pid, joins_other_network(&container), agent_resolv_conf(&container)).await;
+    // Docker ignores the search domains of a container that joins another's network.
+    let domains = container.host_config.as_ref().and_then(|host| host.dns_search.as_deref());
+    let resolv_conf = agent_resolv_conf(&container).map(|path| (path, domains.unwrap_or_default()));
+    open(engine, id, pid, joins_other_network(&container), resolv_conf).await;
 }
 
 /// Opens the metadata listener that the containers of a task share, before container `id` starts.
@@ -34,7 +37,7 @@ pub(super) async fn open_shared_listener(
     if engine.metadata_listeners.has_subscriber() {
         let resolv_conf = pause.resolv_conf_path.clone();
         let resolv_conf = resolv_conf.filter(|path| sandbox.uses_service_discovery && !path.is_empty());
-        open(engine, id, observe::started(pause).pid, true, resolv_conf).await;
+        open(engine, id, observe::started(pause).pid, true, resolv_conf.map(|path| (path, &[][..]))).await;
     }
 }
 
@@ -43,13 +46,20 @@ pub(super) fn joins_other_network(container: &ContainerInspectResponse) -> bool 
     network_mode(container).starts_with("container:")
 }
 
-async fn open(engine: &Engine, id: &ContainerId, pid: u32, is_shared: bool, resolv_conf: Option<String>) {
+/// `resolv_conf` is the path of the file that should name the agent, and the search domains to write to it.
+async fn open(
+    engine: &Engine,
+    id: &ContainerId,
+    pid: u32,
+    is_shared: bool,
+    resolv_conf: Option<(String, &[String])>,
+) {
     engine
         .metadata_listeners
         .open(id, pid, ListenerOptions { is_shared, has_dns: resolv_conf.is_some() })
         .await;
-    let Some(path) = resolv_conf else { return };
-    if let Err(error) = prepend_agent_dns(Path::new(&path)).await {
+    let Some((path, domains)) = resolv_conf else { return };
+    if let Err(error) = prepend_agent_dns(Path::new(&path), domains).await {
         tracing::warn!(container = %id, path, %error, "failed to update resolv.conf; the container cannot resolve service names");
     }
 }
@@ -72,8 +82,8 @@ fn agent_resolv_conf(container: &ContainerInspectResponse) -> Option<String> {
 
 /// Prepends the agent's DNS server. The file is rewritten in place because it is bind-mounted into the
 /// container.
-async fn prepend_agent_dns(path: &Path) -> std::io::Result<()> {
+async fn prepend_agent_dns(path: &Path, search_domains: &[String]) -> std::io::Result<()> {
     let before = fs::read_to_string(path).await?;
-    let after = resolv_conf::prepend_agent(&before);
+    let after = resolv_conf::prepend_agent(&resolv_conf::with_search_domains(&before, search_domains));
     if after == before { Ok(()) } else { fs::write(path, after).await }
 }

@@ -69,7 +69,7 @@ use barque_runtime::{
     ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo,
     LogLine, LogQuery, MetadataListener, NetworkMode, ObservedContainer, PortStream, PullBehavior,
     PulledImage, RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec,
-    SecurityGroups, StartedContainer, TaskKey, TaskNetwork,
+    SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Volume,
 };
 use engine::{ContainerFilter, Engine};
 use failure::{failure, status, with_timeout};
@@ -402,6 +402,22 @@ impl Runtime for DockerRuntime {
         self.remove(&runtime_id, RemoveContainerOptionsBuilder::new().v(true).build()).await?;
         self.engine.release_id(id);
         Ok(())
+    }
+
+    async fn shared_volumes(&self) -> Result<Vec<Volume>, RuntimeError> {
+        volumes::shared(&self.engine).await
+    }
+
+    async fn create_shared_volume(&self, name: &str) -> Result<(), RuntimeError> {
+        volumes::create_shared(&self.engine, name).await
+    }
+
+    async fn remove_shared_volume(&self, name: &str) -> Result<bool, RuntimeError> {
+        let is_removed = volumes::remove_shared(&self.engine, name).await?;
+        if is_removed {
+            self.mounts.remove_volume(name).await?;
+        }
+        Ok(is_removed)
     }
 
     async fn remove_sandbox(&self, task: &TaskKey) -> Result<(), RuntimeError> {

@@ -184,6 +184,15 @@ impl Mounts {
         Ok(())
     }
 
+    /// Removes the staging mount of a shared volume that has been removed, if it has one.
+    pub(super) async fn remove_volume(&self, name: &str) -> Result<(), RuntimeError> {
+        let Some(directory) = self.directory.as_ref().filter(|_| is_plain_name(name)) else { return Ok(()) };
+        let path = volume_staging_path(directory, name);
+        let removed =
+            blocking(move || staging::unstage(&path).map_err(|source| MountError::Unmount { path, source }));
+        removed.await.map_err(|reason| RuntimeError::new(RuntimeErrorKind::Unavailable, reason.to_string()))
+    }
+
     /// Removes the staging mounts of a task whose containers have been removed. The mounted files are not
     /// deleted.
     pub(super) async fn remove(&self, task: &TaskKey) -> Result<(), RuntimeError> {

@@ -81,6 +81,47 @@ pub(super) async fn remove(engine: &Engine, task: &TaskKey) -> Result<(), Runtim
     Ok(())
 }
 
+/// Lists the Docker Engine's named volumes that belong to no task.
+pub(super) async fn shared(engine: &Engine) -> Result<Vec<Volume>, RuntimeError> {
+    let call = engine.client.list_volumes(Some(ListVolumesOptionsBuilder::new().build()));
+    let listed = with_timeout(engine.config.timeouts.inspect, "listed", call).await?;
+    let listed = listed.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))?;
+    let is_anonymous = |name: &str| name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let named = listed.volumes.unwrap_or_default().into_iter();
+    let named =
+        named.filter(|volume| !is_anonymous(&volume.name) && !volume.labels.contains_key(naming::LABEL_TASK));
+    let convert = |volume: bollard::models::Volume| Volume {
+        name: volume.name,
+        scope: VolumeScope::Shared { autoprovision: false },
+        driver: volume.driver,
+        labels: volume.labels.into_iter().collect(),
+        ..Volume::default()
+    };
+    Ok(named.map(convert).collect())
+}
+
+/// Creates an empty volume, unless it exists.
+pub(super) async fn create_shared(engine: &Engine, name: &str) -> Result<(), RuntimeError> {
+    let request = VolumeCreateRequest { name: Some(name.to_owned()), ..VolumeCreateRequest::default() };
+    let created =
+        with_timeout(engine.config.timeouts.create, "created", engine.client.create_volume(request));
+    created.await?.map(drop).map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))
+}
+
+/// Removes one of the [`shared`] volumes, if it exists. Returns `false` if a container uses it.
+pub(super) async fn remove_shared(engine: &Engine, name: &str) -> Result<bool, RuntimeError> {
+    if !shared(engine).await?.iter().any(|volume| volume.name == name) {
+        return Ok(true);
+    }
+    let call = engine.client.remove_volume(name, None::<RemoveVolumeOptions>);
+    match with_timeout(engine.config.timeouts.remove, "removed", call).await? {
+        Ok(()) => Ok(true),
+        Err(error) if status(&error) == Some(404) => Ok(true),
+        Err(error) if status(&error) == Some(409) => Ok(false),
+        Err(error) => Err(failure(RuntimeErrorKind::Unavailable, &error)),
+    }
+}
+
 /// Returns the (host path, staging path) pairs of volumes that outlive tasks and bind a staged host path.
 pub(super) async fn staged_paths(engine: &Engine) -> Result<Vec<(PathBuf, PathBuf)>, RuntimeError> {
     let filters = HashMap::from([("label", vec![naming::LABEL_PATHS.to_owned()])]);

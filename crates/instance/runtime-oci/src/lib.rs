@@ -78,6 +78,7 @@ mod process;
 mod protocol;
 mod recovery;
 mod runtime;
+mod shared_volumes;
 mod shim;
 mod signal;
 mod volumes;

@@ -76,19 +76,10 @@ pub(super) fn write(
 /// Returns the host's `resolv.conf` with the servers and search domains replaced by any that `names`
 /// specifies.
 fn override_resolv_conf(host_resolv_conf: &str, names: &NameSettings) -> String {
-    let is_replaced = |line: &&str| match line.split_whitespace().next() {
-        Some("nameserver") => !names.dns_servers.is_empty(),
-        Some("search" | "domain") => !names.dns_search_domains.is_empty(),
-        _ => false,
-    };
-    let mut lines: Vec<String> =
-        host_resolv_conf.lines().filter(|line| !is_replaced(line)).map(str::to_owned).collect();
-    // As in Docker, a single dot means no search domains.
-    let domains: Vec<&str> =
-        names.dns_search_domains.iter().map(String::as_str).filter(|domain| *domain != ".").collect();
-    if !domains.is_empty() {
-        lines.push(format!("search {}", domains.join(" ")));
-    }
+    let resolv = resolv_conf::with_search_domains(host_resolv_conf, &names.dns_search_domains);
+    let is_kept =
+        |line: &&str| names.dns_servers.is_empty() || line.split_whitespace().next() != Some("nameserver");
+    let mut lines: Vec<String> = resolv.lines().filter(is_kept).map(str::to_owned).collect();
     lines.extend(names.dns_servers.iter().map(|server| format!("nameserver {server}")));
     lines.into_iter().map(|line| line + "\n").collect()
 }

@@ -19,7 +19,7 @@ use barque_runtime::{
     ContainerId, ContainerSpec, ContainerStats, Disk, EventHub, ExecSession, ExecSpec, ImageInfo, LogLine,
     LogPosition, LogQuery, MetadataListener, NetworkMode, ObservedContainer, PortStream, PullBehavior,
     PulledImage, RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SIGTERM,
-    SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, capability, is_plain_name,
+    SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Volume, capability, is_plain_name,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -31,6 +31,7 @@ use super::config::OciConfig;
 use super::host::{Host, not_found, unavailable};
 use super::layout::{self, Network, StartedRecord, TaskDir, TaskRecord};
 use super::protocol::{Exec, Reply, Request};
+use super::shared_volumes::SharedVolumes;
 use super::zygote::Zygote;
 use super::{access, cdi, exec, images};
 use crate::logfile;
@@ -51,6 +52,15 @@ pub struct OciRuntime {
 }
 
 impl OciRuntime {
+    async fn with_shared_volumes<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&SharedVolumes) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, RuntimeError> {
+        let volumes = SharedVolumes::new(&self.host.config.root);
+        let outcome = tokio::task::spawn_blocking(move || work(&volumes)).await.map_err(unavailable)?;
+        outcome.map_err(|error| unavailable(format!("failed to access the shared volumes: {error}")))
+    }
+
     /// Opens the runtime in its directory, reconnects to the shims of its tasks, and recovers tasks whose
     /// shim has died.
     ///
@@ -395,6 +405,20 @@ impl Runtime for OciRuntime {
         }
         host.release(&record.runtime_id, record.ip, &dir);
         Ok(())
+    }
+
+    async fn shared_volumes(&self) -> Result<Vec<Volume>, RuntimeError> {
+        self.with_shared_volumes(SharedVolumes::list).await
+    }
+
+    async fn create_shared_volume(&self, name: &str) -> Result<(), RuntimeError> {
+        let volume = Volume { name: name.to_owned(), ..Volume::default() };
+        self.with_shared_volumes(move |volumes| volumes.create(&volume)).await
+    }
+
+    async fn remove_shared_volume(&self, name: &str) -> Result<bool, RuntimeError> {
+        let name = name.to_owned();
+        self.with_shared_volumes(move |volumes| volumes.remove(&name).map(|()| true)).await
     }
 
     async fn disconnect(&self, key: &TaskKey) -> Result<(), RuntimeError> {

@@ -12,6 +12,7 @@ use super::error::CreateError;
 use super::host::Host;
 use super::layout::{self, TaskDir, VolumeMount};
 use super::local_driver::FileSystem;
+use super::shared_volumes::{DATA, OPTIONS, SharedVolumes};
 
 /// The only volume driver available without Docker.
 const LOCAL: &str = "local";
@@ -19,9 +20,6 @@ const LOCAL: &str = "local";
 /// The flags of a bind mount that restrict access, each with its recursive option in the OCI specification.
 const RESTRICTIONS: [(MsFlags, &str); 3] =
     [(MsFlags::MS_NOEXEC, "rnoexec"), (MsFlags::MS_NOSUID, "rnosuid"), (MsFlags::MS_NODEV, "rnodev")];
-
-/// Serializes the creation of shared volumes, which tasks that start together all attempt.
-static CREATING_SHARED_VOLUME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 
 impl Host {
     /// Returns the volumes of a container: its own, those from other containers, and anonymous volumes for
@@ -104,22 +102,15 @@ impl Host {
             fs::create_dir_all(&host_path).map_err(failed)?;
             return with_options(volume, directory(canonical(&host_path), container_path), None);
         };
-        let volume_dir = self.config.root.join("volumes").join(name);
-        let (data, options) = (volume_dir.join("data"), volume_dir.join("options.json"));
-        {
-            let _creating = CREATING_SHARED_VOLUME.lock();
-            if !data.is_dir() {
-                if !autoprovision {
-                    return Err(CreateError::MissingVolume(name.clone()));
-                }
-                FileSystem::parse(name, &volume.options)?;
-                fs::create_dir_all(&volume_dir)
-                    .and_then(|()| layout::write_json(&volume_dir.join("labels.json"), &volume.labels))
-                    .and_then(|()| layout::write_json(&options, &volume.options))
-                    .and_then(|()| layout::sync(&options))
-                    .and_then(|()| fs::create_dir(&data))
-                    .map_err(failed)?;
+        let shared = SharedVolumes::new(&self.config.root);
+        let volume_dir = shared.directory(name);
+        let (data, options) = (volume_dir.join(DATA), volume_dir.join(OPTIONS));
+        if !data.is_dir() {
+            if !autoprovision {
+                return Err(CreateError::MissingVolume(name.clone()));
             }
+            FileSystem::parse(name, &volume.options)?;
+            shared.create(volume).map_err(failed)?;
         }
         // As in Docker, a shared volume keeps the options with which it was created.
         let stored = Volume { options: layout::read_json(&options).unwrap_or_default(), ..volume.clone() };

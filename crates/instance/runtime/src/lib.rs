@@ -157,6 +157,22 @@ pub trait Runtime: Send + Sync + 'static {
     /// Removes all resources of a task: containers (killed if still running), network, logs and directories.
     async fn remove_sandbox(&self, task: &TaskKey) -> Result<(), RuntimeError>;
 
+    /// Lists the volumes with the scope [`VolumeScope::Shared`], without their options.
+    async fn shared_volumes(&self) -> Result<Vec<Volume>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
+    /// Creates an empty shared volume with the `local` driver, unless a volume of that name exists.
+    async fn create_shared_volume(&self, _name: &str) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
+    /// Removes a shared volume and its data, if it exists. The caller must have removed the containers that mount
+    /// it. Returns `false` if a container that this runtime does not own still uses it.
+    async fn remove_shared_volume(&self, _name: &str) -> Result<bool, RuntimeError> {
+        Ok(true)
+    }
+
     /// Lists all containers that this runtime owns, running or exited. This is the source of truth after a
     /// restart.
     async fn list(&self) -> Result<Vec<ObservedContainer>, RuntimeError>;

@@ -54,6 +54,18 @@ pub fn search_domains(resolv: &str) -> Vec<&str> {
     domains.next_back().unwrap_or_default()
 }
 
+/// Overrides the search domains, unless `domains` is empty. As in Docker, a single dot means none.
+#[must_use]
+pub fn with_search_domains(resolv: &str, domains: &[String]) -> String {
+    let is_kept = |line: &&str| {
+        domains.is_empty() || !matches!(line.split_whitespace().next(), Some("search" | "domain"))
+    };
+    let mut lines: Vec<String> = resolv.lines().filter(is_kept).map(str::to_owned).collect();
+    let domains: Vec<&str> = domains.iter().map(String::as_str).filter(|domain| *domain != ".").collect();
+    lines.extend((!domains.is_empty()).then(|| format!("search {}", domains.join(" "))));
+    lines.into_iter().map(|line| line + "\n").collect()
+}
+
 /// Removes loopback name servers, which only the host can reach.
 fn remove_loopback_servers(resolv: &str) -> String {
     resolv.lines().filter(|line| !is_loopback_server(line)).map(|line| format!("{line}\n")).collect()

@@ -5,14 +5,17 @@
 //! one reader follows it for all sessions and publishes each change once, and each session forwards what its
 //! instance needs. A starting task therefore costs a few bytes per instance that must admit it, regardless of
 //! the group's size.
+//!
+//! The tasks that own a [routed prefix](prefix) are published in the same way, to the instances of their VPC.
 
 use crate::subscriber::Publisher;
-use barque_model::{InterfaceId, SecurityGroup, SecurityGroupId, TaskId};
+use barque_model::{InterfaceId, SecurityGroup, SecurityGroupId, TaskId, VpcId, prefix};
 use barque_model_codec::{ToProto, batch};
 use barque_proto::agent::v1::{LocalVpcs, SecurityGroupMembers, SecurityGroups};
 use barque_state::{Event, State};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 use tokio::sync::broadcast;
 
@@ -32,7 +35,23 @@ pub(crate) struct Members {
 #[derive(Debug, Default)]
 pub(crate) struct MembershipUpdate {
     number: u64,
-    changes: BTreeMap<SecurityGroupId, BTreeMap<u32, bool>>,
+    changes: BTreeMap<Group, BTreeMap<u32, bool>>,
+}
+
+/// A set of addresses that agents follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    Security(SecurityGroupId),
+    PrefixOwners(VpcId),
+}
+
+impl fmt::Display for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Security(id) => write!(f, "{id}"),
+            Self::PrefixOwners(vpc) => write!(f, "{vpc}"),
+        }
+    }
 }
 
 /// The holder of an address. A group and the rules that refer to it are in one VPC, so the address identifies it.
@@ -47,9 +66,9 @@ struct MembershipIndex {
     /// Sequence number of the last update.
     number: u64,
     /// The address and groups of each member.
-    members: BTreeMap<Member, (u32, Vec<SecurityGroupId>)>,
+    members: BTreeMap<Member, (u32, Vec<Group>)>,
     /// The addresses in each group, with the member that holds each.
-    groups: BTreeMap<SecurityGroupId, BTreeMap<u32, Member>>,
+    groups: BTreeMap<Group, BTreeMap<u32, Member>>,
 }
 
 impl Default for Members {
@@ -104,8 +123,8 @@ impl MembershipIndex {
     fn update(
         &mut self,
         id: Member,
-        current: Option<(u32, Vec<SecurityGroupId>)>,
-        changes: &mut BTreeMap<SecurityGroupId, BTreeMap<u32, bool>>,
+        current: Option<(u32, Vec<Group>)>,
+        changes: &mut BTreeMap<Group, BTreeMap<u32, bool>>,
     ) {
         if self.members.get(&id) == current.as_ref() {
             return;
@@ -137,15 +156,21 @@ fn interfaces(state: &State) -> impl Iterator<Item = Member> {
 }
 
 /// Returns a member's address and groups while it holds the address exclusively.
-fn membership(state: &State, member: Member) -> Option<(u32, Vec<SecurityGroupId>)> {
+fn membership(state: &State, member: Member) -> Option<(u32, Vec<Group>)> {
     match member {
         Member::Task(id) => {
             let task = state.task(id)?;
-            Some((task.held_address()?.to_bits(), task.security_groups()))
+            let (address, interface) = task.held_address().zip(task.interface)?;
+            let is_owner = prefix::supports(interface.network)
+                && state.task_definition(&task.definition).is_some_and(|it| prefix::is_requested(it));
+            let groups = task.security_groups().into_iter().map(Group::Security);
+            let owners = is_owner.then_some(Group::PrefixOwners(interface.vpc));
+            Some((address.to_bits(), groups.chain(owners).collect()))
         }
         Member::Interface(id) => {
             let interface = state.network().interface(id)?;
-            Some((interface.address.to_bits(), interface.security_groups.clone()))
+            let groups = interface.security_groups.iter().copied().map(Group::Security);
+            Some((interface.address.to_bits(), groups.collect()))
         }
     }
 }
@@ -188,9 +213,9 @@ fn affected_task(event: &Event) -> Option<TaskId> {
 pub(crate) struct SentGroups {
     has_sent_first: bool,
     groups: BTreeMap<SecurityGroupId, Arc<SecurityGroup>>,
-    /// Groups referenced by the rules, each with the sequence number of the last update that the agent has
-    /// for it.
-    peers: BTreeMap<SecurityGroupId, u64>,
+    /// Groups referenced by the rules, and the prefix owners of the instance's VPCs, each with the sequence
+    /// number of the last update that the agent has for it.
+    peers: BTreeMap<Group, u64>,
     vpcs: Option<LocalVpcs>,
 }
 
@@ -208,15 +233,22 @@ impl SentGroups {
         }
         let new = groups.iter().filter(|group| self.groups.get(&group.id) != Some(*group));
         let new: Vec<_> = new.map(|group| group.to_proto()).collect();
-        let peers: BTreeSet<SecurityGroupId> = groups.iter().flat_map(|group| group.peers()).collect();
+        let referenced = groups.iter().flat_map(|group| group.peers()).map(Group::Security);
+        // An interface that belongs to no task may have no group.
+        let listed = vpcs.iter().flat_map(|it| &it.vpcs).filter_map(|it| it.vpc.as_ref()?.id.parse().ok());
+        let owners = groups.iter().map(|group| group.vpc).chain(listed).map(Group::PrefixOwners);
+        let peers: BTreeSet<Group> = referenced.chain(owners).collect();
         // The agent gets no updates for groups that it no longer needs, so it must receive them in full if it
-        // needs them again.
-        self.peers.retain(|peer, _| peers.contains(peer));
+        // needs them again. Prefix owners are followed until the session ends, so an empty set need not be sent.
+        self.peers.retain(|peer, _| peers.contains(peer) || matches!(peer, Group::PrefixOwners(_)));
         self.groups = groups.iter().map(|group| (group.id, Arc::clone(group))).collect();
         let index = members.index.lock();
         let mut joined = Vec::new();
         for peer in peers.into_iter().filter(|peer| !self.peers.contains_key(peer)).collect::<Vec<_>>() {
             self.peers.insert(peer, index.number);
+            if matches!(peer, Group::PrefixOwners(_)) && !index.groups.contains_key(&peer) {
+                continue;
+            }
             let addresses = index.groups.get(&peer).into_iter().flat_map(|members| members.keys().copied());
             joined.push(SecurityGroupMembers {
                 group: peer.to_string(),

@@ -238,6 +238,7 @@ impl Operations {
 
     /// Proposes a command on behalf of a caller.
     pub(crate) async fn propose(&self, caller: &Caller, command: Command) -> Result<Output, OperationError> {
+        self.check_ownership(caller, &command)?;
         let context = CURRENT_CALL.try_with(Arc::clone).ok();
         if let Some(RestrictedCaller { requester, facts }) =
             context.as_ref().and_then(|context| context.restricted.get())

@@ -2,7 +2,7 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::task::TaskView;
-use crate::{Caller, Consistency, Operations, resolve};
+use crate::{Caller, Consistency, Operations, managed, resolve};
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::status::ExecuteCommandLogging;
 use barque_model::{ContainerState, DesiredStatus, Task, TaskStatus};
@@ -44,7 +44,9 @@ impl Operations {
         let found = self.read(Consistency::Linearizable, |state| {
             let cluster = resolve::cluster(state, self.scope(), cluster)?;
             cluster.settings.execute_command.as_ref().map_or(Ok(()), check_supported)?;
-            Ok(self.task_view(state, resolve::task(state, self.scope(), &cluster.name, task)?))
+            let task = resolve::task(state, self.scope(), &cluster.name, task)?;
+            managed::check_task(state, task)?;
+            Ok(self.task_view(state, task))
         });
         let view = found.await?;
         let (index, container) = select_container(&view.task, container.filter(|name| !name.is_empty()))?;
@@ -76,7 +78,7 @@ impl Operations {
         let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
         let ContainerExecRequest { container, command, .. } = &request;
         tracing::info!(principal, task = arn, container, ?command, "running a command in a container");
-        self.attach(task, StreamRequest::Exec(request)).await
+        self.attach_as(caller, task, StreamRequest::Exec(request)).await
     }
 
     /// Logs the caller, action and path, then inspects, reads or writes files in a container.
@@ -103,7 +105,7 @@ impl Operations {
                 tracing::info!(principal, task = arn, container, path, "inspecting a file in a container");
             }
         }
-        self.attach(task, StreamRequest::Files(request)).await
+        self.attach_as(caller, task, StreamRequest::Files(request)).await
     }
 
     /// Logs the caller and target, then connects to a container port.
@@ -119,17 +121,41 @@ impl Operations {
     ) -> Result<AgentStream, OperationError> {
         let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
         let PortForwardRequest { container, port, .. } = &request;
-        tracing::info!(principal, task = arn, container, port, "connecting to a container port");
-        self.attach(task, StreamRequest::Port(request)).await
+        // EKS polls the health of its tasks.
+        if *caller != managed::caller() {
+            tracing::info!(principal, task = arn, container, port, "connecting to a container port");
+        }
+        self.attach_as(caller, task, StreamRequest::Port(request)).await
     }
 
     /// Opens a stream to the agent of a task's instance.
     ///
     /// # Errors
     ///
-    /// Returns `ClientException` if the task has not been placed, or `TargetNotConnectedException` if the
-    /// agent is unreachable.
+    /// Returns `ClientException` if the task has not been placed, `AccessDeniedException` for anything but the
+    /// logs of a managed task, or `TargetNotConnectedException` if the agent is unreachable.
     pub async fn attach(&self, task: &Task, request: StreamRequest) -> Result<AgentStream, OperationError> {
+        if !matches!(request, StreamRequest::Logs(_)) {
+            self.replica().with_state(|state| managed::check_task(state, task))?;
+        }
+        self.open_stream(task, request).await
+    }
+
+    /// Like [`Operations::attach`], but EKS may access its own tasks.
+    async fn attach_as(
+        &self,
+        caller: &Caller,
+        task: &Task,
+        request: StreamRequest,
+    ) -> Result<AgentStream, OperationError> {
+        if *caller == managed::caller() {
+            self.open_stream(task, request).await
+        } else {
+            self.attach(task, request).await
+        }
+    }
+
+    async fn open_stream(&self, task: &Task, request: StreamRequest) -> Result<AgentStream, OperationError> {
         let Some(instance) = task.instance else {
             let message = "The task has no container instance: it is waiting for capacity or was stopped before it \
              was placed.";

@@ -12,6 +12,7 @@
 //! - Surfaces check authorization ([`access`]) and rate limits ([`rate`]) before they call anything else in
 //!   this crate.
 //! - A caller's state change and the audit record of the call are written in the same log entry ([`call`]).
+//! - Only EKS can change, use or access the services and tasks that it manages ([`managed`]).
 //!
 //! **Not here**: wire formats (`barque-gateway`, `barque-control`), state transition rules (`barque-state`),
 //! and service reconciliation (`barque-reconcile`).
@@ -38,6 +39,7 @@ pub mod instance;
 pub mod instance_profile;
 mod local;
 pub mod machine;
+pub mod managed;
 pub mod master;
 pub mod network;
 pub mod page;
@@ -62,7 +64,9 @@ pub mod upgrade;
 pub mod usage;
 pub mod user;
 pub mod user_store;
+pub mod volume;
 pub mod watch;
+pub mod webhook;
 
 mod failure;
 mod launch_type;
@@ -130,6 +134,7 @@ pub struct Operations {
     /// Serializes binary updates.
     update_permit: Arc<Semaphore>,
     functions: function::Functions,
+    secret_source: Option<Arc<dyn managed::SecretSource>>,
     locals: Arc<local::Locals>,
 }
 
@@ -166,6 +171,7 @@ impl Operations {
             ecs_api: None,
             binary: None,
             functions: function::Functions::default(),
+            secret_source: None,
             update_permit: Arc::new(Semaphore::new(1)),
             locals: Arc::default(),
         }

@@ -10,6 +10,7 @@
 
 mod assume;
 mod instance;
+mod managed;
 mod service;
 mod token;
 
@@ -67,6 +68,10 @@ pub struct RoleSession {
     /// If set, permission to pull from this repository replaces the role's policies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) repository: Option<String>,
+    /// If not empty, the session is that of a managed task. It has no role in IAM, and can only pull from these
+    /// repositories.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    managed_repositories: Vec<String>,
     /// The condition keys that describe a web identity.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     keys: BTreeMap<String, Vec<String>>,
@@ -147,6 +152,12 @@ impl RoleSession {
         self.role_arn.rsplit('/').next().unwrap_or_default()
     }
 
+    /// Returns the repositories from which the session may pull, if that replaces the role's policies.
+    pub(crate) fn pull_repositories(&self) -> Option<&[String]> {
+        let repositories = [self.repository.as_slice(), &self.managed_repositories];
+        repositories.into_iter().find(|repositories| !repositories.is_empty())
+    }
+
     /// Adds the condition keys that describe the session.
     pub(crate) fn add_facts(&self, facts: &mut RequestContext) {
         let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
@@ -205,6 +216,9 @@ impl Operations {
         let is_live = session.is_detached || session.task(state).is_some_and(|task| !task.is_stopped());
         if !is_live || session.certificate(state).is_some_and(|certificate| certificate.is_revoked(state)) {
             return None;
+        }
+        if !session.managed_repositories.is_empty() {
+            return Some(managed::role(self.scope()));
         }
         let role = self.find_role(state, &session.role_arn).ok()??;
         (session.role_id.is_empty() || session.role_id == role.identity.id).then_some(role)

@@ -63,7 +63,8 @@ impl Operations {
     }
 
     /// Returns the session with which a task pulls images: that of its execution role. A function's session can
-    /// only read the function's repository, because the role needs no permissions for that on AWS.
+    /// only read the function's repository, because the role needs no permissions for that on AWS. Likewise, a
+    /// managed task needs no role to pull its own images.
     ///
     /// # Errors
     ///
@@ -73,6 +74,9 @@ impl Operations {
         task: &Task,
         spec: &TaskDefinitionSpec,
     ) -> Result<Option<RoleSession>, OperationError> {
+        if let Some(session) = self.managed_pull_session(task) {
+            return Ok(Some(session));
+        }
         let repository = self.replica().with_state(|state| {
             let definition = crate::function::definition_of(state, task)?;
             barque_model::function::label(definition, REPOSITORY_LABEL).map(str::to_owned)

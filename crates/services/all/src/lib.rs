@@ -8,6 +8,7 @@
 //! ECS, and the few operations of other services that the gateway implements itself (`barque-gateway`).
 
 pub use barque_cloud_map::ZoneServer;
+pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};
 pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks};
 pub use barque_logs::LogServer;
 
@@ -36,6 +37,8 @@ pub fn all() -> Vec<Service> {
         barque_autoscaling::service(),
         barque_logs::service(shared),
         barque_lambda::service(shared),
+        barque_eks::service(shared),
+        barque_eks::snapshot_service(),
         barque_events::service(shared),
         barque_events::scheduler_service(),
     ]
@@ -57,7 +60,7 @@ pub fn routes(operations: &Operations) -> axum::Router {
 /// the routing of ECS services is checked against load balancers and Cloud Map.
 #[must_use]
 pub fn install(operations: Operations) -> Operations {
-    let operations = barque_lambda::install(operations);
+    let operations = barque_eks::install(barque_lambda::install(operations));
     barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 

@@ -185,6 +185,11 @@ impl Mutation for op::RegisterScalableTarget {
             (capacity("MinCapacity", input.min_capacity)?, capacity("MaxCapacity", input.max_capacity)?);
         let service = active_service(tx, &parse_resource_id(id)?)
             .ok_or_else(|| Error::invalid(format!("ECS service doesn't exist: {id}")))?;
+        if barque_model::managed::is_managed_service(&service) {
+            return Err(Error::invalid(
+                "A service that EKS manages cannot be scaled. Update its node group instead.",
+            ));
+        }
         if service.scheduling_strategy == SchedulingStrategy::Daemon {
             return Err(Error::invalid("A service with the DAEMON scheduling strategy cannot be scaled."));
         }

@@ -7,6 +7,7 @@ mod rule;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use barque_model::managed::{NAME_PREFIX, PRINCIPAL};
 use barque_model::security_group::Direction;
 use barque_model::{SecurityGroup, SecurityGroupId, VpcId};
 use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View};
@@ -137,8 +138,14 @@ impl Mutation for op::CreateSecurityGroup {
         Ok(access)
     }
 
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
+    fn run(tx: &mut Transaction<'_>, caller: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         let (vpc, name) = (vpc::find(tx, &vpc_of(input))?.id, input.group_name.clone());
+        // EKS finds its groups by their names.
+        if name.starts_with(NAME_PREFIX) && caller.arn != PRINCIPAL {
+            return Err(Error::invalid(format!(
+                "Names that begin with '{NAME_PREFIX}' are reserved for EKS."
+            )));
+        }
         if name.len() > barque_model::limits::SECURITY_GROUP_NAME_LENGTH_MAX {
             return Err(Error::invalid("A security group name can have at most 255 characters."));
         }

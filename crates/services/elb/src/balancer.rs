@@ -1,10 +1,11 @@
 //! What load balancers of all types share: names, subnets, security groups and creation.
 
 use barque_aws_protocol::protocol::shorten;
+use barque_model::managed::{NAME_PREFIX, PRINCIPAL};
 use barque_model::{SecurityGroupId, VpcId};
 use barque_routing::elb::{LoadBalancer, LoadBalancerType, Zone};
 use barque_service_kit::tags::{self, Tag};
-use barque_service_kit::{Error, Resource, Stored, Transaction, View};
+use barque_service_kit::{Caller, Error, Resource, Stored, Transaction, View};
 
 use crate::code;
 
@@ -29,6 +30,14 @@ pub(crate) fn check_name(noun: &str, name: &str) -> Result<(), Error> {
             shorten(name)
         ))
     })
+}
+
+/// Checks that only EKS takes the names by which it finds its load balancers and target groups.
+pub(crate) fn check_unreserved(caller: &Caller, name: &str) -> Result<(), Error> {
+    if name.starts_with(NAME_PREFIX) && caller.arn != PRINCIPAL {
+        return Err(Error::invalid(format!("Names that begin with '{NAME_PREFIX}' are reserved for EKS")));
+    }
+    Ok(())
 }
 
 /// Generates the random part of an ARN.

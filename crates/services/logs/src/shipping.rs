@@ -82,6 +82,10 @@ impl LogServer {
                 "The container's definition does not name this log group.",
             ));
         }
+        // EKS chooses the groups of its own tasks.
+        if barque_model::managed::is_managed_definition(&definition) {
+            return Ok(root());
+        }
         match self.0.log_session(&task, &definition.spec) {
             Ok(Some(session)) => Ok(session.into()),
             Ok(None) => check_without_role(&task, batch).map(|()| root()),

@@ -45,7 +45,7 @@ impl Env {
 
 /// Returns the context's settings with the endpoint of a master that is ready, because AWS clients accept
 /// only one endpoint. An endpoint that is not a master's, such as a load balancer, is kept.
-async fn discover(target: &Target, context: &Context) -> Result<AwsSettings, Error> {
+pub(super) async fn discover(target: &Target, context: &Context) -> Result<AwsSettings, Error> {
     let channel = target.connect_any().await?;
     let status = MastersClient::new(channel.clone()).get_status(GetStatusRequest { stale: true }).await?;
     let status = status.into_inner();

@@ -1,7 +1,7 @@
 //! `barque image`.
 
 mod certificate;
-mod push;
+pub(super) mod push;
 mod registry;
 
 use crate::connection::Target;

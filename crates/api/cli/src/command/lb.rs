@@ -1,6 +1,6 @@
 //! `barque lb`.
 
-mod balancer;
+pub(super) mod balancer;
 pub(crate) mod publish;
 mod show;
 pub(super) mod unpublish;
@@ -75,7 +75,7 @@ impl Lb {
 }
 
 /// Returns the name of an operation of ELBv2, which shares its signing name with the Classic API.
-fn elb(operation: &str) -> String {
+pub(super) fn elb(operation: &str) -> String {
     format!("elasticloadbalancing@2015-12-01:{operation}")
 }
 
@@ -85,7 +85,7 @@ fn classic(operation: &str) -> String {
 }
 
 /// Returns the items of a list member, which may be absent.
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

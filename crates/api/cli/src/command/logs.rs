@@ -16,7 +16,7 @@ use crate::container::ContainerName;
 use crate::error::Error;
 use crate::invoke::Invoker;
 use barque_proto::control::v1::tasks_client::TasksClient;
-use barque_proto::control::v1::{LogsRequest, TaskView};
+use barque_proto::control::v1::{ListTasksRequest, LogsRequest, TaskView};
 use barque_proto::types::v1::Task;
 use clap::Args;
 use jiff::{Span, SpanRelativeTo, Timestamp};
@@ -64,6 +64,9 @@ pub struct Logs {
     cluster: String,
     #[command(flatten)]
     target: Target,
+    /// If not empty, the tasks of these task definition families take the place of the service's.
+    #[arg(skip)]
+    families: Vec<String>,
 }
 
 /// The log of a task, or of one of its containers.
@@ -78,6 +81,30 @@ struct Log {
 }
 
 impl Logs {
+    /// Selects the tasks of several families, which are printed and followed like those of a service.
+    pub(super) fn of_families(
+        families: Vec<String>,
+        (cluster, target): (String, Target),
+        (follow, timestamps): (bool, bool),
+        (since, tail): (Option<u64>, u32),
+    ) -> Self {
+        Self {
+            tasks: Vec::new(),
+            service: Some(String::new()),
+            group: None,
+            stored: false,
+            filter: None,
+            container: String::new(),
+            follow,
+            since,
+            tail,
+            timestamps,
+            cluster,
+            target,
+            families,
+        }
+    }
+
     pub(super) async fn run(self) -> Result<(), Error> {
         let channel = self.target.connect().await?;
         if self.stored || self.filter.is_some() || self.group.is_some() {
@@ -212,7 +239,15 @@ impl Logs {
         client: &mut TasksClient<Channel>,
         service: &str,
     ) -> Result<Vec<Log>, Error> {
-        let tasks = super::task::list_service_tasks(client, &self.cluster, service).await?;
+        let mut tasks = Vec::new();
+        if self.families.is_empty() {
+            tasks = super::task::list_service_tasks(client, &self.cluster, service).await?;
+        }
+        for family in self.families.iter().cloned() {
+            let (cluster, desired_status) = (self.cluster.clone(), "ALL".into());
+            let request = ListTasksRequest { cluster, family, desired_status, ..ListTasksRequest::default() };
+            tasks.extend(super::task::list(client, request).await?.tasks);
+        }
         Ok(tasks.iter().map(|task| self.log(task, &self.container)).collect())
     }
 

@@ -152,7 +152,7 @@ async fn client(target: &Target) -> Result<TasksClient<Channel>, Error> {
     Ok(TasksClient::new(target.connect().await?).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }
 
-async fn list(
+pub(super) async fn list(
     client: &mut TasksClient<Channel>,
     request: ListTasksRequest,
 ) -> Result<ListTasksResponse, Error> {

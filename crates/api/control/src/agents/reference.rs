@@ -1,5 +1,6 @@
 //! The references to parameters and secrets in a task definition.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 /// A parsed `valueFrom` or `credentialsParameter`.
@@ -27,7 +28,7 @@ pub enum ValueError {
     #[error("invalid parameters: {0}")]
     InvalidParameter(String),
     /// The secret has only a binary value.
-    #[error("secret {0} is binary, which is not supported")]
+    #[error("secret {0} is binary, which is supported only for a file")]
     Binary(String),
     /// The reference has a key, but the secret is not a JSON object.
     #[error("secret {0} is not a JSON object")]
@@ -71,6 +72,12 @@ impl<'a> Reference<'a> {
                 ("secretsmanager:GetSecretValue", id, input)
             }
         }
+    }
+
+    /// Extracts the value of a binary secret from the output of [`Reference::request`], unless a key is selected.
+    pub(super) fn binary_value(&self, output: &Value) -> Option<Vec<u8>> {
+        let Self::Secret { key: "", .. } = self else { return None };
+        BASE64_STANDARD.decode(output["SecretBinary"].as_str()?).ok()
     }
 
     /// Extracts the value from the output of [`Reference::request`].

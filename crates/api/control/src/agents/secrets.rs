@@ -1,14 +1,17 @@
 //! Reads the secrets and the registry login of a task as its execution role. Failures are stop reasons in the
 //! words of Fargate.
 
-use super::reference::Reference;
+use super::reference::{Reference, ValueError};
 use crate::call::{Api, RESPONSE_BYTES_MAX};
 use crate::error::status;
 use barque_model::Task;
+use barque_model::managed::{NODE_LABEL, SECRET_PREFIX};
 use barque_model::task::UNREADABLE_SECRETS_REASON;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_operations::access::Requester;
+use barque_operations::managed::definition_of;
 use barque_operations::rate::RateLimits;
+use barque_operations::role_session::ServiceRole;
 use barque_operations::{ErrorKind, OperationError};
 use barque_proto::agent::v1::{GetRegistryLoginResponse, GetTaskSecretsResponse, TaskSecret};
 use barque_service_kit::Error;
@@ -20,6 +23,7 @@ use tonic::Status;
 
 const FROM_PARAMETERS: &str = "retrieve secrets from ssm";
 const FROM_SECRETS: &str = "retrieve secret from asm";
+const FROM_EKS: &str = "retrieve secret from eks";
 const REPOSITORY_CREDENTIALS: &str = "get registry auth from asm";
 const REGISTRY_LOGIN: &str = "retrieve ecr registry auth";
 const NO_EXECUTION_ROLE: &str = "the task has no execution role";
@@ -50,10 +54,15 @@ impl Api {
             None => operations.check_task_roles(state, spec, &task.overrides, &arn),
         });
         let (secrets, credentials) = references(spec);
+        let (managed, secrets): (Vec<&str>, Vec<&str>) =
+            secrets.into_iter().partition(|text| text.starts_with(SECRET_PREFIX));
         let is_needed = !secrets.is_empty() || !credentials.is_empty();
         if let Err(error) = trusted {
             response.failure_reason = refusal(error)?;
             return Ok(response);
+        }
+        for text in managed {
+            response.secrets.insert(text.to_owned(), self.managed_secret(task, spec, text).await?);
         }
         // The agent may have the secrets in its own configuration, so each of them fails separately.
         let mut reader = match is_needed.then(|| operations.execution_session(task, spec)).transpose() {
@@ -76,9 +85,11 @@ impl Api {
                 (Err(cause), _) => failed(purpose, cause),
                 (_, None) => failed(purpose, &format!("unexpected ARN format with parameters: {text}")),
                 _ if size_bytes > SECRETS_BYTES_MAX => failed(purpose, "the task's secrets exceed 2 MB"),
-                (Ok(reader), Some(reference)) => reader.read(&reference, purpose).await?,
+                (Ok(reader), Some(reference)) => {
+                    reader.read(&reference, purpose, !is_credentials && is_only_file(spec, text)).await?
+                }
             };
-            size_bytes += secret.value.len();
+            size_bytes += secret.value.len() + secret.binary_value.len();
             let results =
                 if is_credentials { &mut response.repository_credentials } else { &mut response.secrets };
             results.insert(text.to_owned(), secret);
@@ -89,11 +100,31 @@ impl Api {
         Ok(response)
     }
 
+    /// Reads a secret that EKS provides.
+    async fn managed_secret(
+        &self,
+        task: &Task,
+        spec: &TaskDefinitionSpec,
+        text: &str,
+    ) -> Result<TaskSecret, Status> {
+        let reference = text.strip_prefix(SECRET_PREFIX).unwrap_or(text);
+        Ok(match self.operations.managed_secret(task, reference).await.map(String::from_utf8) {
+            Ok(Ok(value)) => TaskSecret { value, ..TaskSecret::default() },
+            Ok(Err(binary)) if is_only_file(spec, text) => {
+                TaskSecret { binary_value: binary.into_bytes().into(), ..TaskSecret::default() }
+            }
+            Ok(Err(_)) => failed(FROM_EKS, &ValueError::Binary(text.to_owned()).to_string()),
+            Err(error) if error.kind == ErrorKind::ResourceNotFound => failed(FROM_EKS, &error.message),
+            Err(error) => failed(FROM_EKS, &refusal(error)?),
+        })
+    }
+
     /// Returns a registry login for a live task.
     pub(super) async fn registry_login(
         &self,
         task: &Task,
         spec: &TaskDefinitionSpec,
+        for_pods: bool,
         source: Option<IpAddr>,
     ) -> Result<GetRegistryLoginResponse, Status> {
         let refused = |cause: &str| {
@@ -102,7 +133,19 @@ impl Api {
                 ..Default::default()
             })
         };
-        let session = self.operations.pull_session(task, spec).transpose();
+        let session = if for_pods {
+            // The label's value is the node role, for which the group's creator had `iam:PassRole`.
+            let role = spec.containers.iter().find_map(|container| container.docker_labels.get(NODE_LABEL));
+            let is_managed =
+                self.operations.replica().with_state(|state| definition_of(state, task).is_some());
+            let Some(role) = role.filter(|_| is_managed) else {
+                return refused("the task is not a Kubernetes node");
+            };
+            let role = ServiceRole::Other { service: "ec2.amazonaws.com", role };
+            Some(self.operations.assume_role_for_task(task, role))
+        } else {
+            self.operations.pull_session(task, spec).transpose()
+        };
         let mut reader = match session.or_else(|| self.operations.instance_session(task).transpose()) {
             Some(Ok(session)) => Reader::new(self, session.into(), source),
             Some(Err(error)) => return refused(&refusal(error)?),
@@ -125,12 +168,23 @@ impl<'a> Reader<'a> {
         Self { api, requester: Requester { source, ..requester }, calls: BTreeMap::new() }
     }
 
-    async fn read(&mut self, reference: &Reference<'_>, purpose: &str) -> Result<TaskSecret, Status> {
+    async fn read(
+        &mut self,
+        reference: &Reference<'_>,
+        purpose: &str,
+        allows_binary: bool,
+    ) -> Result<TaskSecret, Status> {
         let (action, resource, input) = reference.request();
-        Ok(match self.invoke(action, resource, input).await?.map(|output| reference.value(&output)) {
-            Ok(Ok(value)) => TaskSecret { value, failure_reason: String::new() },
-            Ok(Err(error)) => failed(purpose, &error.to_string()),
-            Err(error) => failed(purpose, &cause(&error)),
+        let output = match self.invoke(action, resource, input).await? {
+            Ok(output) => output,
+            Err(error) => return Ok(failed(purpose, &cause(&error))),
+        };
+        if let Some(bytes) = reference.binary_value(&output).filter(|_| allows_binary) {
+            return Ok(TaskSecret { binary_value: bytes.into(), ..TaskSecret::default() });
+        }
+        Ok(match reference.value(&output) {
+            Ok(value) => TaskSecret { value, ..TaskSecret::default() },
+            Err(error) => failed(purpose, &error.to_string()),
         })
     }
 
@@ -175,6 +229,15 @@ fn references(spec: &TaskDefinitionSpec) -> (BTreeSet<&str>, BTreeSet<&str>) {
     )
 }
 
+/// Returns whether the task uses a reference only for files, which unlike variables can hold any bytes.
+fn is_only_file(spec: &TaskDefinitionSpec, reference: &str) -> bool {
+    spec.containers.iter().all(|container| {
+        let options = container.log_configuration.iter().flat_map(|log| &log.secret_options);
+        let variables = container.secrets.iter().filter(|secret| !secret.is_file());
+        variables.chain(options).all(|secret| secret.value_from != reference)
+    })
+}
+
 /// Returns the user and password in the output of `GetAuthorizationToken`.
 fn parse_login(output: &Value) -> Option<(String, String)> {
     let token =
@@ -197,7 +260,7 @@ fn cause(error: &Error) -> String {
 }
 
 fn failed(purpose: &str, cause: &str) -> TaskSecret {
-    TaskSecret { value: String::new(), failure_reason: stop_reason(purpose, cause) }
+    TaskSecret { failure_reason: stop_reason(purpose, cause), ..TaskSecret::default() }
 }
 
 fn stop_reason(purpose: &str, cause: &str) -> String {

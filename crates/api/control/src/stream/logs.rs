@@ -47,6 +47,7 @@ async fn next(state: State) -> Option<(Result<LogsResponse, Status>, State)> {
             | Frame::OutputEnd(_)
             | Frame::ImageLoaded(_)
             | Frame::Invocation(_)
+            | Frame::Volume(_)
             | Frame::File(_)
             | Frame::Connected(_),
         )

@@ -78,9 +78,10 @@ async fn serve(
             end(&outbound, i32::try_from(argv.len()).unwrap(), "").await
         }
         StreamRequest::AgentUpdate(_) => update_binary(&mut inbound, &outbound).await,
-        StreamRequest::Fault(_) | StreamRequest::Invocation(_) | StreamRequest::Function(_) => {
-            end(&outbound, -1, "unsupported").await
-        }
+        StreamRequest::Fault(_)
+        | StreamRequest::Invocation(_)
+        | StreamRequest::Function(_)
+        | StreamRequest::Volumes(_) => end(&outbound, -1, "unsupported").await,
         StreamRequest::ImagePull(params) if params.reference == "none" => {
             end(&outbound, -1, "no such image").await
         }

@@ -9,6 +9,7 @@ mod machines;
 mod matrix;
 mod resources;
 mod streams;
+mod summaries;
 mod tools;
 mod watch;
 mod world;

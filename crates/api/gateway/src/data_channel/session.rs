@@ -283,6 +283,7 @@ async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                         | AgentFrame::LogLine(_)
                         | AgentFrame::ImageLoaded(_)
                         | AgentFrame::Invocation(_)
+                        | AgentFrame::Volume(_)
                         | AgentFrame::File(_)
                         | AgentFrame::Connected(_)
                         | AgentFrame::OutputEnd(_),

@@ -191,6 +191,8 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("tasks.untrusted", "", Switch, "false", "Reject privileged containers, host namespaces, devices, added capabilities, volume drivers and \
      unlisted host paths"),
     setting("tasks.privileged", "ECS_DISABLE_PRIVILEGED", NegatedSwitch, "true", "Allow privileged containers"),
+    setting("tasks.kubernetes_nodes", "", Switch, "false", "Allow EKS to run Kubernetes nodes, which are privileged: a user who may create \
+     privileged pods controls this host"),
     setting("tasks.host_network", "", Switch, "true", "Allow tasks to use the host's network namespace"),
     setting("tasks.host_processes", "", Switch, "true", "Allow tasks to use the host's PID namespace"),
     setting("tasks.host_ipc", "", Switch, "true", "Allow tasks to use the host's IPC namespace"),

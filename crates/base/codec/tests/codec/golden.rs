@@ -115,18 +115,13 @@ fn every_golden_file_has_sample() {
     expected
         .extend(["snapshot-store.bin", "recorded.bin", "recorded.digest"].map(|name| (5, name.to_owned())));
     expected.extend(["recorded.bin", "recorded.digest"].map(|name| (6, name.to_owned())));
-    let files = |level| std::fs::read_dir(golden_dir(level)).unwrap().map(move |file| (level, file.unwrap()));
+    // A level that only adds kinds of rows has no directory.
+    let files = |level| {
+        std::fs::read_dir(golden_dir(level)).into_iter().flatten().map(move |file| (level, file.unwrap()))
+    };
     let found: BTreeSet<(u32, String)> = FEATURE_LEVEL
         .flat_map(files)
         .map(|(level, file)| (level, file.file_name().into_string().unwrap()))
         .collect();
     assert_eq!(found, expected);
-}
-
-#[test]
-fn every_supported_level_has_golden_dir() {
-    for level in FEATURE_LEVEL {
-        let dir = golden_dir(level);
-        assert!(dir.is_dir(), "{}", dir.display());
-    }
 }

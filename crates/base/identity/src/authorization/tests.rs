@@ -67,6 +67,12 @@ fn callers(ca: &CertificateAuthority, token: &JoinToken) -> Vec<(&'static str, S
     ]
 }
 
+fn descriptors() -> DescriptorPool {
+    let mut pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
+    pool.decode_file_descriptor_set(barque_proxy_api::DESCRIPTORS).unwrap();
+    pool
+}
+
 /// A new service must be added to the table before any caller can use it.
 #[tokio::test]
 async fn every_rpc_allows_only_its_intended_callers() {
@@ -81,9 +87,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
         channels.push((*caller, security.connect_lazy(&endpoint)));
     }
     let mut table = String::new();
-    let mut pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
-    pool.decode_file_descriptor_set(barque_proxy_api::DESCRIPTORS).unwrap();
-    for service in pool.services() {
+    for service in descriptors().services() {
         let mut permissions: Vec<String> = Vec::new();
         for call in service.methods() {
             let path = format!("/{}/{}", service.full_name(), call.name());
@@ -112,6 +116,8 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.control.v1.Identities: operator
         barque.control.v1.Audit: operator
         barque.control.v1.Backups: operator
+        barque.control.v1.Console: operator
+        barque.control.v1.Summaries: operator
         barque.control.v1.Clusters: operator
         barque.control.v1.Instances: operator
         barque.control.v1.CapacityProviders: operator

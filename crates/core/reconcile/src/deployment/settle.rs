@@ -22,6 +22,8 @@ pub(crate) fn finish(
     (state, service, primary, now): (&State, &Service, &Deployment, Timestamp),
     service_tasks: &ServiceTasks<'_>,
 ) {
+    let held = service_tasks.members.iter().filter(|member| member.held);
+    messages.extend(held.map(|member| message::held(&service.key, member.task.id)));
     message::retain_new(service, &mut messages, now);
     advance(plan, &mut messages, (state, service, primary), service_tasks);
     plan.record(&service.key, messages);
@@ -53,7 +55,7 @@ fn advance(
             plan.note(Note::Completed);
         }
         plan.commands.push(advance_to(service, primary, step, events));
-    } else if is_steady && !message::is_latest(service, &steady) {
+    } else if is_steady && !message::is_latest(service, &steady) && service_tasks.count(|it| it.held) == 0 {
         messages.push(steady);
     }
 }

@@ -145,7 +145,12 @@ impl Master {
         let body = [[0].as_slice(), &length, message].concat();
         let request = Request::post(path).header("content-type", "application/grpc");
         let mut request = request.body(Body::new(Full::from(body))).ok()?;
-        request.extensions_mut().insert(Peer { address: None, caller: Caller::Unchecked, issued_at: None });
+        request.extensions_mut().insert(Peer {
+            address: None,
+            caller: Caller::Unchecked,
+            issued_at: None,
+            expires_at: None,
+        });
         let status_code = async {
             let response: Response<_> =
                 self.grpc.clone().oneshot(request).await.expect("routers are infallible");

@@ -69,7 +69,13 @@ impl Relay {
     }
 }
 
-async fn forward(State(upstream): State<Upstream>, method: Method, uri: Uri, headers: HeaderMap) -> Response {
+/// Forwards a read whose path begins with `/v2/`.
+pub(crate) async fn forward(
+    State(upstream): State<Upstream>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
     if !headers.contains_key(header::AUTHORIZATION) {
         return (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Basic realm=\"barque\"")])
             .into_response();
@@ -81,7 +87,7 @@ async fn forward(State(upstream): State<Upstream>, method: Method, uri: Uri, hea
 
 /// The registry of the current master.
 #[derive(Clone)]
-pub(super) struct Upstream(pub(super) watch::Receiver<Option<Connections>>);
+pub(crate) struct Upstream(pub(crate) watch::Receiver<Option<Connections>>);
 
 impl Upstream {
     /// Sends a request without a body, and retries it while the registry is unavailable.

@@ -4,7 +4,7 @@
 use super::caller::Caller;
 use super::document::{DocumentBuilder, Version};
 use super::state::ActiveListener;
-use super::{credentials, protection, relay, runtime_api, stats, tags};
+use super::{credentials, protection, relay, runtime_api, stats, tags, webhook};
 use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{self, Next};
@@ -81,6 +81,10 @@ async fn dispatch(State(listener): State<Arc<ActiveListener>>, request: Request)
         ["v2", "metadata", id @ ..] => version_2(listener, Resource::Container, Some(id.join("/"))).await,
         ["v2", "stats", id @ ..] => version_2(listener, Resource::ContainerStats, Some(id.join("/"))).await,
         ["2018-06-01", "runtime", rest @ ..] => Ok(runtime_api::serve(listener, rest, request).await),
+        ["barque", "registry", rest @ ..] => Ok(super::node_registry::serve(listener, rest, request).await),
+        ["eks", "v1", name @ ("tokenreview" | "subjectaccessreview")] => {
+            webhook::handle(listener, name, request).await
+        }
         ["api", id, "task-protection", "v1", "state"] => protection::handle(listener, id, request).await,
         [version @ ("v3" | "v4"), id, rest @ ..] => {
             let version = if *version == "v3" { Version::V3 } else { Version::V4 };

@@ -64,7 +64,9 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             let mut sandbox = spec::sandbox(&scope, state.generation, &state.task, &state.definition)?;
             sandbox.limits.pids_max = shared.task_pids_max;
             shared.policy.admit_sandbox(&sandbox)?;
+            shared.policy.admit_definition(&state.definition)?;
             Box::pin(shared.secrets.check(state)).await?;
+            write_secret_files(shared, state).await?;
             let _permit = shared.starts.acquire().await;
             runtime.create_sandbox(&sandbox).await?;
             Ok(Fact::SandboxCreated)
@@ -123,8 +125,12 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     let definition = definition(state, container)?;
     let mut container_spec =
         apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
+    // The policy limits what users request. The operator has allowed nodes separately, and the files are the agent's.
+    container_spec.privileged |= shared.policy.admit_node(&state.definition, definition)?;
+    write_secret_files(shared, state).await?;
+    container_spec.mounts.extend(shared.secret_files.mounts(state.task.id, definition)?);
     // The task's overrides take precedence over secrets, and both over environment files.
-    for (name, value) in shared.secrets.values(state.task.id, &definition.secrets).await? {
+    for (name, value) in shared.secrets.variables(state.task.id, definition).await? {
         if let Entry::Vacant(variable) = container_spec.environment.entry(name) {
             container_spec.secret_names.push(variable.key().clone());
             variable.insert(value);
@@ -140,6 +146,8 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     container_spec.image = Box::pin(super::image::local_name(shared, state, definition)).await?;
     shared.add_endpoint_variables(&mut container_spec.environment, state, container);
     Box::pin(shared.functions.prepare_container(&shared.secrets.masters, &mut container_spec, state)).await?;
+    let has_shared_volumes = state.definition.spec.shared_volumes().next().is_some();
+    let _volumes = if has_shared_volumes { Some(shared.shared_volumes.read().await) } else { None };
     let _permit = shared.starts.acquire().await;
     gpu::assign(&mut container_spec, &state.task, &shared.gpus);
     if let Some(name) = spec::host_name(&shared.scope.lock(), &state.task) {
@@ -168,6 +176,7 @@ async fn start(
 ) -> Result<Fact, ActionError> {
     let id = container_id(state.task.id, container);
     recheck_policy(shared, state, container).await?;
+    write_secret_files(shared, state).await?;
     let permit = shared.starts.acquire().await;
     let started = if is_restart {
         shared.runtime.restart_container(&id).await
@@ -177,7 +186,7 @@ async fn start(
     drop(permit);
     let started = match started {
         Err(error) if error.kind == RuntimeErrorKind::SecretsRequired => {
-            let secrets = shared.secrets.values(state.task.id, &definition(state, container)?.secrets);
+            let secrets = shared.secrets.variables(state.task.id, definition(state, container)?);
             let secrets = Box::pin(secrets).await?;
             let _permit = shared.starts.acquire().await;
             shared.runtime.restart_with_secrets(&id, &secrets).await?
@@ -198,12 +207,17 @@ async fn start(
     Ok(Fact::Started { container: container.to_owned(), started })
 }
 
+async fn write_secret_files(shared: &Shared, state: &TaskState) -> Result<(), InitializationError> {
+    Box::pin(shared.secret_files.write_missing(&shared.secrets, state)).await
+}
+
 /// Ends the processes that the runtime still has for a stopped task. After a failure they end when the
 /// sandbox is removed.
 pub(super) async fn stop_sandbox(shared: Arc<Shared>, task: TaskId) {
     if let Err(error) = shared.runtime.stop_sandbox(&task_key(task)).await {
         tracing::warn!(%task, %error, "failed to stop the sandbox of a stopped task");
     }
+    shared.secret_files.remove(task);
     shared.functions.remove_code(task).await;
 }
 
@@ -211,6 +225,7 @@ pub(super) async fn stop_sandbox(shared: Arc<Shared>, task: TaskId) {
 pub(super) async fn remove_sandbox(shared: &Shared, task: &TaskKey) -> Result<(), RuntimeError> {
     shared.runtime.remove_sandbox(task).await?;
     if let Ok(task) = task.0.parse() {
+        shared.secret_files.remove(task);
         shared.functions.remove_task(task).await;
     }
     if let Some(files) = &shared.metadata_files {

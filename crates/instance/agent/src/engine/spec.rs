@@ -132,7 +132,7 @@ pub(super) fn container(
         linux: linux::settings(definition, &linux),
         // Filled in later from the task's GPU assignment.
         gpus: Vec::new(),
-        names: linux::name_settings(definition),
+        names: linux::name_settings(&task_definition.spec, definition),
         // Filled in later, because it depends on the agent's own log drivers.
         logs: LogSettings::default(),
         disable_networking: definition.disable_networking == Some(true),

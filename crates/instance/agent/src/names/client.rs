@@ -1,9 +1,11 @@
 //! Who sends a query, which determines the names that exist.
 
+use super::table::ServiceKey;
 use crate::engine::TaskView;
-use barque_model::{Task, VpcId};
+use barque_model::{ClusterName, Task, TaskDefinition, VpcId, short_names};
 use barque_proxy_api::dns::PUBLIC_ZONE;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 /// The sender of a query. The default is a container whose task is unknown.
 #[derive(Debug, Clone, Default)]
@@ -18,6 +20,8 @@ pub(super) struct Client {
     pub(super) host_address: Option<Ipv4Addr>,
     /// Whether the client is a resolver outside the installation.
     pub(super) is_external: bool,
+    /// The task's cluster and definition, if it has short names.
+    pub(super) short_names: Option<(ClusterName, Arc<TaskDefinition>)>,
 }
 
 impl Client {
@@ -27,8 +31,17 @@ impl Client {
             namespace: task.service_connect().map(|connect| connect.namespace_arn.clone()),
             vpc: Some(task.interface.as_ref().map_or(VpcId::DEFAULT, |interface| interface.vpc).to_string()),
             has_interface: task.interface.is_some(),
+            short_names: short_names::are_defined(&view.state.definition.spec)
+                .then(|| (task.cluster.clone(), Arc::clone(&view.state.definition))),
             ..Self::default()
         }
+    }
+
+    /// Returns the service for which `name`, in lower case, is a short name.
+    pub(super) fn service_named(&self, name: &str) -> Option<ServiceKey> {
+        let (cluster, definition) = self.short_names.as_ref()?;
+        let service = short_names::service(&definition.spec, name)?;
+        Some((cluster.as_str().to_ascii_lowercase(), service.as_str().to_ascii_lowercase()))
     }
 
     /// Returns the IDs of the client's zones, in order of precedence. A task without an interface prefers a load

@@ -4,7 +4,7 @@ use super::client::Client;
 use super::relay::{self, Transport};
 use super::table::{Reply, ServiceKey};
 use super::zones::Query;
-use super::{LOOKUP_TIMEOUT, Names};
+use super::{LOOKUP_TIMEOUT, Names, addresses};
 use barque_model::TaskId;
 use futures::future::OptionFuture;
 use simple_dns::{Packet, PacketFlag, RCODE};
@@ -98,10 +98,14 @@ impl Resolver {
             return Lookup::Early;
         }
         let built_in = || self.names.table.lock().reply(&packet, &client, Instant::now(), &mut rand::rng());
+        let of_address = || {
+            let interface = view.as_ref()?.state.task.interface?;
+            addresses::answer(&packet, interface, &self.names.scope.as_ref()?.lock().region)
+        };
         let answer = match query.answer(&mut rand::rng()).map_or_else(built_in, Reply::Answer) {
             Reply::Answer(answer) => Some(answer),
             Reply::CacheMiss(service) => return Lookup::Unresolved(service),
-            Reply::OutOfZone => query.denial(),
+            Reply::OutOfZone => of_address().or_else(|| query.denial()),
         };
         answer
             .and_then(|answer| encode_response(&packet, answer, transport))

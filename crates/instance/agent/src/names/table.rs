@@ -6,6 +6,8 @@
 //! | `SERVICE.CLUSTER` | SRV | all ports of up to eight randomly chosen tasks |
 //! | `_PORT._tcp.SERVICE.CLUSTER` | SRV | only the ports of the mapping with this name |
 //! | `TASK.SERVICE.CLUSTER` | A | the address of that task; SRV records use these names as targets |
+//!
+//! A client's short name is answered like `SERVICE.CLUSTER`, if that service exists.
 
 use super::client::Client;
 use barque_model::limits;
@@ -89,7 +91,12 @@ impl Table {
             entry.last_queried_at = now;
             return false;
         }
-        self.services.retain(|_, entry| now.saturating_duration_since(entry.last_queried_at) < IDLE_TIMEOUT);
+        self.services.retain(|(_, name), entry| {
+            // Connections to etcd last for months, and must be reopened even while the masters are down.
+            let is_managed = name.starts_with(barque_model::managed::NAME_PREFIX)
+                && matches!(entry.state, ServiceState::Tasks(_));
+            is_managed || now.saturating_duration_since(entry.last_queried_at) < IDLE_TIMEOUT
+        });
         // Evict the least recently queried service, so that a container querying random names does not
         // displace names in active use.
         if self.services.len() >= limits::NAMED_SERVICES_MAX
@@ -141,7 +148,10 @@ impl Table {
         rng: &mut impl Rng,
     ) -> Reply<'a> {
         let Some(question) = question_of(packet) else { return Reply::OutOfZone };
-        let Some(labels) = labels(&question.qname) else { return Reply::OutOfZone };
+        let short = client.service_named(&name_of(question)).map(|(cluster, service)| vec![cluster, service]);
+        let in_zone = labels(&question.qname);
+        let is_in_zone = in_zone.is_some();
+        let Some(labels) = short.or(in_zone) else { return Reply::OutOfZone };
         if let [cluster, service, ..] = labels.as_slice() {
             let service = (cluster.clone(), service.clone());
             if !self.is_cached(&service) {
@@ -155,6 +165,7 @@ impl Table {
                 answer.answers = answers;
                 answer.additional_records = additional;
             }
+            Lookup::NoSuchName if !is_in_zone => return Reply::OutOfZone,
             Lookup::NoSuchName => *answer.rcode_mut() = RCODE::NameError,
         }
         Reply::Answer(answer)
@@ -211,6 +222,12 @@ impl Table {
 pub(super) fn question_of<'a, 'p>(packet: &'a Packet<'p>) -> Option<&'a Question<'p>> {
     let [question] = packet.questions.as_slice() else { return None };
     (packet.opcode() == OPCODE::StandardQuery && !packet.has_flags(PacketFlag::RESPONSE)).then_some(question)
+}
+
+/// Returns the queried name, in lower case.
+pub(super) fn name_of(question: &Question<'_>) -> String {
+    let labels: Vec<_> = question.qname.as_bytes().map(String::from_utf8_lossy).collect();
+    labels.join(".").to_ascii_lowercase()
 }
 
 /// Returns an authoritative response without records.

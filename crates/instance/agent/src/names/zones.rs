@@ -40,8 +40,7 @@ impl<'a, 'p> Query<'a, 'p> {
     /// Returns `None` unless the packet is a standard query with one question.
     pub(super) fn new(zones: &'a Zones, client: &'a Client, packet: &'a Packet<'p>) -> Option<Self> {
         let question = super::table::question_of(packet)?;
-        let labels: Vec<_> = question.qname.as_bytes().map(String::from_utf8_lossy).collect();
-        Some(Self { zones, client, packet, question, name: labels.join(".").to_ascii_lowercase() })
+        Some(Self { zones, client, packet, question, name: super::table::name_of(question) })
     }
 
     /// Returns whether the name is a Service Connect alias.

@@ -91,6 +91,7 @@ async fn forward_frame(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>)
             | Frame::LogLine(_)
             | Frame::ImageLoaded(_)
             | Frame::Invocation(_)
+            | Frame::Volume(_)
             | Frame::File(_)
             | Frame::Connected(_)
             | Frame::End(_),

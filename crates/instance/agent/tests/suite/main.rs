@@ -11,6 +11,7 @@ mod introspection;
 mod invocations;
 mod log_delivery;
 mod machine;
+mod managed;
 mod master;
 mod recovery;
 mod restart;

@@ -51,6 +51,13 @@ impl TaskService for Control {
         Err(Status::unimplemented(""))
     }
 
+    async fn review_access(
+        &self,
+        _: Request<wire::ReviewAccessRequest>,
+    ) -> Reply<wire::ReviewAccessResponse> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn protect_task(&self, _: Request<wire::ProtectTaskRequest>) -> Reply<wire::ProtectTaskResponse> {
         Err(Status::unimplemented(""))
     }
@@ -76,7 +83,10 @@ fn assignment(names: &[&str]) -> Assignment {
 /// Builds a response from references, values and failure reasons.
 fn delivery(secrets: &[(&str, &str, &str)]) -> GetTaskSecretsResponse {
     let entry = |&(name, value, reason): &(&str, &str, &str)| {
-        (name.to_owned(), TaskSecret { value: value.into(), failure_reason: reason.into() })
+        (
+            name.to_owned(),
+            TaskSecret { value: value.into(), failure_reason: reason.into(), ..Default::default() },
+        )
     };
     GetTaskSecretsResponse { secrets: secrets.iter().map(entry).collect(), ..Default::default() }
 }

@@ -48,6 +48,7 @@ pub(crate) fn text(frames: &[Frame]) -> String {
         | Frame::Connected(_)
         | Frame::OutputEnd(_)
         | Frame::Invocation(_)
+        | Frame::Volume(_)
         | Frame::End(_) => format!("{frame:?}"),
     };
     frames.iter().map(part).collect()

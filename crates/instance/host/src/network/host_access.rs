@@ -29,7 +29,7 @@ use crate::netns::{
 /// The hosts' addresses on the overlay. The block is reserved (RFC 1112), so it overlaps no VPC.
 pub(super) const ADDRESSES: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(240, 0, 0, 0), 4);
 /// Name of the port inside the switch.
-const PORT: &str = "host";
+pub(super) const PORT: &str = "host";
 /// Priority of the routing rules, which also identifies them.
 const RULE_PRIORITY: u32 = 17_800;
 

@@ -19,7 +19,7 @@ use crate::netns::{existing_index, ignore_exists, link_index, netlink, set_link}
 /// Name of the bridge inside the namespace.
 pub(super) const BRIDGE: &str = "tasks";
 /// Name of the host's port inside the namespace.
-const HOST_PORT: &str = "machine";
+pub(super) const HOST_PORT: &str = "machine";
 
 /// A handle to a switch namespace, which may not exist yet.
 #[derive(Debug, Clone)]

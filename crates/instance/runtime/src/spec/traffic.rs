@@ -17,6 +17,14 @@ pub struct SecurityGroups {
     pub vpcs: BTreeMap<u64, LocalVpc>,
     /// The interfaces on this host that belong to no task, by ID (`eni-...`).
     pub interfaces: BTreeMap<String, ManagedInterface>,
+    /// The routed prefixes on all hosts, by [`Interface::vpc`]. Each map leads from the address of a task to the
+    /// first address of its prefix. The addresses of a prefix count as that task in all rules.
+    pub prefixes: BTreeMap<Option<u64>, Arc<BTreeMap<Ipv4Addr, Ipv4Addr>>>,
+}
+
+impl SecurityGroups {
+    /// The length of every routed prefix, in bits.
+    pub const PREFIX_LENGTH: u8 = 26;
 }
 
 /// This host's part of a VPC.

@@ -100,6 +100,9 @@ impl World {
 fn show(sent: Option<SecurityGroups>) -> String {
     let Some(sent) = sent else { return String::new() };
     let name = |id: &str| {
+        if id == VpcId::DEFAULT.to_string() {
+            return "prefix owners".to_owned();
+        }
         let names = ["default", "front", "back"].into_iter();
         names.filter(|name| SecurityGroupId::of(name).to_string() == id).collect::<String>()
     };
@@ -156,10 +159,31 @@ fn sends_members_of_groups_referenced_by_rules() {
 }
 
 #[test]
+fn only_tasks_of_eks_own_prefixes() {
+    let mut world = World::new();
+    world.start(1, 1, "front");
+    world.receive();
+    let mut parts = world.builder.state().to_parts();
+    let mut publish = |principal: &str| {
+        let definition = Arc::make_mut(&mut parts.task_definitions[0]);
+        definition.spec.containers[0].docker_labels.insert(prefix::LABEL.into(), "true".into());
+        definition.registered_by = principal.into();
+        world.members.publish(&State::from_parts(parts.clone()), [Member::Task(TaskId(1))]);
+        world.receive()
+    };
+    assert_eq!(publish("arn:aws:iam::123456789012:root"), "");
+    assert_eq!(publish(barque_model::managed::PRINCIPAL), "prefix owners: [4] join, [] leave\n");
+    world.sent = SentGroups::default();
+    assert_eq!(world.receive(), "anew\nfront has 1 rules\nprefix owners: [4] are, [] leave\n");
+    world.end(1);
+    assert_eq!(world.receive(), "prefix owners: [] join, [4] leave\n");
+}
+
+#[test]
 fn keeps_address_taken_over_by_another_task() {
     let mut known = MembershipIndex::default();
     let mut changes = BTreeMap::new();
-    let group = SecurityGroupId::of("front");
+    let group = Group::Security(SecurityGroupId::of("front"));
     known.update(Member::Task(TaskId(1)), Some((7, vec![group])), &mut changes);
     known.update(Member::Task(TaskId(2)), Some((7, vec![group])), &mut changes);
     known.update(Member::Task(TaskId(1)), None, &mut changes);

@@ -27,10 +27,12 @@ pub struct Authorizer<'a> {
 
 impl<'a> Authorizer<'a> {
     /// Reads the policies of a restricted caller linearizably. Returns at once for an unrestricted caller.
-    pub(crate) async fn load(
-        operations: &'a Operations,
-        requester: &'a Requester,
-    ) -> Result<Self, OperationError> {
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException` if the credentials have been revoked, or an unavailable error if no
+    /// leader provides a read index.
+    pub async fn load(operations: &'a Operations, requester: &'a Requester) -> Result<Self, OperationError> {
         let mut authorizer = Self { operations, requester, restriction: None };
         if operations.is_limited(&requester.principal) {
             operations.replica().ready(Consistency::Linearizable).await?;

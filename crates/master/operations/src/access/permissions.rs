@@ -2,9 +2,9 @@
 
 use super::directory::Identity;
 use super::{Principal, Requester};
-use crate::Operations;
 use crate::error::{ErrorKind, OperationError};
 use crate::role_session::{Certificate, RoleSession};
+use crate::{Operations, managed};
 use barque_policy::{Document, Permissions, PolicyKind, PrincipalKind};
 use barque_state::State;
 use parking_lot::Mutex;
@@ -35,7 +35,9 @@ struct CacheEntries {
 impl Operations {
     /// Returns whether policies restrict a principal. An operator is restricted if its user is unreadable.
     pub(super) fn is_limited_in(&self, state: &State, principal: &Principal) -> bool {
-        let Principal::Operator(name, issued_at) = principal else { return *principal != Principal::Root };
+        let Principal::Operator(name, issued_at) = principal else {
+            return *principal != Principal::Root && !managed::is_owner(principal);
+        };
         // Deleting or renaming a user removes its operator's restrictions and revokes the certificate in one entry,
         // but the listener closes the connections later.
         if Certificate::of_operator(name, *issued_at).is_revoked(state) {
@@ -61,7 +63,7 @@ impl Operations {
             Principal::Operator(..) => {
                 (PrincipalKind::User, user.as_ref().is_some_and(|user| user.is_limited))
             }
-            Principal::Service { .. } => (PrincipalKind::Service, true),
+            Principal::Service { .. } => (PrincipalKind::Service, !managed::is_owner(principal)),
             Principal::User(_) | Principal::Role(_) | Principal::Anonymous(_) => (PrincipalKind::User, true),
         };
         let unknown = || Identity { arn: principal.arn(self.scope()), ..Identity::default() };
@@ -83,9 +85,9 @@ impl Operations {
             return Ok(Some(self.identity_policies(PrincipalKind::User, session.role_name(), user.identity)));
         }
         let mut policies = self.identity_policies(PrincipalKind::Role, &session.name, role.identity);
-        if let Some(repository) = &session.repository {
-            (policies.identity, policies.boundary) =
-                (Some(vec![pull_policy(self.scope(), repository)]), None);
+        if let Some(repositories) = session.pull_repositories() {
+            let documents = repositories.iter().map(|repository| pull_policy(self.scope(), repository));
+            (policies.identity, policies.boundary) = (Some(documents.collect()), None);
         }
         for (key, value) in &session.tags {
             policies.principal.tags.retain(|own, _| !own.eq_ignore_ascii_case(key));

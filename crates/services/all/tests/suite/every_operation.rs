@@ -192,7 +192,8 @@ async fn throttles_users_separately_from_ecs() {
     let mut master = Master::start().await;
     master.operations = master.operations.with_rate_limits(RateLimits { users: 1, administrators: 0 });
     let user = master.user("ann", &[]).await;
-    for (action, _) in examples::all() {
+    // Barque's own actions share the buckets of ECS.
+    for (action, _) in examples::all().filter(|(action, _)| !action.starts_with("barque:")) {
         // The input is invalid, so the calls are much faster than the bucket refills.
         let mut calls = 0;
         while master.call_as(&user, action, json!(0)).await.unwrap_err().code != Code::Throttled {

@@ -30,6 +30,7 @@ async fn start() -> Master {
     let master = Master::start().await;
     master.register_host(1, "host-1", "red").await;
     crate::application_autoscaling::create_service(&master, 0).await;
+    crate::eks::create_network(&master).await;
     master
 }
 
@@ -76,6 +77,9 @@ impl Replay {
             "{action}: {result:?}"
         );
         self.record("", &result.unwrap_or_default());
+        if action.starts_with("eks:") {
+            crate::eks::settle(&self.master).await;
+        }
     }
 
     fn record(&mut self, member: &str, output: &Value) {

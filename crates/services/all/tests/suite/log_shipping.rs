@@ -22,7 +22,7 @@ const OTHER_HOST: InstanceId = InstanceId(2);
 fn from<T>(role: Role, name: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     let caller = Caller::Authenticated(Identity::new(role, name).unwrap());
-    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None });
+    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
 

@@ -9,6 +9,7 @@ mod cloud_map;
 mod cloudwatch;
 mod ec2;
 mod ecr;
+mod eks;
 mod elb;
 mod events;
 mod every_operation;

@@ -10,7 +10,7 @@ use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::{Consistency, Replica, ReplicaConfig};
-use barque_service_kit::{Caller, Error, MONITORING_LEVEL, Request, Service};
+use barque_service_kit::{Caller, Error, KUBERNETES_LEVEL, Request, Service};
 use barque_state::Command;
 use barque_streams::{AgentStream, NotConnected, Streams};
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ impl Master {
     /// Like [`Master::start`], with `agents` as the other end of all streams.
     pub(crate) async fn start_with_agents(agents: Arc<dyn Streams>) -> Self {
         let master = Self::start_at_initial_level(agents).await;
-        master.propose(Command::RaiseFeatureLevel(MONITORING_LEVEL)).await;
+        master.propose(Command::RaiseFeatureLevel(KUBERNETES_LEVEL)).await;
         master.ok("iam:ListUsers", json!({})).await;
         master
     }

@@ -1,6 +1,8 @@
 //! Tests of the roles of tasks, and of the secrets and registry logins that agents obtain through them.
 
 mod cluster;
+mod files;
+mod managed;
 
 use barque_model::ClusterName;
 use barque_state::Command;

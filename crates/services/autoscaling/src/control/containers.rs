@@ -73,6 +73,9 @@ fn drain(state: &State, container: &ContainerInstance) -> Option<Command> {
     }
     let standalone =
         running().filter(|task| task.service.is_none() && task.desired_status == DesiredStatus::Running);
+    // EKS evicts the pods of a Kubernetes node before it stops the task.
+    let standalone =
+        standalone.filter(|task| barque_operations::managed::definition_of(state, task).is_none());
     let tasks = Vec::from_iter(standalone.map(|task| task.id).take(STOPS_MAX));
     let reason = format!("The Auto Scaling group is terminating the instance {}.", container.name);
     (!tasks.is_empty()).then_some(Command::StopTasks(StopTasks {

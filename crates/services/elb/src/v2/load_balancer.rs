@@ -98,9 +98,10 @@ impl Mutation for op::CreateLoadBalancer {
 
     fn run(
         tx: &mut Transaction<'_>,
-        _: &Caller,
+        caller: &Caller,
         input: &CreateLoadBalancerInput,
     ) -> Result<CreateLoadBalancerOutput, Error> {
+        balancer::check_unreserved(caller, &input.name)?;
         let (mut new, tags) = (requested(input)?, tags::parse(list(&input.tags)));
         balancer::set_subnets(
             tx,

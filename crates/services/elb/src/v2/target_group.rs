@@ -129,9 +129,10 @@ impl Mutation for op::CreateTargetGroup {
 
     fn run(
         tx: &mut Transaction<'_>,
-        _: &Caller,
+        caller: &Caller,
         input: &CreateTargetGroupInput,
     ) -> Result<CreateTargetGroupOutput, Error> {
+        balancer::check_unreserved(caller, &input.name)?;
         let (mut group, tags) = (requested(tx, input)?, tags::parse(list(&input.tags)));
         if let Some(existing) = TargetGroup::named(tx, &input.name)? {
             (group.suffix, group.attributes) = (existing.suffix.clone(), existing.attributes.clone());

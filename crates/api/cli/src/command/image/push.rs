@@ -13,6 +13,7 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use tonic::transport::Channel;
 
 /// Number of blobs that are uploaded concurrently.
 const PARALLEL_UPLOADS: usize = 3;
@@ -44,26 +45,35 @@ impl Push {
     async fn push(self) -> Result<(), Error> {
         let (repository, tag) = destination(self.name.as_deref().unwrap_or(&self.image))?;
         let channel = self.target.connect().await?;
-        let registry = Registry::log_in(channel.clone()).await?;
-        let directory = tempfile::Builder::new().prefix("barque-push-").tempdir()?;
-        let reading = ProgressBar::new_spinner().with_message(format!("Reading {}", self.image));
-        reading.enable_steady_tick(Duration::from_millis(100));
-        let path = directory.path().to_owned();
-        let export =
-            tokio::task::spawn_blocking(move || read(&self.image, self.archive.as_deref(), &path)).await;
-        reading.finish_and_clear();
-        let export = export.map_err(std::io::Error::from)??;
-        create_if_missing(&Invoker::new(channel), &repository).await?;
-        push_blobs(&registry, &repository, &export).await?;
-        if let Some((image, children)) = export.manifests.split_last() {
-            for child in children {
-                registry.push_manifest(&repository, &child.digest, child).await?;
-            }
-            registry.push_manifest(&repository, &tag, image).await?;
-            eprintln!("Pushed {}. Use this image name in task definitions:", image.digest);
-        }
-        print(&format!("{}/{repository}:{tag}", registry.address))
+        let (address, digest) = upload(channel, (self.image, self.archive), (&repository, &tag)).await?;
+        eprintln!("Pushed {digest}. Use this image name in task definitions:");
+        print(&format!("{address}/{repository}:{tag}"))
     }
+}
+
+/// Pushes an image from an archive, or else from Docker. Returns the registry's address and the image's digest.
+pub(crate) async fn upload(
+    channel: Channel,
+    (image, archive): (String, Option<PathBuf>),
+    (repository, tag): (&str, &str),
+) -> Result<(String, String), Error> {
+    let registry = Registry::log_in(channel.clone()).await?;
+    let directory = tempfile::Builder::new().prefix("barque-push-").tempdir()?;
+    let reading = ProgressBar::new_spinner().with_message(format!("Reading {image}"));
+    reading.enable_steady_tick(Duration::from_millis(100));
+    let path = directory.path().to_owned();
+    let export = tokio::task::spawn_blocking(move || read(&image, archive.as_deref(), &path)).await;
+    reading.finish_and_clear();
+    let export = export.map_err(std::io::Error::from)??;
+    create_if_missing(&Invoker::new(channel), repository).await?;
+    push_blobs(&registry, repository, &export).await?;
+    let empty = || Error::Input("the image has no manifest".into());
+    let (manifest, children) = export.manifests.split_last().ok_or_else(empty)?;
+    for child in children {
+        registry.push_manifest(repository, &child.digest, child).await?;
+    }
+    registry.push_manifest(repository, tag, manifest).await?;
+    Ok((registry.address, manifest.digest.clone()))
 }
 
 /// Returns the repository and the tag of an image name.

@@ -12,16 +12,16 @@ use tonic::transport::Channel;
 
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Balancer {
-    pub(super) name: String,
+pub(crate) struct Balancer {
+    pub(crate) name: String,
     /// Empty for a Classic load balancer, as are the state and its reason.
-    pub(super) arn: String,
+    pub(crate) arn: String,
     #[serde(rename = "type")]
     pub(super) kind: String,
     pub(super) scheme: String,
-    pub(super) state: String,
-    pub(super) reason: String,
-    pub(super) dns_name: String,
+    pub(crate) state: String,
+    pub(crate) reason: String,
+    pub(crate) dns_name: String,
     pub(super) created_at_ms: u64,
     /// The listeners of a Classic load balancer.
     #[serde(skip)]
@@ -31,17 +31,17 @@ pub(super) struct Balancer {
 /// The stored form of a node.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct Node {
+pub(crate) struct Node {
     pub(super) instance: String,
     pub(super) zone: String,
     pub(super) ingress_address: String,
     pub(super) is_ready: bool,
     pub(super) errors: Vec<String>,
-    substituted_ports: BTreeMap<u64, u64>,
+    pub(crate) substituted_ports: BTreeMap<u64, u64>,
 }
 
 impl Balancer {
-    pub(super) fn from_v2(described: &Value) -> Self {
+    pub(crate) fn from_v2(described: &Value) -> Self {
         Self {
             name: text(&described["LoadBalancerName"]),
             arn: text(&described["LoadBalancerArn"]),
@@ -88,7 +88,7 @@ impl Balancer {
     }
 
     /// Returns the nodes, or none if the caller may not inspect resources.
-    pub(super) async fn nodes(&self, channel: Channel) -> Result<Vec<Node>, Error> {
+    pub(crate) async fn nodes(&self, channel: Channel) -> Result<Vec<Node>, Error> {
         let id = self.arn.split_once(":loadbalancer/").map_or(self.name.as_str(), |(_, id)| id);
         let request = ListResourcesRequest {
             kind: "elb:node".into(),
@@ -126,7 +126,7 @@ impl Balancer {
 }
 
 /// Returns the items of all pages. Elastic Load Balancing names its token differently in requests and responses.
-pub(super) async fn pages(
+pub(crate) async fn pages(
     invoker: &Invoker,
     action: &str,
     mut input: Value,

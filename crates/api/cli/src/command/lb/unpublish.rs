@@ -16,7 +16,7 @@ pub(super) fn security_group_name(balancer: &str) -> String {
 }
 
 /// Returns `None` for an error with the given code.
-pub(super) fn optional(result: Result<Value, Error>, code: &str) -> Result<Option<Value>, Error> {
+pub(crate) fn optional(result: Result<Value, Error>, code: &str) -> Result<Option<Value>, Error> {
     match result {
         Err(error) if error_code(&error).is_some_and(|actual| actual.starts_with(code)) => Ok(None),
         result => result.map(Some),

@@ -5,6 +5,7 @@ use crate::container_definition::{
     ContainerDefinition, HealthCheck, ResourceRequirement, ResourceType, RestartPolicy,
 };
 use crate::error::Invalid;
+use crate::managed::SECRET_PREFIX;
 use crate::task_definition::{NetworkMode, TaskDefinitionSpec};
 use crate::{id, limits};
 use alloc::format;
@@ -115,7 +116,9 @@ fn check_environment(spec: &TaskDefinitionSpec, container: &ContainerDefinition)
         )));
     }
     check_environment_files(name, &container.environment_files)?;
-    if !container.secrets.is_empty() && spec.execution_role_arn.is_empty() {
+    check_secret_files(container)?;
+    let needs_role = container.secrets.iter().any(|secret| !secret.value_from.starts_with(SECRET_PREFIX));
+    if needs_role && spec.execution_role_arn.is_empty() {
         return Err(Invalid::client(
             "When you are specifying container secrets, you must also specify a value for 'executionRoleArn'.",
         ));
@@ -129,6 +132,43 @@ fn check_environment(spec: &TaskDefinitionSpec, container: &ContainerDefinition)
                 secret.name
             )));
         }
+    }
+    Ok(())
+}
+
+fn check_secret_files(container: &ContainerDefinition) -> Result<(), Invalid> {
+    let files =
+        || container.secrets.iter().filter(|secret| secret.is_file()).map(|secret| secret.name.as_str());
+    let is_below =
+        |path: &str, parent: &str| path.strip_prefix(parent).is_some_and(|rest| rest.starts_with('/'));
+    if files().count() > limits::SECRET_FILES_MAX {
+        return Err(Invalid::client(format!(
+            "Container '{}' has more than {} secrets that are files.",
+            container.name,
+            limits::SECRET_FILES_MAX
+        )));
+    }
+    for path in files() {
+        let is_normal =
+            path.split('/').skip(1).all(|name| !matches!(name, "" | "." | "..") && name.len() <= 255);
+        let tmpfs = container.linux_parameters.iter().flat_map(|linux| &linux.tmpfs);
+        let mut mounts = (container.mount_points.iter().map(|mount| &mount.container_path))
+            .chain(tmpfs.map(|tmpfs| &tmpfs.container_path));
+        let problem = if !is_normal || path.contains(|c: char| c == ':' || c.is_control()) {
+            "it must be a normalized path without colons or control characters"
+        } else if matches!(path.split('/').nth(1), Some("proc" | "sys" | "dev")) {
+            "it cannot be in /proc, /sys or /dev"
+        } else if files().any(|other| is_below(other, path))
+            || mounts.any(|mount| mount == path || is_below(mount, path))
+        {
+            "another secret or a mount needs a directory there"
+        } else {
+            continue;
+        };
+        return Err(Invalid::client(format!(
+            "Invalid secret file '{path}' in container '{}': {problem}.",
+            container.name
+        )));
     }
     Ok(())
 }

@@ -3,6 +3,8 @@
 use barque_model::container_definition::{
     self as model, ContainerDefinition, DevicePermission, LinuxParameters,
 };
+use barque_model::short_names;
+use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::task_definition::{IpcMode, PidMode};
 use barque_runtime::{Device, Link, LinuxSettings, NameSettings, NamespaceMode, Ulimit};
 
@@ -49,15 +51,16 @@ fn ulimit(ulimit: &model::Ulimit) -> Ulimit {
 }
 
 /// Builds the container's name resolution settings.
-pub(super) fn name_settings(container: &ContainerDefinition) -> NameSettings {
+pub(super) fn name_settings(task: &TaskDefinitionSpec, container: &ContainerDefinition) -> NameSettings {
     let link = |link: &String| {
         let (name, alias) = link.split_once(':').unwrap_or((link, link));
         Link { container: name.to_owned(), alias: alias.to_owned() }
     };
     let entries = container.extra_hosts.iter();
+    let short = short_names::are_defined(task).then(|| short_names::SEARCH_DOMAIN.to_owned());
     NameSettings {
         dns_servers: container.dns_servers.clone(),
-        dns_search_domains: container.dns_search_domains.clone(),
+        dns_search_domains: short.into_iter().chain(container.dns_search_domains.clone()).collect(),
         extra_hosts: entries.map(|entry| (entry.hostname.clone(), entry.ip_address.clone())).collect(),
         links: container.links.iter().map(link).collect(),
     }

@@ -54,10 +54,14 @@ fn table_with(services: Vec<NamedService>) -> Table {
 
 /// Returns the response in wire format, or the reason why there is none.
 fn query(table: &mut Table, name: &str, kind: TYPE) -> Result<Vec<u8>, &'static str> {
+    query_as(Client::default(), table, name, kind)
+}
+
+fn query_as(client: Client, table: &mut Table, name: &str, kind: TYPE) -> Result<Vec<u8>, &'static str> {
     let mut question = Packet::new_query(4711);
     question.questions.push(Question::new(Name::new_unchecked(name), kind.into(), CLASS::IN.into(), false));
     let host_address = Some(Ipv4Addr::new(10, 177, 0, 1));
-    let client = Client { host_address, vpc: Some("vpc-a".to_owned()), ..Client::default() };
+    let client = Client { host_address, vpc: Some("vpc-a".to_owned()), ..client };
     match table.reply(&question, &client, Instant::now(), &mut rand::rng()) {
         Reply::Answer(answer) => {
             assert_eq!(answer.id(), 4711);
@@ -245,4 +249,60 @@ fn omits_tasks_of_other_vpcs() {
         records,
         ["0.0.0.1", "0.0.0.3"].map(|address| format!("[web.default.barque.internal 1 {address}]"))
     );
+}
+
+#[test]
+fn short_names_denote_services_of_the_same_cluster() {
+    use barque_model::short_names::{ALIASES_LABEL, PREFIX_LABEL};
+    use barque_model::task_definition::TaskDefinitionSpec;
+    use barque_model::{
+        ClusterName, ContainerDefinition, Family, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus,
+        Timestamp,
+    };
+
+    let labels = [(PREFIX_LABEL, "Que"), (ALIASES_LABEL, "jobs.local=Queue_1, ue_2=Queue_1")];
+    let container = ContainerDefinition {
+        docker_labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        ..ContainerDefinition::default()
+    };
+    let family = Family::new("web").unwrap();
+    let definition = TaskDefinition {
+        id: TaskDefinitionId { family: family.clone(), revision: 1 },
+        spec: TaskDefinitionSpec::new(family, vec![container]),
+        status: TaskDefinitionStatus::Active,
+        registered_at: Timestamp(0),
+        registered_by: String::new(),
+        deregistered_at: None,
+        delete_requested_at: None,
+        requires_attributes: Vec::new(),
+        compatibilities: Vec::new(),
+    };
+    let short_names = Some((ClusterName::new("Prod").unwrap(), std::sync::Arc::new(definition)));
+    let mut table = table();
+    table.record_query(&("prod".into(), "quest".into()), Instant::now());
+    table.apply_update(NamedServices { services: vec![gone("prod", "quest")] });
+    let names = "UE_1 ue_1.barque.internal jobs.local ue_2 st st.barque.internal ue_3 ue_1.example.com \
+                 web.nowhere.barque.internal";
+    let mut text = String::new();
+    for name in names.split(' ') {
+        let client = Client { short_names: short_names.clone(), ..Client::default() };
+        let outcome = query_as(client, &mut table, name, TYPE::A).map_or_else(str::to_owned, |bytes| {
+            let answer = Packet::parse(&bytes).unwrap();
+            answer.answers.first().map_or_else(|| format!("{:?}", answer.rcode()), format_record)
+        });
+        text += &format!("{name}: {outcome}\n");
+    }
+    expect![[r#"
+        UE_1: [UE_1 1 10.177.0.1]
+        ue_1.barque.internal: [ue_1.barque.internal 1 10.177.0.1]
+        jobs.local: [jobs.local 1 10.177.0.1]
+        ue_2: [ue_2 1 10.177.0.1]
+        st: out of zone
+        st.barque.internal: NameError
+        ue_3: cache miss
+        ue_1.example.com: out of zone
+        web.nowhere.barque.internal: NameError
+    "#]]
+    .assert_eq(&text);
+    assert_eq!(query(&mut table, "ue_1", TYPE::A), Err("out of zone"));
 }

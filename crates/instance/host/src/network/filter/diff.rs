@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use super::ruleset::{Port, Ruleset};
+use super::ruleset::{Port, Prefixes, Ruleset};
 use super::transaction::{Set, Transaction};
 use crate::network::interface::mac_address;
 
@@ -22,11 +22,12 @@ pub(super) fn apply_diff(transaction: &mut Transaction, from: Option<&Ruleset>, 
         }
     }
     diff_ports(transaction, &from.ports, &to.ports);
+    diff_routes(transaction, &from.prefixes, &to.prefixes);
     for name in from.chains.keys().filter(|name| !to.chains.contains_key(*name)) {
         transaction.remove_chain(name);
     }
     for name in from.sets.keys().filter(|name| !to.sets.contains_key(*name)) {
-        transaction.remove_set(name);
+        transaction.remove_set(Set::Members(name));
     }
 }
 
@@ -55,20 +56,43 @@ fn diff_ports(transaction: &mut Transaction, from: &BTreeMap<String, Port>, to: 
     let removed = || from.iter().filter(|(name, port)| to.get(*name) != Some(port));
     let added = || to.iter().filter(|(name, port)| from.get(*name) != Some(port));
     transaction.remove(Set::Ports, removed().map(|(name, _)| interface_key(name)));
-    transaction.remove(Set::Senders, removed().map(|(name, port)| sender_key(name, port.address)));
-    transaction.remove(Set::Receivers, removed().map(|(name, port)| receiver_key(name, port.address)));
     transaction.add(Set::Ports, added().map(|(name, _)| (interface_key(name), None)));
-    transaction.add(Set::Senders, added().map(|(name, port)| (sender_key(name, port.address), None)));
-    transaction.add(Set::Receivers, added().map(|(name, port)| (receiver_key(name, port.address), None)));
-    for (set, direction) in [(Set::Ingress, 0), (Set::Egress, 1)] {
-        let filtered = |(_, port): (&String, &Port)| {
-            let chain = port.chains.as_ref()?.get(direction)?.clone();
-            Some((port.address.octets().to_vec(), Some(chain)))
+    for (set, key) in [(Set::Senders, sender_key as Key), (Set::Receivers, receiver_key)] {
+        let keys = |(name, port): (&String, &Port)| -> Vec<_> {
+            port.addresses().map(|address| key(name, port, address)).collect()
         };
-        transaction.remove(set, removed().filter_map(filtered).map(|(address, _)| address));
-        transaction.add(set, added().filter_map(filtered));
+        transaction.remove(set, removed().flat_map(keys));
+        transaction.add(set, added().flat_map(keys).map(|key| (key, None)));
+    }
+    for (set, direction) in [(Set::Ingress, 0), (Set::Egress, 1)] {
+        let elements = |(_, port): (&String, &Port)| -> Vec<_> {
+            let chain = port.chains.as_ref().and_then(|chains| chains.get(direction));
+            let addresses = port.addresses().take_while(|_| chain.is_some());
+            addresses.map(|address| (address.octets().to_vec(), chain.cloned())).collect()
+        };
+        transaction.remove(set, removed().flat_map(elements).map(|(address, _)| address));
+        transaction.add(set, added().flat_map(elements));
     }
 }
+
+/// A switch without prefixes has no rules for them.
+fn diff_routes(transaction: &mut Transaction, from: &Prefixes, to: &Prefixes) {
+    match (from.is_empty(), to.is_empty()) {
+        (true, true) => return,
+        (false, true) => return transaction.disable_routes(),
+        (true, false) => transaction.enable_routes(),
+        (false, false) => {}
+    }
+    let only_in = |one: &Prefixes, other: &Prefixes| -> Vec<_> {
+        let routes = one.iter().filter(|(owner, prefix)| other.get(owner) != Some(prefix));
+        routes.map(|(owner, prefix)| (*owner, *prefix)).collect()
+    };
+    transaction.remove(Set::Routes, only_in(from, to).iter().map(|(_, prefix)| prefix.octets().to_vec()));
+    transaction.add_routes(&only_in(to, from));
+}
+
+/// Encodes one address of a port, given the port's name.
+type Key = fn(&str, &Port, Ipv4Addr) -> Vec<u8>;
 
 /// Encodes an interface name as the kernel compares it: zero-padded to 16 bytes.
 fn interface_key(name: &str) -> Vec<u8> {
@@ -79,10 +103,10 @@ fn interface_key(name: &str) -> Vec<u8> {
 
 /// Encodes a task's port, MAC address and IP address. Each part of a concatenated key is aligned to four
 /// bytes.
-fn sender_key(name: &str, address: Ipv4Addr) -> Vec<u8> {
-    [&interface_key(name)[..], &mac_address(address), &[0; 2], &address.octets()].concat()
+fn sender_key(name: &str, port: &Port, address: Ipv4Addr) -> Vec<u8> {
+    [&interface_key(name)[..], &mac_address(port.address), &[0; 2], &address.octets()].concat()
 }
 
-fn receiver_key(name: &str, address: Ipv4Addr) -> Vec<u8> {
+fn receiver_key(name: &str, _: &Port, address: Ipv4Addr) -> Vec<u8> {
     [&interface_key(name)[..], &address.octets()].concat()
 }

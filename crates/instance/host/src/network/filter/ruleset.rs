@@ -4,6 +4,9 @@
 //! are always accepted. Every other packet is checked against the current rules, so revoking a rule also ends
 //! the connections that it allowed. The egress chain of an interface without a route to the outside has only the
 //! parts of its rules that are inside the VPC.
+//!
+//! The addresses of a routed prefix count as its owner. They use the owner's chains, and each rule that matches
+//! owners has a counterpart that matches their prefixes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -63,6 +66,9 @@ pub(crate) struct TaskEndpoint {
     pub(crate) groups: Vec<String>,
 }
 
+/// The first address of each routed prefix, by the address of its owner.
+pub(super) type Prefixes = BTreeMap<Ipv4Addr, Ipv4Addr>;
+
 /// The rules for all tasks on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Ruleset {
@@ -72,6 +78,8 @@ pub(super) struct Ruleset {
     pub(super) chains: BTreeMap<String, Vec<Rule>>,
     /// Member addresses by set name.
     pub(super) sets: BTreeMap<String, Arc<BTreeSet<Ipv4Addr>>>,
+    /// The prefixes of the VPC, on all hosts.
+    pub(super) prefixes: Arc<Prefixes>,
 }
 
 /// The bridge port of a task.
@@ -80,6 +88,17 @@ pub(super) struct Port {
     pub(super) address: Ipv4Addr,
     /// The ingress and egress chains, or `None` if the task is unfiltered.
     pub(super) chains: Option<[String; 2]>,
+    /// The first address of the task's prefix, if it owns one.
+    prefix: Option<Ipv4Addr>,
+}
+
+impl Port {
+    /// Returns the task's address and those of its prefix.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = Ipv4Addr> + use<> {
+        let size = 1_u32 << (32 - SecurityGroups::PREFIX_LENGTH);
+        let routed = self.prefix.into_iter().flat_map(move |first| first.to_bits()..first.to_bits() + size);
+        [self.address].into_iter().chain(routed.map(Ipv4Addr::from_bits))
+    }
 }
 
 /// A rule that accepts packets matching all of its conditions.
@@ -89,6 +108,8 @@ pub(super) struct Rule {
     pub(super) is_egress: bool,
     pub(super) traffic: Traffic,
     pub(super) peer: TrafficPeer,
+    /// Whether `peer` names a set of prefixes, by their first addresses.
+    pub(super) matches_prefixes: bool,
 }
 
 /// The kinds of chains that a set of groups has.
@@ -107,13 +128,15 @@ impl Ruleset {
         groups: &SecurityGroups,
         vpc: Option<Vpc>,
     ) -> Self {
-        let mut ruleset = Self::default();
+        let prefixes = vpc.and_then(|vpc| groups.prefixes.get(&vpc.id)).cloned().unwrap_or_default();
+        let mut ruleset = Self { prefixes, ..Self::default() };
         for (port, endpoint) in endpoints {
             let is_isolated = vpc.is_some_and(|vpc| vpc.isolates(endpoint.address, groups));
             let kinds = [Chain::Ingress, if is_isolated { Chain::IsolatedEgress } else { Chain::Egress }];
             let chains = (is_isolated || !endpoint.groups.is_empty())
                 .then(|| kinds.map(|kind| ruleset.chain(&endpoint.groups, groups, kind, vpc)));
-            ruleset.ports.insert(port.clone(), Port { address: endpoint.address, chains });
+            let prefix = ruleset.prefixes.get(&endpoint.address).copied();
+            ruleset.ports.insert(port.clone(), Port { address: endpoint.address, chains, prefix });
         }
         ruleset
     }
@@ -148,17 +171,45 @@ impl Ruleset {
                 self.sets.insert(peer.clone(), members);
             }
         }
-        let expand = |rule: &TrafficRule| {
+        let mut expanded = Vec::new();
+        for TrafficRule { traffic, peer, .. } in rules {
             let peers = match (kind, vpc) {
-                (Chain::Ingress, Some(vpc)) => [Some(rule.peer.clone()), vpc.hosts_for(&rule.peer)],
-                (Chain::IsolatedEgress, Some(vpc)) => [vpc.intersect(&rule.peer), None],
-                (Chain::Egress, _) | (_, None) => [Some(rule.peer.clone()), None],
+                (Chain::Ingress, Some(vpc)) => [Some(peer.clone()), vpc.hosts_for(peer)],
+                (Chain::IsolatedEgress, Some(vpc)) => [vpc.intersect(peer), None],
+                (Chain::Egress, _) | (_, None) => [Some(peer.clone()), None],
             };
-            let traffic = rule.traffic;
-            peers.into_iter().flatten().map(move |peer| Rule { is_egress, traffic, peer })
-        };
-        self.chains.insert(name.clone(), rules.into_iter().flat_map(expand).collect());
+            let is_covered = peers.contains(&Some(TrafficPeer::Addresses(Ipv4Addr::UNSPECIFIED, 0)));
+            let prefixes = if is_covered { None } else { self.prefixes_of(peer) };
+            let peers = peers.into_iter().flatten().map(|peer| (peer, false));
+            for (peer, matches_prefixes) in peers.chain(prefixes.map(|set| (TrafficPeer::Group(set), true))) {
+                expanded.push(Rule { is_egress, traffic: *traffic, peer, matches_prefixes });
+            }
+        }
+        self.chains.insert(name.clone(), expanded);
         name
+    }
+
+    /// Adds the set of the prefixes that `peer` matches, itself or through their owners, and returns its name.
+    /// Returns `None` if there are no such prefixes.
+    fn prefixes_of(&mut self, peer: &TrafficPeer) -> Option<String> {
+        let matches = |owner: &Ipv4Addr, prefix: Ipv4Addr| match peer {
+            TrafficPeer::Group(id) => self.sets.get(id).is_some_and(|members| members.contains(owner)),
+            TrafficPeer::Addresses(first, length) => Ipv4Net::new(*first, *length).is_ok_and(|block| {
+                let prefix = Ipv4Net::new_assert(prefix, SecurityGroups::PREFIX_LENGTH);
+                block.contains(owner) || block.contains(&prefix)
+            }),
+        };
+        let matching = self.prefixes.iter().filter(|(owner, prefix)| matches(owner, **prefix));
+        let members: BTreeSet<Ipv4Addr> = matching.map(|(_, prefix)| *prefix).collect();
+        if members.is_empty() {
+            return None;
+        }
+        let name = match peer {
+            TrafficPeer::Group(id) => format!("prefixes-{id}"),
+            TrafficPeer::Addresses(first, length) => format!("prefixes-{first}-{length}"),
+        };
+        self.sets.insert(name.clone(), Arc::new(members));
+        Some(name)
     }
 }
 
@@ -178,6 +229,10 @@ impl fmt::Display for Rule {
         let address_field = if self.is_egress { "daddr" } else { "saddr" };
         match &self.peer {
             TrafficPeer::Addresses(first, prefix) => write!(f, "ip {address_field} {first}/{prefix} accept"),
+            TrafficPeer::Group(id) if self.matches_prefixes => {
+                let netmask = Ipv4Addr::from_bits(u32::MAX << (32 - SecurityGroups::PREFIX_LENGTH));
+                write!(f, "ip {address_field} & {netmask} @{id} accept")
+            }
             TrafficPeer::Group(id) => write!(f, "ip {address_field} @{id} accept"),
         }
     }

@@ -3,6 +3,8 @@
 //! ```text
 //! table bridge  prerouting  packets from a task's port must have that task's source addresses
 //!               forward     packets to a task's port must be addressed to that task
+//!               route       packets for a prefix go to its owner (`routes`)
+//!               boundary    packets from a prefix stay in the VPC (`routes`)
 //! table inet    egress      accept replies, then jump to the task's chain by source address
 //!               ingress     accept replies, then jump to the task's chain by destination address
 //! ```
@@ -16,6 +18,7 @@ mod outbound;
 mod peers;
 mod port;
 mod removal;
+mod routes;
 
 pub(crate) use conntrack::{UdpFlow, delete_udp_flows};
 pub(crate) use inspect::{has_chain, mentions};
@@ -106,6 +109,8 @@ pub(super) enum Set<'a> {
     Egress,
     /// Addresses of the hosts that may send VXLAN packets.
     Peers,
+    /// Map from the first address of a prefix to the MAC address of its owner.
+    Routes,
 }
 
 impl Set<'_> {
@@ -118,13 +123,14 @@ impl Set<'_> {
             Self::Ingress => "ingress",
             Self::Egress => "egress",
             Self::Peers => "peers",
+            Self::Routes => "routes",
         }
     }
 
     const fn family(&self) -> u8 {
         match self {
             Self::Members(_) | Self::Ingress | Self::Egress => INET,
-            Self::Ports | Self::Senders | Self::Receivers => BRIDGE,
+            Self::Ports | Self::Senders | Self::Receivers | Self::Routes => BRIDGE,
             Self::Peers => INET4,
         }
     }
@@ -136,7 +142,7 @@ impl Set<'_> {
         const MAC: u32 = 9;
         const ADDRESS: u32 = 7;
         match self {
-            Self::Members(_) | Self::Ingress | Self::Egress | Self::Peers => ADDRESS,
+            Self::Members(_) | Self::Ingress | Self::Egress | Self::Peers | Self::Routes => ADDRESS,
             Self::Ports => INTERFACE,
             Self::Senders => INTERFACE << 12 | MAC << 6 | ADDRESS,
             Self::Receivers => INTERFACE << 6 | ADDRESS,
@@ -145,7 +151,7 @@ impl Set<'_> {
 
     const fn key_bytes(&self) -> u32 {
         match self {
-            Self::Members(_) | Self::Ingress | Self::Egress | Self::Peers => 4,
+            Self::Members(_) | Self::Ingress | Self::Egress | Self::Peers | Self::Routes => 4,
             Self::Ports => 16,
             Self::Senders => 28,
             Self::Receivers => 20,
@@ -242,9 +248,9 @@ impl Transaction {
         self.create_set(Set::Members(name));
     }
 
-    pub(super) fn remove_set(&mut self, name: &str) {
-        let (table, name) = (self.table.clone(), c_string(name));
-        self.request().op_delset_do(&header(INET)).encode().push_table(&table).push_name(&name);
+    pub(super) fn remove_set(&mut self, set: Set<'_>) {
+        let (table, name) = (self.table.clone(), c_string(set.name()));
+        self.request().op_delset_do(&header(set.family())).encode().push_table(&table).push_name(&name);
     }
 
     /// Creates or replaces a chain that accepts the packets matching `rules` and drops all others.
@@ -262,9 +268,13 @@ impl Transaction {
 
     /// Removes a chain that is no longer referenced.
     pub(super) fn remove_chain(&mut self, name: &str) {
+        self.remove_chain_of(INET, name);
+    }
+
+    fn remove_chain_of(&mut self, family: u8, name: &str) {
         let (table, chain) = (self.table.clone(), c_string(name));
-        self.request().op_delrule_do(&header(INET)).encode().push_table(&table).push_chain(&chain);
-        self.request().op_delchain_do(&header(INET)).encode().push_table(&table).push_name(&chain);
+        self.request().op_delrule_do(&header(family)).encode().push_table(&table).push_chain(&chain);
+        self.request().op_delchain_do(&header(family)).encode().push_table(&table).push_name(&chain);
     }
 
     /// Adds new elements to a set. For a map, each element includes its target chain.
@@ -374,6 +384,9 @@ impl Transaction {
         let attributes = attributes.push_key_type(set.key_type()).push_key_len(set.key_bytes());
         if matches!(set, Set::Ingress | Set::Egress) {
             attributes.push_flags(SetFlags::Map as u32).push_data_type(VERDICT_DATA_TYPE);
+        } else if matches!(set, Set::Routes) {
+            let attributes = attributes.push_flags(SetFlags::Map as u32);
+            attributes.push_data_type(routes::MAC_TYPE).push_data_len(routes::MAC_BYTES);
         }
     }
 
@@ -461,6 +474,9 @@ fn match_rule<P: Pusher>(expressions: Expressions<P>, rule: &Rule) -> Expression
                 mask(load(expressions, &address_field, Registers::Reg3200), &bits.to_be_bytes(), &[0; 4]);
             equals(masked, &first.octets())
         }
+        TrafficPeer::Group(id) if rule.matches_prefixes => {
+            lookup(routes::load_prefix(expressions, &address_field), id, Lookup::Present)
+        }
         TrafficPeer::Group(id) => {
             lookup(load(expressions, &address_field, Registers::Reg3200), id, Lookup::Present)
         }
@@ -516,6 +532,8 @@ enum Lookup {
     Absent,
     /// Applies the verdict that the map holds for the key.
     Verdict,
+    /// Loads the value that the map holds for the key into the first register.
+    Value,
 }
 
 fn lookup<P: Pusher>(list: Expressions<P>, set: &str, operation: Lookup) -> Expressions<P> {
@@ -523,6 +541,8 @@ fn lookup<P: Pusher>(list: Expressions<P>, set: &str, operation: Lookup) -> Expr
     push_register(expression.as_vec_mut(), LOOKUP_SOURCE, Registers::Reg3200);
     if operation == Lookup::Verdict {
         push_register(expression.as_vec_mut(), LOOKUP_TARGET, Registers::RegVerdict);
+    } else if operation == Lookup::Value {
+        push_register(expression.as_vec_mut(), LOOKUP_TARGET, Registers::Reg3200);
     }
     let expression = if operation == Lookup::Absent {
         expression.push_flags(LookupFlags::Invert as u32)

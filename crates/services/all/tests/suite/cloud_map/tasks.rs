@@ -42,7 +42,7 @@ fn cluster() -> ClusterName {
 fn request<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     let caller = Caller::Authenticated(Identity::new(Role::Operator, "admin").unwrap());
-    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None });
+    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
 

@@ -17,7 +17,7 @@ use crate::master::Master;
 fn request<T>(user: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     let caller = Caller::Authenticated(Identity::new(Role::Operator, user).unwrap());
-    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None });
+    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
 

@@ -39,7 +39,7 @@ impl Agent {
         requests.unbounded_send(SyncProxyRequest { instance: instance.to_string(), status: None }).unwrap();
         let mut request = tonic::Request::new(receiver);
         let caller = Caller::Authenticated(Identity::new(Role::Agent, &owner.to_string()).unwrap());
-        request.extensions_mut().insert(Peer { address: None, caller, issued_at: None });
+        request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
         let updates =
             ProxyServiceClient::new(traffic.add_services(Routes::default())).sync_proxy(request).await?;
         Ok(Self { instance, requests, updates: updates.into_inner(), config: ProxyConfig::default() })

@@ -27,7 +27,7 @@ pub(super) const ECS: &str = "ecs-tasks.amazonaws.com";
 
 pub(super) struct Cluster {
     pub(super) master: Master,
-    routes: Routes,
+    pub(super) routes: Routes,
 }
 
 /// Requests of one agent about one task, which it claims to be on `instance`.
@@ -67,20 +67,25 @@ pub(super) fn definition(execution_role: &str, references: &[&str]) -> TaskDefin
     }
 }
 
-fn request<T>(role: Role, name: &str, message: T) -> Request<T> {
+pub(super) fn request<T>(role: Role, name: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     let caller = Caller::Authenticated(Identity::new(role, name).expect("the name is valid"));
-    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None });
+    request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
 
 impl Cluster {
     pub(super) async fn start() -> Self {
-        let (master, cluster) =
-            (Master::start().await, ClusterName::new("default").expect("the name is valid"));
+        Self::with_master(Master::start().await).await
+    }
+
+    pub(super) async fn with_master(master: Master) -> Self {
+        let cluster = ClusterName::new("default").expect("the name is valid");
         master.propose(Command::CreateCluster(CreateCluster { name: cluster.clone(), tags: vec![] })).await;
         let capabilities = [
+            barque_model::capability::SECRET_FILES,
             "com.amazonaws.ecs.capability.task-iam-role",
+            "ecs.capability.docker-plugin.local",
             "ecs.capability.secrets.ssm.environment-variables",
             "ecs.capability.secrets.asm.environment-variables",
             "ecs.capability.private-registry-authentication.secretsmanager",
@@ -157,7 +162,8 @@ impl Agent<'_> {
     }
 
     pub(super) async fn login(&self) -> Result<GetRegistryLoginResponse, Status> {
-        let request = self.request(|instance, task| GetRegistryLoginRequest { instance, task });
+        let request =
+            self.request(|instance, task| GetRegistryLoginRequest { instance, task, for_pods: false });
         self.client().get_registry_login(request).await.map(Response::into_inner)
     }
 

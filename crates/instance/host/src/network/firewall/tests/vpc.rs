@@ -1,5 +1,7 @@
 //! VPCs are isolated from each other and from the host, and hosts reach the default VPC.
 
+mod prefix;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::ErrorKind;

@@ -1,0 +1,134 @@
+# A Kubernetes cluster with a node group and an access entry. The second release changes all of them in place.
+
+terraform {
+  required_providers {
+    aws = { source = "hashicorp/aws" }
+  }
+}
+
+provider "aws" {
+  max_retries = 2
+}
+
+variable "release" {
+  type = number
+}
+
+variable "login" {
+  description = "Whether to output a token, which changes with every plan."
+  default     = false
+}
+
+locals {
+  is_first = var.release == 1
+  tags     = local.is_first ? { release = "1", stage = "test" } : { release = "2" }
+}
+
+data "aws_subnets" "default" {
+  filter {
+    name   = "default-for-az"
+    values = ["true"]
+  }
+}
+
+resource "aws_iam_role" "this" {
+  for_each = { cluster = "eks.amazonaws.com", node = "ec2.amazonaws.com", deploy = "ecs-tasks.amazonaws.com" }
+  name     = each.key
+  path     = "/shop/"
+  assume_role_policy = jsonencode({
+    Version   = "2012-10-17"
+    Statement = [{ Effect = "Allow", Action = "sts:AssumeRole", Principal = { Service = each.value } }]
+  })
+}
+
+resource "aws_iam_role_policy_attachment" "this" {
+  for_each = {
+    AmazonEKSClusterPolicy             = "cluster"
+    AmazonEKSWorkerNodePolicy          = "node"
+    AmazonEKS_CNI_Policy               = "node"
+    AmazonEC2ContainerRegistryPullOnly = "node"
+  }
+  role       = aws_iam_role.this[each.value].name
+  policy_arn = "arn:aws:iam::aws:policy/${each.key}"
+}
+
+resource "aws_eks_cluster" "shop" {
+  name     = "shop"
+  version  = local.is_first ? "1.33" : "1.34"
+  role_arn = aws_iam_role.this["cluster"].arn
+  tags     = local.tags
+
+  access_config {
+    authentication_mode                         = "API"
+    bootstrap_cluster_creator_admin_permissions = true
+  }
+
+  upgrade_policy {
+    support_type = local.is_first ? "EXTENDED" : "STANDARD"
+  }
+
+  vpc_config {
+    subnet_ids = data.aws_subnets.default.ids
+  }
+
+  depends_on = [aws_iam_role_policy_attachment.this]
+}
+
+resource "aws_eks_node_group" "general" {
+  cluster_name    = aws_eks_cluster.shop.name
+  node_group_name = "general"
+  version         = aws_eks_cluster.shop.version
+  node_role_arn   = aws_iam_role.this["node"].arn
+  subnet_ids      = data.aws_subnets.default.ids
+  instance_types  = ["t3.micro"]
+  labels          = local.tags
+  tags            = local.tags
+
+  scaling_config {
+    min_size     = 1
+    desired_size = 1
+    max_size     = var.release
+  }
+
+  taint {
+    key    = "release-${var.release}"
+    effect = "PREFER_NO_SCHEDULE"
+  }
+
+  update_config {
+    max_unavailable            = local.is_first ? 1 : null
+    max_unavailable_percentage = local.is_first ? null : 50
+  }
+}
+
+resource "aws_eks_access_entry" "deploy" {
+  cluster_name      = aws_eks_cluster.shop.name
+  principal_arn     = aws_iam_role.this["deploy"].arn
+  kubernetes_groups = local.is_first ? ["viewers"] : ["editors", "viewers"]
+  tags              = local.tags
+}
+
+resource "aws_eks_access_policy_association" "deploy" {
+  cluster_name  = aws_eks_cluster.shop.name
+  principal_arn = aws_eks_access_entry.deploy.principal_arn
+  policy_arn    = "arn:aws:eks::aws:cluster-access-policy/AmazonEKSEditPolicy"
+
+  access_scope {
+    type       = "namespace"
+    namespaces = ["web-${var.release}"]
+  }
+}
+
+data "aws_eks_cluster_auth" "shop" {
+  name = aws_eks_cluster.shop.name
+}
+
+# The provider signs its own tokens. The test logs in with this one.
+output "login" {
+  sensitive = true
+  value = {
+    endpoint  = aws_eks_cluster.shop.endpoint
+    authority = aws_eks_cluster.shop.certificate_authority[0].data
+    token     = var.login ? data.aws_eks_cluster_auth.shop.token : null
+  }
+}

@@ -1,0 +1,203 @@
+//! Determines whether a service is ready and why not, and waits for services and jobs.
+
+use super::jobs;
+use super::services::Definition;
+use super::session::Session;
+use crate::command::task::list_service_tasks;
+use crate::error::Error;
+use crate::selection;
+use crate::wait::{self, Progress};
+use barque_compose::Condition;
+use barque_proto::control::v1::services_client::ServicesClient;
+use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::{GetServiceRequest, TaskView};
+use barque_proto::types::v1::{Service, Task};
+
+/// The number of failures per task after which `up` stops waiting. ECS keeps trying.
+const FAILURES_MAX: usize = 3;
+
+/// The state of a service or job.
+#[derive(Debug, Default)]
+pub(super) struct Status {
+    pub(super) running_count: usize,
+    pub(super) desired_count: usize,
+    /// The host names of the running tasks.
+    pub(super) instances: Vec<String>,
+    pub(super) is_ready: bool,
+    /// Whether waiting is futile.
+    pub(super) has_failed: bool,
+    pub(super) failed_task_count: usize,
+    pub(super) summary: String,
+}
+
+/// A service or job that `up` has deployed.
+pub(super) struct Watch {
+    name: String,
+    definition: Definition,
+    /// The IDs of a job's tasks; empty for a service.
+    job_tasks: Vec<String>,
+    /// The last summary that was printed.
+    summary: String,
+    is_ready: bool,
+}
+
+impl Watch {
+    pub(super) fn service(name: &str, definition: Definition) -> Self {
+        Self::job(name, definition, Vec::new())
+    }
+
+    pub(super) fn job(name: &str, definition: Definition, job_tasks: Vec<String>) -> Self {
+        Self { name: name.to_owned(), definition, job_tasks, summary: String::new(), is_ready: false }
+    }
+
+    /// Waits for a condition, and prints each new state. A job is always awaited until it completes.
+    pub(super) async fn wait(
+        &mut self,
+        session: &Session,
+        condition: Condition,
+        timeout_s: u64,
+    ) -> Result<(), Error> {
+        if self.is_ready {
+            return Ok(());
+        }
+        let (is_job, mut earlier_failures) = (!self.job_tasks.is_empty(), None);
+        let reached = wait::until(timeout_s, true, async || {
+            let status = match is_job {
+                true => jobs::status(&jobs::fetch(session, &self.job_tasks).await?),
+                false => of_service(session, &self.name, &self.definition).await?,
+            };
+            let line = format!("{}: {}", self.name, status.summary);
+            let failures = status
+                .failed_task_count
+                .saturating_sub(*earlier_failures.get_or_insert(status.failed_task_count));
+            if status.has_failed || failures >= FAILURES_MAX * status.desired_count.max(1) {
+                return Err(Error::NotReached(format!(
+                    "{line}\n  `barque compose logs {}` shows its output.",
+                    self.name
+                )));
+            }
+            if status.summary != self.summary {
+                eprintln!("  {line}");
+            }
+            (self.summary, self.is_ready) = (status.summary, status.is_ready);
+            let has_started = condition == Condition::Started && !is_job && status.running_count > 0;
+            Ok(if status.is_ready || has_started { Progress::Reached(()) } else { Progress::NotYet(line) })
+        });
+        reached.await?;
+        if is_job { jobs::record(session, &self.name, &self.definition.digest).await } else { Ok(()) }
+    }
+}
+
+/// Returns the state of a service that should run `definition`.
+pub(super) async fn of_service(
+    session: &Session,
+    name: &str,
+    definition: &Definition,
+) -> Result<Status, Error> {
+    let (cluster, name) = (&session.names.cluster, session.names.service(name));
+    let request = GetServiceRequest { cluster: cluster.clone(), service: name.clone(), stale: false };
+    let view = ServicesClient::new(session.channel.clone()).get_service(request).await?.into_inner().service;
+    let service = view.and_then(|view| view.service).unwrap_or_default();
+    let tasks = list_service_tasks(&mut TasksClient::new(session.channel.clone()), cluster, &name).await?;
+    let mut status = assess(&service, &tasks, definition);
+    if status.running_count < status.desired_count
+        && let Some(obstacle) = volume_obstacle(session, definition).await?
+    {
+        status.summary = obstacle;
+    }
+    Ok(status)
+}
+
+fn assess(service: &Service, views: &[TaskView], definition: &Definition) -> Status {
+    let primary = service.deployments.first().cloned().unwrap_or_default();
+    let tasks = views.iter().filter_map(|view| Some((view, view.task.as_ref()?)));
+    let (current, old): (Vec<_>, Vec<_>) = tasks.partition(|(_, task)| task.deployment == primary.id);
+    let live = current.iter().filter(|(view, task)| view.connected && task.desired_status == "RUNNING");
+    let running: Vec<_> = live.clone().filter(|(_, task)| task.last_status == "RUNNING").collect();
+    let has_check = definition.document["containerDefinitions"][0]["healthCheck"].is_object();
+    let is_healthy = |task: &Task| {
+        (!has_check || task.health == "HEALTHY")
+            && (task.routing.as_ref().is_none_or(|routing| routing.load_balancers.is_empty())
+                || task.target_health.as_ref().is_some_and(|health| health.failure.is_none()))
+    };
+    let failed = current.iter().map(|(_, task)| *task).filter(|task| has_failed(task));
+    let (running_count, desired_count) = (running.len(), service.desired_count as usize);
+    let is_serving = running.iter().filter(|(_, task)| is_healthy(task)).count() >= desired_count;
+    let is_alone = old.iter().all(|(view, task)| !view.connected || task.last_status == "STOPPED");
+    let is_replaced = format!("{}:{}", service.family, service.revision) != definition.name;
+    let last_failure = failed.clone().max_by_key(|task| task.stopped_at_ms).map(stop_reason);
+    let unplaced = service
+        .events
+        .first()
+        .filter(|it| it.at_ms >= primary.created_at_ms && it.message.contains("unable to"));
+    let is_ready = is_serving && is_alone && primary.rollout_state == "COMPLETED";
+    let summary = match (last_failure, unplaced) {
+        _ if is_replaced => format!(
+            "{} failed or was replaced, and the service now uses revision {}",
+            definition.name, service.revision
+        ),
+        _ if primary.rollout_state == "FAILED" => {
+            format!("the deployment failed: {}", primary.rollout_state_reason)
+        }
+        _ if is_ready => if has_check { "healthy" } else { "running" }.to_owned(),
+        _ if is_serving && !is_alone => "stopping the old tasks".to_owned(),
+        (Some(reason), _) if !is_serving => format!("restarting; the last task {reason}"),
+        (_, Some(event)) if live.count() < desired_count => format!("waiting: {}", event.message),
+        _ if running_count < desired_count => format!("starting, {running_count} of {desired_count} running"),
+        _ => match running.iter().find_map(|(_, task)| task.target_health.as_ref()?.failure.as_ref()) {
+            Some(failure) => {
+                format!("the load balancer's check of the first TCP port fails: {}", failure.reason)
+            }
+            None => "waiting until the tasks are healthy".to_owned(),
+        },
+    };
+    Status {
+        running_count,
+        desired_count,
+        instances: running.iter().map(|(view, _)| view.instance_name.clone()).collect(),
+        is_ready,
+        has_failed: is_replaced || primary.rollout_state == "FAILED",
+        failed_task_count: failed.count(),
+        summary,
+    }
+}
+
+fn has_failed(task: &Task) -> bool {
+    task.last_status == "STOPPED"
+        && (matches!(task.stop_code.as_str(), "TaskFailedToStart" | "EssentialContainerExited")
+            || task.stopped_reason.contains("health checks"))
+}
+
+/// Describes why a task stopped, as the predicate of a sentence.
+pub(super) fn stop_reason(task: &Task) -> String {
+    let container = task.containers.first().cloned().unwrap_or_default();
+    let detail = if container.reason.is_empty() { &task.stopped_reason } else { &container.reason };
+    match container.exit_code.filter(|_| task.stop_code == "EssentialContainerExited") {
+        Some(code) if container.reason.is_empty() => format!("exited with code {code}"),
+        Some(code) => format!("exited with code {code}: {detail}"),
+        None => format!("stopped: {detail}"),
+    }
+}
+
+/// Returns why the instance that holds the definition's volumes takes no task, if that is so.
+pub(super) async fn volume_obstacle(
+    session: &Session,
+    definition: &Definition,
+) -> Result<Option<String>, Error> {
+    if definition.volumes().next().is_none() {
+        return Ok(None);
+    }
+    let bindings = super::volumes::bound(session).await?;
+    let Some((volume, host)) = definition.volumes().find_map(|volume| bindings.get_key_value(&volume)) else {
+        return Ok(None);
+    };
+    let filter = format!("ec2InstanceId == '{host}'");
+    let views = selection::all(session.channel.clone(), &session.names.cluster, &filter).await?;
+    let state = match views.into_iter().filter_map(|view| view.instance).max_by_key(|it| it.connected) {
+        None => "not registered".to_owned(),
+        Some(instance) if !instance.connected => "disconnected".to_owned(),
+        Some(instance) if instance.status != "ACTIVE" => instance.status,
+        Some(_) => return Ok(None),
+    };
+    Ok(Some(format!("waiting for {host}, which holds the volume {volume} and is {state}")))
+}

@@ -1,0 +1,48 @@
+//! The services, task definitions and tasks that EKS manages.
+//!
+//! They are recognized by the principal that created them, which no caller can choose. Callers can see them, but
+//! only EKS can change, use or access them.
+
+use crate::container_definition::ContainerDefinition;
+use crate::service::Service;
+use crate::task_definition::TaskDefinition;
+
+/// The principal that creates managed resources.
+pub const PRINCIPAL: &str = "barque:eks";
+
+/// The prefix of the service names, families and shared volume names that only EKS can use.
+pub const NAME_PREFIX: &str = "barque-eks-";
+
+/// The prefix of a secret's `valueFrom` for values that EKS provides. They need no execution role.
+pub const SECRET_PREFIX: &str = "barque:eks:";
+
+/// The label of a container that runs a Kubernetes node. The agent runs such a container privileged.
+pub const NODE_LABEL: &str = "barque.kubernetes.node";
+
+/// The attribute of instances whose operator allows Kubernetes nodes.
+pub const NODE_CAPABILITY: &str = "barque.capability.kubernetes-nodes";
+
+/// Returns whether EKS registered the definition. Only EKS can run tasks of such a definition.
+#[must_use]
+pub fn is_managed_definition(definition: &TaskDefinition) -> bool {
+    definition.registered_by == PRINCIPAL
+}
+
+/// Returns whether EKS created the service.
+#[must_use]
+pub fn is_managed_service(service: &Service) -> bool {
+    service.created_by == PRINCIPAL
+}
+
+/// Returns whether the tasks of a definition are managed and keep data on their instance, as etcd members do.
+/// Stopping several of them can lose a quorum, so EKS moves them itself when their instance drains.
+#[must_use]
+pub fn is_stateful(definition: &TaskDefinition) -> bool {
+    is_managed_definition(definition) && definition.spec.shared_volumes().next().is_some()
+}
+
+/// Returns whether a container is labelled as a Kubernetes node.
+#[must_use]
+pub fn is_node(container: &ContainerDefinition) -> bool {
+    container.docker_labels.contains_key(NODE_LABEL)
+}

@@ -1,0 +1,145 @@
+//! Tags of clusters, node groups and access entries.
+
+use super::access_entry::{entry_arn, with_keys};
+use super::arn;
+use super::nodegroup::nodegroup_arn;
+use crate::rows::child_id;
+use crate::shapes::{ListTagsForResourceResponse, TagResourceResponse, UntagResourceResponse, code, op};
+use crate::stored::{AccessEntry, Cluster, Nodegroup};
+use barque_aws_protocol::protocol::shorten;
+use barque_service_kit::tags::{self, Tag};
+use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Stored, Transaction, View};
+use std::collections::BTreeMap;
+
+type TagMap = BTreeMap<String, String>;
+
+fn to_tags(map: Option<&TagMap>) -> Vec<Tag> {
+    map.into_iter().flatten().map(|(key, value)| Tag { key: key.clone(), value: value.clone() }).collect()
+}
+
+pub(super) fn to_map(tags: Vec<Tag>) -> TagMap {
+    tags.into_iter().map(|tag| (tag.key, tag.value)).collect()
+}
+
+pub(super) fn add<R: Resource>(
+    tx: &mut Transaction<'_>,
+    id: &str,
+    added: Option<&TagMap>,
+) -> Result<(), Error> {
+    tags::add::<R>(tx, id, to_tags(added))
+}
+
+/// Returns the permissions for creating the resource `arn` with tags.
+pub(super) fn on_create(create: Access, arn: String, tags: Option<&TagMap>) -> Vec<Access> {
+    let tags = to_tags(tags);
+    let tagging = (!tags.is_empty()).then(|| Access::on(arn).action("eks:TagResource"));
+    [create].into_iter().chain(tagging).map(|access| access.request_tags(&tags)).collect()
+}
+
+enum Target {
+    Cluster(Stored<Cluster>),
+    Nodegroup(Stored<Nodegroup>),
+    AccessEntry(Stored<AccessEntry>),
+}
+
+impl Target {
+    /// Returns the resource with this ARN, if it exists.
+    fn get(view: &View<'_>, resource_arn: &str) -> Result<Option<Self>, Error> {
+        let resource = resource_arn.strip_prefix(&arn(view, "")).unwrap_or_default();
+        Ok(match *resource.split('/').collect::<Vec<_>>() {
+            ["cluster", name] => view.get(name)?.map(Self::Cluster),
+            ["nodegroup", cluster, name, _] => view
+                .get::<Nodegroup>(&child_id(cluster, name))?
+                .filter(|group| nodegroup_arn(view, cluster, name, &group.uid) == resource_arn)
+                .map(Self::Nodegroup),
+            ["access-entry", cluster, _, _, _, _] => {
+                let entries =
+                    view.list::<AccessEntry>(&child_id(cluster, ""), None).collect::<Result<Vec<_>, _>>()?;
+                let has_arn = |entry: &Stored<AccessEntry>| {
+                    entry_arn(view, cluster, &entry.principal_arn, &entry.uid) == resource_arn
+                };
+                entries.into_iter().find(has_arn).map(Self::AccessEntry)
+            }
+            _ => {
+                let message = format!(
+                    "The resourceArn '{}' is not the ARN of a cluster, a node group or an access entry of this \
+                     account and region.",
+                    shorten(resource_arn)
+                );
+                return Err(Error::new(code::BAD_REQUEST, message));
+            }
+        })
+    }
+
+    fn find(view: &View<'_>, arn: &str) -> Result<Self, Error> {
+        let missing =
+            || Error::new(code::NOT_FOUND, format!("The resource '{}' was not found.", shorten(arn)));
+        Self::get(view, arn)?.ok_or_else(missing)
+    }
+
+    fn into_tags(self) -> Vec<Tag> {
+        match self {
+            Self::Cluster(Stored { tags, .. })
+            | Self::Nodegroup(Stored { tags, .. })
+            | Self::AccessEntry(Stored { tags, .. }) => tags,
+        }
+    }
+}
+
+fn access(view: &View<'_>, arn: &str) -> Result<Access, Error> {
+    let (mut access, target) = (Access::on(arn.to_owned()), Target::get(view, arn)?);
+    if let Some(Target::AccessEntry(entry)) = &target {
+        access = with_keys(access, entry);
+    }
+    Ok(access.resource_tags(target.map(Target::into_tags).unwrap_or_default()))
+}
+
+impl Mutation for op::TagResource {
+    const FIELDS: &'static [&'static str] = &["resourceArn", "tags"];
+
+    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
+        Ok(vec![access(view, &input.resource_arn)?.request_tags(&to_tags(Some(&input.tags)))])
+    }
+
+    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
+        let added = Some(&input.tags);
+        match Target::find(tx, &input.resource_arn)? {
+            Target::Cluster(cluster) => add::<Cluster>(tx, &cluster.id(), added)?,
+            Target::Nodegroup(group) => add::<Nodegroup>(tx, &group.id(), added)?,
+            Target::AccessEntry(entry) => add::<AccessEntry>(tx, &entry.id(), added)?,
+        }
+        Ok(TagResourceResponse {})
+    }
+}
+
+impl Mutation for op::UntagResource {
+    const FIELDS: &'static [&'static str] = &["resourceArn", "tagKeys"];
+
+    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
+        Ok(vec![access(view, &input.resource_arn)?.tag_keys(input.tag_keys.clone())])
+    }
+
+    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
+        let keys = &input.tag_keys;
+        match Target::find(tx, &input.resource_arn)? {
+            Target::Cluster(cluster) => tags::remove::<Cluster>(tx, &cluster.id(), keys)?,
+            Target::Nodegroup(group) => tags::remove::<Nodegroup>(tx, &group.id(), keys)?,
+            Target::AccessEntry(entry) => tags::remove::<AccessEntry>(tx, &entry.id(), keys)?,
+        }
+        Ok(UntagResourceResponse {})
+    }
+}
+
+impl Query for op::ListTagsForResource {
+    const FIELDS: &'static [&'static str] = &["resourceArn"];
+
+    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
+        Ok(vec![access(view, &input.resource_arn)?])
+    }
+
+    fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
+        Ok(ListTagsForResourceResponse {
+            tags: Some(to_map(Target::find(view, &input.resource_arn)?.into_tags())),
+        })
+    }
+}

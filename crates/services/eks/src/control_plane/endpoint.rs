@@ -1,0 +1,289 @@
+//! The security groups and the network load balancer of a control plane.
+//!
+//! They are found by their names, which the EC2 and ELB APIs reserve for EKS. Callers can delete or change them.
+
+use super::{API_SERVER_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, update, update_cluster};
+use crate::driver::{ClusterContext, DriverError, Progress};
+use crate::stored::{ControlPlane, Issue};
+use barque_operations::{Consistency, DEFAULT_LOAD_BALANCER_DOMAIN};
+use barque_routing::elb::{Action, Arn, BY_NAME, Listener, LoadBalancer, Node, Status, TargetGroup};
+use barque_service_kit::{StoreError, View, read, transact};
+use serde_json::{Value, json};
+use std::net::Ipv4Addr;
+
+/// The suffixes of the names of the security groups, in the order of their deletion.
+const GROUPS: [&str; 3] = ["etcd", "endpoint", "cluster"];
+/// The suffix of the names of the load balancer and the target group.
+const BALANCER: &str = "api";
+
+/// The state of the load balancer.
+struct Balancer {
+    row: LoadBalancer,
+    status: Status,
+    nodes: Vec<Node>,
+    /// The ARN of the listener on the endpoint's port.
+    listener: Option<String>,
+    /// Whether that listener forwards to the API servers.
+    is_forwarding: bool,
+}
+
+/// Creates what is missing, publishes the endpoint, and returns the load balancer's problems.
+pub(super) async fn ensure(context: &mut ClusterContext) -> Result<Vec<Issue>, DriverError> {
+    // The ID of a group derives from its name, so a deleted group returns with the same ID.
+    let lacks_group = GROUPS.iter().any(|suffix| find_group(context, suffix).is_none());
+    if lacks_group || context.control_plane.security_group.is_empty() {
+        context.control_plane = create_groups(context).await?;
+    }
+    let is_complete = |it: &Balancer| it.is_forwarding && it.row.dns_name == context.control_plane.dns_name;
+    let Some(balancer) = find_balancer(context).await?.filter(is_complete) else {
+        context.control_plane = create_balancer(context).await?;
+        return Ok(vec![Issue::new("Other", "The load balancer of the endpoint is being created.")]);
+    };
+    publish(context, &balancer).await?;
+    Ok(match balancer.status {
+        Status::Active => Vec::new(),
+        Status::Provisioning(cause) | Status::Impaired(cause) => {
+            let message =
+                format!("The load balancer {} of the endpoint is not ready: {cause}", balancer.row.name);
+            vec![Issue::new("ClusterUnreachable", message)]
+        }
+    })
+}
+
+async fn find_balancer(context: &ClusterContext) -> Result<Option<Balancer>, StoreError> {
+    read(&context.operations, Consistency::Stale, |view| {
+        let name = context.resource_name(BALANCER);
+        let Some(row) = view.find::<LoadBalancer>(BY_NAME, &name, None).next().transpose()? else {
+            return Ok(None);
+        };
+        let listener = row.listeners(view)?.into_iter().find(|it| it.port == context.control_plane.port);
+        let target_group = &context.control_plane.target_group_arn;
+        let is_forwarding = listener.as_ref().map_or(Ok(false), |it| forwards_to(view, it, target_group))?;
+        Ok(Some(Balancer {
+            status: row.status(view)?,
+            nodes: row.nodes(view)?.into_iter().map(|node| node.value).collect(),
+            listener: listener.map(|it| it.arn(view.scope())),
+            is_forwarding,
+            row: row.value,
+        }))
+    })
+    .await
+}
+
+fn forwards_to(view: &View<'_>, listener: &Listener, target_group_arn: &str) -> Result<bool, StoreError> {
+    let action = listener.rules(view)?.pop().and_then(|rule| rule.value.action);
+    let Some(Action::Forward(forward)) = action else { return Ok(false) };
+    let arns = forward.groups.iter().map(|it| TargetGroup::arn_of(view.scope(), &it.target_group));
+    Ok(Vec::from_iter(arns) == [target_group_arn])
+}
+
+/// Records the endpoint that clients should use. That is the load balancer's name, unless it is in a domain that
+/// only tasks or only some clients resolve. Then it is an ingress address, which changes only if its node is lost.
+async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<(), DriverError> {
+    let (name, port) = (&balancer.row.dns_name, context.control_plane.port);
+    let is_local = name.ends_with(".localhost");
+    let needs_address = context.cluster.endpoint_public_access
+        && (is_local || name.ends_with(&format!(".elb.{DEFAULT_LOAD_BALANCER_DOMAIN}")));
+    let nodes = || balancer.nodes.iter().filter(|_| needs_address);
+    let mut addresses = Vec::from_iter(nodes().map(|node| node.ingress_address.clone()));
+    addresses.sort();
+    addresses.dedup();
+    // Addresses are in the API servers' certificates, so only an addition is worth replacing them.
+    if addresses.iter().any(|address| !context.control_plane.addresses.contains(address)) {
+        context.control_plane = update(context, |row| row.addresses.clone_from(&addresses)).await?;
+    }
+    let url = |host: &str| format!("https://{host}:{port}");
+    let endpoint = if !needs_address {
+        url(name)
+    } else if is_local {
+        url(&Ipv4Addr::LOCALHOST.to_string())
+    } else {
+        let ready = nodes().filter(|node| node.is_ready && is_connected(context, node));
+        let best =
+            ready.map(|node| url(&node.ingress_address)).min_by_key(|url| *url != context.cluster.endpoint);
+        best.unwrap_or_else(|| context.cluster.endpoint.clone())
+    };
+    if endpoint != context.cluster.endpoint || context.cluster.cluster_security_group_id.is_empty() {
+        update_cluster(context, |cluster| {
+            cluster.endpoint.clone_from(&endpoint);
+            cluster.cluster_security_group_id.clone_from(&context.control_plane.security_group);
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+fn is_connected(context: &ClusterContext, node: &Node) -> bool {
+    let instance = node.instance.parse().ok();
+    context
+        .operations
+        .replica()
+        .with_state(|state| instance.and_then(|id| state.instance(id)).is_some_and(|it| it.connected))
+}
+
+fn find_group(context: &ClusterContext, suffix: &str) -> Option<String> {
+    let name = context.resource_name(suffix);
+    context.operations.replica().with_state(|state| {
+        let mut groups = state.security_groups();
+        let group =
+            groups.find(|group| group.name == name && group.vpc.to_string() == context.cluster.vpc_id)?;
+        Some(group.id.to_string())
+    })
+}
+
+async fn ensure_group(context: &ClusterContext, suffix: &str) -> Result<String, DriverError> {
+    if let Some(id) = find_group(context, suffix) {
+        return Ok(id);
+    }
+    let input = json!({
+        "GroupName": context.resource_name(suffix),
+        "Description": format!("EKS cluster {}: {suffix}", context.cluster.name),
+        "VpcId": context.cluster.vpc_id,
+    });
+    text(&context.invoke("ec2:CreateSecurityGroup", input).await?["GroupId"])
+}
+
+async fn create_groups(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
+    let (cluster, port) = (&context.cluster, context.control_plane.port);
+    let [etcd, endpoint, members] = GROUPS;
+    let etcd = ensure_group(context, etcd).await?;
+    let (endpoint, members) = (ensure_group(context, endpoint).await?, ensure_group(context, members).await?);
+    let vpc =
+        context.operations.replica().with_state(|state| state.network().vpc(cluster.vpc_id.parse().ok()?));
+    let public = cluster.public_access_cidrs.iter().filter(|_| cluster.endpoint_public_access).cloned();
+    let clients = public.chain(vpc.map(|vpc| vpc.range.to_string())).map(|range| {
+        let rule =
+            json!({"IpProtocol": "tcp", "FromPort": port, "ToPort": port, "IpRanges": [{"CidrIp": range}]});
+        (&endpoint, rule)
+    });
+    let internal = [
+        (&members, json!({"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": members}]})),
+        (&members, from_group(&endpoint, API_SERVER_PORT)),
+        (&etcd, from_group(&members, ETCD_CLIENT_PORT)),
+        (&etcd, from_group(&etcd, ETCD_PEER_PORT)),
+    ];
+    for (group, rule) in Vec::from_iter(internal.into_iter().chain(clients)) {
+        let input = json!({"GroupId": group, "IpPermissions": [rule]});
+        ignore(
+            context.invoke("ec2:AuthorizeSecurityGroupIngress", input).await,
+            "InvalidPermission.Duplicate",
+        )?;
+    }
+    let row = update(context, |row| {
+        row.security_group.clone_from(&members);
+        row.etcd_security_group.clone_from(&etcd);
+        row.endpoint_security_group.clone_from(&endpoint);
+    });
+    Ok(row.await?)
+}
+
+fn from_group(group: &str, port: u16) -> Value {
+    json!({"IpProtocol": "tcp", "FromPort": port, "ToPort": port, "UserIdGroupPairs": [{"GroupId": group}]})
+}
+
+/// Creates the load balancer with its target group and listener. ELB accepts a repetition of each call.
+async fn create_balancer(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
+    let (row, name) = (&context.control_plane, context.resource_name(BALANCER));
+    let target_group = json!({
+        "Name": name, "Protocol": "TCP", "Port": API_SERVER_PORT, "VpcId": context.cluster.vpc_id, "TargetType": "ip",
+        "HealthCheckProtocol": "HTTPS", "HealthCheckPath": "/readyz", "HealthCheckIntervalSeconds": 5,
+        "HealthCheckTimeoutSeconds": 4, "HealthyThresholdCount": 2, "UnhealthyThresholdCount": 2,
+    });
+    let target_group =
+        text(&elb(context, "CreateTargetGroup", target_group).await?["TargetGroups"][0]["TargetGroupArn"])?;
+    // Watches never end by themselves. After the delay, the API server asks its clients to reconnect.
+    let attributes = json!([
+        {"Key": "deregistration_delay.timeout_seconds", "Value": "3"},
+        {"Key": "load_balancing.cross_zone.enabled", "Value": "true"},
+    ]);
+    elb(
+        context,
+        "ModifyTargetGroupAttributes",
+        json!({"TargetGroupArn": target_group, "Attributes": attributes}),
+    )
+    .await?;
+    let balancer = json!({
+        "Name": name, "Type": "network", "SecurityGroups": [row.endpoint_security_group],
+        "Subnets": Vec::from_iter(row.zones.iter().map(|zone| &zone.subnet)),
+        "Scheme": if context.cluster.endpoint_public_access { "internet-facing" } else { "internal" },
+    });
+    let balancer = &elb(context, "CreateLoadBalancer", balancer).await?["LoadBalancers"][0];
+    let dns_name =
+        if row.dns_name.is_empty() { text(&balancer["DNSName"])? } else { restore_dns_name(context).await? };
+    let mut listener = json!({
+        "Protocol": "TCP", "Port": row.port,
+        "DefaultActions": [{"Type": "forward", "TargetGroupArn": target_group}],
+    });
+    if let Some(arn) = find_balancer(context).await?.and_then(|it| it.listener) {
+        listener["ListenerArn"] = arn.into();
+        elb(context, "ModifyListener", listener).await?;
+    } else {
+        listener["LoadBalancerArn"] = balancer["LoadBalancerArn"].clone();
+        elb(context, "CreateListener", listener).await?;
+    }
+    let row = update(context, |row| {
+        row.dns_name.clone_from(&dns_name);
+        row.target_group_arn.clone_from(&target_group);
+    });
+    Ok(row.await?)
+}
+
+/// Gives a recreated load balancer the DNS name of its predecessor, which running nodes keep using, and returns it.
+async fn restore_dns_name(context: &ClusterContext) -> Result<String, StoreError> {
+    let (name, dns_name) = (context.resource_name(BALANCER), &context.control_plane.dns_name);
+    transact(&context.operations, &context.caller(), |tx| {
+        let found = tx.find::<LoadBalancer>(BY_NAME, &name, None).next().transpose()?;
+        if let Some(found) = found {
+            tx.put(&LoadBalancer { dns_name: dns_name.clone(), ..found.value })?;
+        }
+        Ok(dns_name.clone())
+    })
+    .await
+}
+
+/// Deletes the load balancer and the security groups of a control plane that has no tasks.
+pub(crate) async fn remove(context: &ClusterContext) -> Result<Progress, DriverError> {
+    let names = json!({"Names": [context.resource_name(BALANCER)]});
+    if let Some(found) =
+        ignore(elb(context, "DescribeLoadBalancers", names.clone()).await, "LoadBalancerNotFound")?
+    {
+        let input = json!({"LoadBalancerArn": found["LoadBalancers"][0]["LoadBalancerArn"]});
+        elb(context, "DeleteLoadBalancer", input).await?;
+        // The nodes' interfaces, which use a security group, are deleted a moment later.
+        return Ok(Progress::Busy);
+    }
+    if let Some(found) = ignore(elb(context, "DescribeTargetGroups", names).await, "TargetGroupNotFound")? {
+        elb(
+            context,
+            "DeleteTargetGroup",
+            json!({"TargetGroupArn": found["TargetGroups"][0]["TargetGroupArn"]}),
+        )
+        .await?;
+    }
+    let groups = GROUPS.map(|suffix| find_group(context, suffix));
+    if let [_, Some(endpoint), Some(members)] = &groups {
+        let input = json!({"GroupId": members, "IpPermissions": [from_group(endpoint, API_SERVER_PORT)]});
+        ignore(context.invoke("ec2:RevokeSecurityGroupIngress", input).await, "InvalidPermission.NotFound")?;
+    }
+    for group in groups.into_iter().flatten() {
+        context.invoke("ec2:DeleteSecurityGroup", json!({"GroupId": group})).await?;
+    }
+    Ok(Progress::Idle)
+}
+
+async fn elb(context: &ClusterContext, operation: &str, input: Value) -> Result<Value, DriverError> {
+    context.invoke(&format!("elasticloadbalancing:{operation}"), input).await
+}
+
+/// Turns the error whose name starts with `code` into `None`.
+fn ignore(result: Result<Value, DriverError>, code: &str) -> Result<Option<Value>, DriverError> {
+    match result {
+        Err(error) if error.code().starts_with(code) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn text(value: &Value) -> Result<String, DriverError> {
+    let missing = || DriverError::Unexpected("a response lacks the ID of the created resource".to_owned());
+    value.as_str().map(str::to_owned).ok_or_else(missing)
+}

@@ -1,0 +1,52 @@
+//! Checks that the cluster's role may create a load balancer. As on AWS, Kubernetes users act through that role.
+
+use super::{ClusterNetwork, security_groups};
+use crate::driver::{ClusterContext, DriverError};
+use crate::stored::ServiceLoadBalancer;
+use barque_operations::access::{Authorizer, ConditionValue};
+use std::collections::BTreeMap;
+
+const SERVICE_PRINCIPAL: &str = "eks.amazonaws.com";
+
+/// Authorizes the settings of `owner`. Updating targets and deleting resources need no permission.
+pub(super) async fn check(
+    context: &ClusterContext,
+    network: &ClusterNetwork,
+    owner: &ServiceLoadBalancer,
+) -> Result<(), DriverError> {
+    let (operations, cluster) = (&context.operations, &context.cluster);
+    let scope = operations.scope();
+    let arn = |service: &str, resource: String| {
+        format!("arn:aws:{service}:{}:{}:{resource}", scope.region, scope.account)
+    };
+    let source = arn("eks", format!("cluster/{}", cluster.name));
+    let requester = operations.assume_service_role(SERVICE_PRINCIPAL, &cluster.role_arn, &source)?;
+    let authorizer = Authorizer::load(operations, &requester).await?;
+
+    let subnets = network.zones.iter().map(|zone| zone.subnet.clone()).collect();
+    let group = security_groups::id(network, owner);
+    let is_internal = owner.settings.as_ref().is_some_and(|settings| settings.is_internal);
+    let scheme = if is_internal { "internal" } else { "internet-facing" };
+    let keys = [
+        ("Scheme", ConditionValue::One(scheme.into())),
+        ("Subnet", ConditionValue::Many(subnets)),
+        ("SecurityGroup", ConditionValue::Many(vec![group.to_string()])),
+    ];
+    let mut keys = BTreeMap::from(keys.map(|(key, value)| (format!("elasticloadbalancing:{key}"), value)));
+
+    let balancer = arn("elasticloadbalancing", format!("loadbalancer/net/{}/*", owner.name()));
+    let targets = arn("elasticloadbalancing", format!("targetgroup/{}/*", owner.target_group_name("*")));
+    let group = arn("ec2", format!("security-group/{group}"));
+    for (action, resource) in [
+        ("elasticloadbalancing:CreateLoadBalancer", &balancer),
+        ("elasticloadbalancing:CreateListener", &balancer),
+        ("elasticloadbalancing:CreateTargetGroup", &targets),
+        ("elasticloadbalancing:RegisterTargets", &targets),
+        ("ec2:CreateSecurityGroup", &group),
+        ("ec2:AuthorizeSecurityGroupIngress", &group),
+    ] {
+        // Only the first action has these condition keys.
+        authorizer.check(action, Some(resource.clone()), None, std::mem::take(&mut keys), None)?;
+    }
+    Ok(())
+}
