@@ -1,6 +1,7 @@
 //! Command-line entry point of `cargo xtask`, for developers and CI.
 
 use std::ffi::OsStr;
+use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -98,6 +99,10 @@ fn main() -> ExitCode {
     if let Some(exit_code) = fuzz::run_as_rustc_wrapper() {
         return exit_code;
     }
+    if let Err(error) = restart_without_package_variables() {
+        println!("xtask: failed to restart without Cargo's package variables: {error}");
+        return ExitCode::FAILURE;
+    }
     let succeeded = match Arguments::parse().command {
         Task::Verify(options) => verify::run(&options),
         Task::SlowShare { round } => verify::run_slow_share(round),
@@ -128,6 +133,25 @@ fn main() -> ExitCode {
         Task::ProtoLock { accept_breaking } => lock_proto(accept_breaking),
     };
     if succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Replaces this process with one that lacks the variables with which `cargo run` describes the package.
+///
+/// The build script of `ring` is sensitive to them, so a nested `cargo` that inherits them rebuilds most of the
+/// workspace, and so does the next `cargo` that does not. Removing them in place would need `unsafe`.
+fn restart_without_package_variables() -> std::io::Result<()> {
+    let describes_package =
+        |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let names: Vec<String> = names.filter(describes_package).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let mut command = std::process::Command::new(std::env::current_exe()?);
+    for name in names {
+        command.env_remove(name);
+    }
+    Err(command.args(std::env::args_os().skip(1)).exec())
 }
 
 fn fix() -> bool {
