@@ -33,7 +33,7 @@ pub(crate) use security::{
 use crate::error::Error;
 use crate::self_update::{Update, trial};
 use crate::{config as file, descriptors, logging, shutdown, systemd};
-use barque_consensus::{ConsensusConfig, current_cluster_id};
+use barque_consensus::{ConsensusConfig, ReadMode, current_cluster_id};
 use barque_console::Console;
 use barque_control::NodeIdentity;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
@@ -332,6 +332,7 @@ async fn start(
     let (master, data_dir) = (config.master(), config.data_dir.clone());
     let consensus = ConsensusConfig {
         timing: config.timing.into(),
+        read_mode: if config.lease_reads { ReadMode::Lease } else { ReadMode::ReadIndex },
         security: security.clone(),
         sealer: key,
         sole_founder_delay: SOLE_FOUNDER_DELAY,

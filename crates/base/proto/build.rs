@@ -19,6 +19,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(&files, [&root])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    let mut compact = descriptors.clone();
+    compact.file.iter_mut().for_each(|file| file.source_code_info = None);
+    fs::write(out.join("compact-descriptors.bin"), compact.encode_to_vec())?;
     // Ordered maps give each value one encoding, and `Bytes` avoids copying payloads. Type names let messages
     // be printed as JSON through their descriptors.
     let mut config = tonic_prost_build::Config::new();

@@ -193,6 +193,12 @@ impl Protocol {
         }
     }
 
+    /// Returns the response of an awsJson call whose output is already encoded.
+    #[must_use]
+    pub fn json_success(self, output: Vec<u8>) -> Response<Bytes> {
+        respond(StatusCode::OK, self.content_type(), output)
+    }
+
     /// Encodes an error. `id` is the request ID.
     #[must_use]
     pub fn failure(self, error: &Error, id: &str) -> Response<Bytes> {

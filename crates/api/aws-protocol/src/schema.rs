@@ -11,6 +11,8 @@ use std::sync::OnceLock;
 
 use regex::Regex;
 
+const VALID: &str = "the embedded table is valid, as a test verifies";
+
 /// Index of a shape in its schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShapeId(usize);
@@ -22,6 +24,13 @@ pub struct Schema {
     protocols: Vec<String>,
     target_prefix: String,
     xml_namespace: String,
+    /// The table from which `definitions` is loaded on first use. It is empty if they were loaded at once.
+    table: &'static str,
+    definitions: OnceLock<Definitions>,
+}
+
+/// The large part of a schema, which only the calls of its service need.
+struct Definitions {
     operations: BTreeMap<String, OperationSchema>,
     shapes: Vec<Shape>,
     /// The awsQuery code of each error shape that has one.
@@ -147,7 +156,21 @@ impl Schema {
     ///
     /// Returns an error if the table is malformed or refers to a shape that it does not contain.
     pub fn from_table(text: &str) -> Result<Self, SchemaError> {
-        table::parse(text)
+        Ok(Self { definitions: table::parse_definitions(text)?.into(), ..table::parse_head(text)? })
+    }
+
+    /// Reads the name and protocols of a table that is part of the binary. Its operations and shapes are loaded on
+    /// first use, so a service that is never called takes no memory for them.
+    ///
+    /// # Panics
+    ///
+    /// Panics, now or on first use, if the table is malformed.
+    pub fn embedded(table: &'static str) -> Self {
+        Self { table, ..table::parse_head(table).expect(VALID) }
+    }
+
+    fn definitions(&self) -> &Definitions {
+        self.definitions.get_or_init(|| table::parse_definitions(self.table).expect(VALID))
     }
 
     /// Returns the service name in SigV4 credential scopes.
@@ -164,14 +187,14 @@ impl Schema {
     /// so those that `operation` declares take precedence.
     pub(crate) fn error_shape(&self, operation: &str, code: &str) -> Option<&str> {
         let declared = self.operation(operation).map(|operation| operation.errors.as_slice());
-        let mut names = declared.unwrap_or_default().iter().chain(self.error_codes.keys());
-        names.find(|name| self.error_codes.get(*name).is_some_and(|own| own == code)).map(String::as_str)
+        let codes = &self.definitions().error_codes;
+        let mut names = declared.unwrap_or_default().iter().chain(codes.keys());
+        names.find(|name| codes.get(*name).is_some_and(|own| own == code)).map(String::as_str)
     }
 
     pub(crate) fn routes(&self) -> impl Iterator<Item = (&str, &Route)> {
-        self.operations
-            .iter()
-            .filter_map(|(name, operation)| Some((name.as_str(), operation.route.as_ref()?)))
+        let operations = self.definitions().operations.iter();
+        operations.filter_map(|(name, operation)| Some((name.as_str(), operation.route.as_ref()?)))
     }
 
     /// Returns the API version, such as `2014-11-13`.
@@ -206,7 +229,7 @@ impl Schema {
     /// are none.
     pub fn invalid_patterns(&self) -> Vec<&str> {
         let is_invalid = |shape: &&Shape| matches!(&shape.kind, Kind::String { pattern: Some(pattern), .. } if pattern.regex().is_none());
-        self.shapes.iter().filter(is_invalid).map(|shape| shape.name.as_str()).collect()
+        self.definitions().shapes.iter().filter(is_invalid).map(|shape| shape.name.as_str()).collect()
     }
 
     /// Returns the part of `X-Amz-Target` before the dot.
@@ -216,16 +239,16 @@ impl Schema {
 
     /// Looks up an operation by name.
     pub fn operation(&self, name: &str) -> Option<&OperationSchema> {
-        self.operations.get(name)
+        self.definitions().operations.get(name)
     }
 
     /// Returns the names of all operations, whether or not they are implemented.
     pub fn operation_names(&self) -> impl Iterator<Item = &str> {
-        self.operations.keys().map(String::as_str)
+        self.definitions().operations.keys().map(String::as_str)
     }
 
     /// Returns a shape of this schema.
     pub fn shape(&self, id: ShapeId) -> &Shape {
-        &self.shapes[id.0]
+        &self.definitions().shapes[id.0]
     }
 }

@@ -18,7 +18,7 @@ impl Alarms for Api {
         &self,
         request: Request<ListAlarmsRequest>,
     ) -> Result<Response<ListAlarmsResponse>, Status> {
-        let ListAlarmsRequest { stale, page_token } = request.into_inner();
+        let ListAlarmsRequest { stale, page_token, .. } = request.into_inner();
         self.read(stale, async {
             let alarms = self.operations.list_alarms(Consistency::Stale).await.map_err(status)?;
             let alarms = alarms.iter().map(|alarm| alarm.to_proto());

@@ -13,7 +13,7 @@ impl Audit for Api {
         &self,
         request: Request<ListCallsRequest>,
     ) -> Result<Response<ListCallsResponse>, Status> {
-        let ListCallsRequest { after_number, page_size, stale } = request.into_inner();
+        let ListCallsRequest { after_number, page_size, stale, .. } = request.into_inner();
         let (default_size, max_size) = PAGE_ITEMS;
         let size = usize::try_from(page_size).unwrap_or(max_size);
         let count_max = if size == 0 { default_size } else { size.min(max_size) };

@@ -62,7 +62,7 @@ impl CapacityProviders for Api {
         &self,
         request: Request<ListCapacityProvidersRequest>,
     ) -> Result<Response<ListCapacityProvidersResponse>, Status> {
-        let ListCapacityProvidersRequest { cluster, page_size, page_token, stale } = request.into_inner();
+        let ListCapacityProvidersRequest { cluster, page_size, page_token, stale, .. } = request.into_inner();
         let cluster = non_empty(&cluster);
         let list = |page| async move {
             self.operations.list_capacity_providers(cluster, &page, Consistency::Stale).await

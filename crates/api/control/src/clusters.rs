@@ -101,7 +101,7 @@ impl Clusters for Api {
         &self,
         request: Request<ListClustersRequest>,
     ) -> Result<Response<ListClustersResponse>, Status> {
-        let ListClustersRequest { page_size, page_token, stale } = request.into_inner();
+        let ListClustersRequest { page_size, page_token, stale, .. } = request.into_inner();
         let list = |page| async move { self.operations.list_clusters(&page, Consistency::Stale).await };
         self.read(
             stale,

@@ -4,7 +4,6 @@
 mod reauthorize;
 
 use std::convert::Infallible;
-use std::sync::LazyLock;
 use std::task::{Context, Poll};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -16,34 +15,30 @@ use barque_operations::call::Call;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::StreamExt;
 use futures::future::BoxFuture;
+use http::request::Parts;
 use http::{Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use prost_reflect::{
-    DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions,
-};
+use prost_reflect::{DynamicMessage, Kind, SerializeOptions};
 use serde_json::Value;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::Service;
 
-use crate::access::{VOCABULARY, rules};
+use crate::access::VOCABULARY;
 use crate::call::{Api, MESSAGE_BYTES_MAX};
 use crate::error::{ERROR_KEY, status};
+use crate::method::{Method, method};
+use crate::read_mask::{self, ReadMask};
 use reauthorize::Grant;
 
 /// Timeout for the first message of a call.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Size of the gRPC message prefix: a compression flag and a 4-byte length.
-const PREFIX_BYTES: usize = 5;
+pub(crate) const PREFIX_BYTES: usize = 5;
 /// The one RPC that the service kit's pipeline throttles, authorizes and audits, because its action is an input.
 const INVOKE_PATH: &str = "/barque.control.v1.Resources/Invoke";
-
-pub(crate) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(barque_proto::DESCRIPTORS)
-        .expect("descriptors are generated at build time and verified by a test")
-});
 
 /// The request extension with which a front end in this process, such as the web console, passes the caller that it
 /// has authenticated. Remote callers cannot set extensions.
@@ -96,6 +91,7 @@ where
                 Ok(admitted) => admitted,
                 Err(rejection) => return Ok(rejection.into_http()),
             };
+            let mask = request.extensions().get::<ReadMask>().cloned();
             let serving = make_service(api.with_principal(&principal)).call(request);
             let serving = async {
                 match &call {
@@ -106,6 +102,10 @@ where
             let response = match grant {
                 Some(grant) => reauthorize::serve(grant, serving).await?,
                 None => serving.await?,
+            };
+            let response = match mask {
+                Some(mask) => mask.apply(response).await.unwrap_or_else(Status::into_http),
+                None => response,
             };
             if let Some(call) = call {
                 call.end(error_type(&response));
@@ -174,7 +174,8 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     }
     let path = parts.uri.path();
     let is_limited = api.operations.is_limited(&requester.principal);
-    let rules = rules(path);
+    let method = method(path);
+    let rules = method.and_then(|method| method.rules);
     if rules.is_none() && is_limited {
         return Err(Status::permission_denied(format!("{path} is for administrators only")));
     }
@@ -182,12 +183,21 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     let rate_check = api.operations.check_rate_limit(&requester.principal, action).map_err(status);
     let (message, body) = first_message(body).await?;
     let mutates = |rules: &[Rule]| rules.iter().any(|rule| rule.effect == Effect::Changes);
-    let is_streaming = is_stream(path);
-    let Some(rules) = rules.filter(|rules| is_limited || is_streaming || mutates(rules)) else {
-        let (principal, request) = (requester.principal, Request::from_parts(parts, body));
-        return rate_check.map(|()| Admitted { principal, request, call: None, grant: None });
+    let is_streaming = method.is_some_and(|method| method.is_stream);
+    let into_request = |mut parts: Parts| {
+        let maskable = method.and_then(|method| method.maskable.as_ref());
+        if let Some(mask) = maskable.map(|maskable| maskable.parse(&message)).transpose()?.flatten() {
+            parts.extensions.insert(mask);
+        }
+        Ok::<_, Status>(Request::from_parts(parts, body))
     };
-    let input = decode_to_json(path, &message)
+    let Some(rules) = rules.filter(|rules| is_limited || is_streaming || mutates(rules)) else {
+        rate_check?;
+        let (principal, request) = (requester.principal, into_request(parts)?);
+        return Ok(Admitted { principal, request, call: None, grant: None });
+    };
+    let input = method
+        .and_then(|method| decode_to_json(method, &message))
         .ok_or_else(|| Status::invalid_argument("failed to decode the request message"))?;
     let rules: Vec<&'static Rule> = Rule::applicable(rules, &input).collect();
     let attempt = |rule: &&'static Rule| Attempt {
@@ -212,7 +222,7 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     }
     let (principal, operations) = (requester.principal.clone(), api.operations.clone());
     let grant = is_streaming.then(|| Grant { operations, requester, rules, input });
-    Ok(Admitted { principal, request: Request::from_parts(parts, body), call: Some(call), grant })
+    Ok(Admitted { principal, request: into_request(parts)?, call: Some(call), grant })
 }
 
 async fn first_message(body: Body) -> Result<(Bytes, Body), Status> {
@@ -242,23 +252,15 @@ async fn peek(mut body: Body) -> Result<(Bytes, Body), Status> {
     Ok((message, Body::new(StreamBody::new(replay.chain(BodyStream::new(body))))))
 }
 
-/// Decodes a message to JSON, omitting its `bytes` fields.
-fn decode_to_json(path: &str, message: &[u8]) -> Option<Value> {
-    let input: MessageDescriptor = method(path)?.input();
+/// Decodes a request to JSON, omitting its `bytes` fields, and its read mask, whose paths may have no JSON form.
+fn decode_to_json(method: &Method, message: &[u8]) -> Option<Value> {
+    let input = method.descriptor.input();
     let mut message = DynamicMessage::decode(input.clone(), message).ok()?;
-    for field in input.fields().filter(|field| field.kind() == Kind::Bytes) {
+    for field in
+        input.fields().filter(|field| field.kind() == Kind::Bytes || field.name() == read_mask::FIELD_NAME)
+    {
         message.clear_field(&field);
     }
     let options = SerializeOptions::new().use_proto_field_name(true).stringify_64_bit_integers(false);
     message.serialize_with_options(serde_json::value::Serializer, &options).ok()
-}
-
-/// Returns whether the RPC streams in either direction.
-fn is_stream(path: &str) -> bool {
-    method(path).is_some_and(|method| method.is_client_streaming() || method.is_server_streaming())
-}
-
-pub(crate) fn method(path: &str) -> Option<MethodDescriptor> {
-    let (service, call) = path.strip_prefix('/')?.split_once('/')?;
-    DESCRIPTORS.get_service_by_name(service)?.methods().find(|method| method.name() == call)
 }

@@ -36,7 +36,7 @@ impl Instances for Api {
         &self,
         request: Request<ListInstancesRequest>,
     ) -> Result<Response<ListInstancesResponse>, Status> {
-        let ListInstancesRequest { cluster, filter, status, page_size, page_token, stale } =
+        let ListInstancesRequest { cluster, filter, status, page_size, page_token, stale, .. } =
             request.into_inner();
         let filter = InstanceFilter {
             filter: non_empty_owned(filter),

@@ -29,7 +29,8 @@
 //!   and `resources`.
 //! - `console` issues and verifies the sessions of the web console, and `summaries` has its compact lists.
 //! - `agents` serves agents on behalf of their tasks: credentials, secrets, registry logins and protection.
-//! - `guard` authorizes calls with the rules in `access`.
+//! - `guard` authorizes calls with the rules in `access`, and applies the `read_mask` of lists. `method`
+//!   describes each RPC to it.
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
 //! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
 //!   call handling.
@@ -56,11 +57,13 @@ mod input;
 mod instances;
 mod machines;
 mod masters;
+mod method;
 mod networks;
 mod past_events;
 mod placements;
 mod policies;
 mod quota;
+mod read_mask;
 mod reflection;
 mod resources;
 mod security_groups;

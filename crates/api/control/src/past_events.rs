@@ -13,7 +13,7 @@ pub(crate) async fn list(
     api: &Api,
     request: ListPastEventsRequest,
 ) -> Result<ListPastEventsResponse, Status> {
-    let ListPastEventsRequest { cluster, about, since_ms, after_index, page_size, page_token } = request;
+    let ListPastEventsRequest { cluster, about, since_ms, after_index, page_size, page_token, .. } = request;
     let filter = &PastEventFilter {
         cluster: non_empty_owned(cluster),
         about: non_empty_owned(about),

@@ -56,7 +56,7 @@ impl Policies for Api {
         &self,
         request: Request<ListPoliciesRequest>,
     ) -> Result<Response<ListPoliciesResponse>, Status> {
-        let ListPoliciesRequest { page_size, page_token, stale } = request.into_inner();
+        let ListPoliciesRequest { page_size, page_token, stale, .. } = request.into_inner();
         let list = |page| async move { self.operations.list_policies(&page, Consistency::Stale).await };
         self.read(
             stale,

@@ -20,7 +20,7 @@ impl SecurityGroups for Api {
         &self,
         request: Request<ListSecurityGroupsRequest>,
     ) -> Result<Response<ListSecurityGroupsResponse>, Status> {
-        let ListSecurityGroupsRequest { stale, page_token } = request.into_inner();
+        let ListSecurityGroupsRequest { stale, page_token, .. } = request.into_inner();
         self.read(stale, async {
             let groups = self.operations.list_security_groups(Consistency::Stale).await.map_err(status)?;
             let groups = groups.iter().map(|group| group.to_proto());

@@ -20,7 +20,7 @@ pub(crate) async fn list(
     api: &Api,
     request: ListServiceDeploymentsRequest,
 ) -> Result<Response<ListServiceDeploymentsResponse>, Status> {
-    let ListServiceDeploymentsRequest { cluster, service, page_size, page_token, stale } = request;
+    let ListServiceDeploymentsRequest { cluster, service, page_size, page_token, stale, .. } = request;
     let (cluster, service, filter) = (non_empty(&cluster), &service, &ServiceDeploymentFilter::default());
     let list = |page| async move {
         let listed =

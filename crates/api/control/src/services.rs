@@ -102,8 +102,15 @@ impl Services for Api {
         &self,
         request: Request<ListServicesRequest>,
     ) -> Result<Response<ListServicesResponse>, Status> {
-        let ListServicesRequest { cluster, page_size, page_token, stale, scheduling_strategy, launch_type } =
-            request.into_inner();
+        let ListServicesRequest {
+            cluster,
+            page_size,
+            page_token,
+            stale,
+            scheduling_strategy,
+            launch_type,
+            ..
+        } = request.into_inner();
         let cluster = non_empty(&cluster);
         let filter = ServiceFilter {
             launch_type: parse_enum(&launch_type, "launch_type", LaunchType::parse)?,

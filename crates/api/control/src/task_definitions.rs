@@ -113,7 +113,7 @@ impl TaskDefinitions for Api {
         &self,
         request: Request<ListTaskDefinitionsRequest>,
     ) -> Result<Response<ListTaskDefinitionsResponse>, Status> {
-        let ListTaskDefinitionsRequest { family, status, descending, page_size, page_token, stale } =
+        let ListTaskDefinitionsRequest { family, status, descending, page_size, page_token, stale, .. } =
             request.into_inner();
         let filter = &TaskDefinitionFilter {
             family: non_empty_owned(family),

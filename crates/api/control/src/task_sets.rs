@@ -84,7 +84,7 @@ impl TaskSets for Api {
         &self,
         request: Request<wire::ListTaskSetsRequest>,
     ) -> Result<Response<wire::ListTaskSetsResponse>, Status> {
-        let wire::ListTaskSetsRequest { cluster, service, stale } = request.into_inner();
+        let wire::ListTaskSetsRequest { cluster, service, stale, .. } = request.into_inner();
         self.read(stale, async {
             let all =
                 self.operations.describe_task_sets(non_empty(&cluster), &service, &[], Consistency::Stale);

@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{self, non_empty, non_empty_owned, parse_enum, value};
+use crate::read_mask::ReadMask;
 use crate::{stream, view};
 
 #[tonic::async_trait]
@@ -110,7 +111,8 @@ impl Tasks for Api {
         &self,
         request: Request<ListTasksRequest>,
     ) -> Result<Response<ListTasksResponse>, Status> {
-        let request = request.into_inner();
+        let (_, extensions, request) = request.into_parts();
+        let selection = ReadMask::selection(extensions.get());
         let (page_size, stale) = (request.page_size, request.stale);
         let page_token = request.page_token.clone();
         let cluster = request.cluster.clone();
@@ -121,7 +123,7 @@ impl Tasks for Api {
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListTasksResponse {
-                tasks: paged.items.iter().map(view::task).collect(),
+                tasks: paged.items.iter().map(|item| view::partial_task(item, selection)).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )
@@ -132,8 +134,11 @@ impl Tasks for Api {
         &self,
         request: Request<ListStoppedTasksRequest>,
     ) -> Result<Response<ListStoppedTasksResponse>, Status> {
-        let ListStoppedTasksRequest { cluster, service, family, since_ms, page_size, page_token, stale } =
-            request.into_inner();
+        let (_, extensions, request) = request.into_parts();
+        let selection = ReadMask::selection(extensions.get());
+        let ListStoppedTasksRequest {
+            cluster, service, family, since_ms, page_size, page_token, stale, ..
+        } = request;
         let filter = &StoppedFilter {
             service: non_empty_owned(service),
             family: non_empty_owned(family),
@@ -146,7 +151,7 @@ impl Tasks for Api {
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListStoppedTasksResponse {
-                tasks: paged.items.iter().map(view::task).collect(),
+                tasks: paged.items.iter().map(|item| view::partial_task(item, selection)).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )

@@ -10,7 +10,7 @@ use http::{HeaderValue, Request, Response};
 use tonic::Code;
 use tower::{Layer, Service};
 
-use crate::guard::method;
+use crate::method::method;
 
 /// Response metadata key for the request ID, which also appears in logs and traces.
 pub const REQUEST_ID_KEY: &str = "barque-request-id";
@@ -55,7 +55,7 @@ where
         let mut observed =
             ApiRequest::begin("grpc", request.headers().get("traceparent").map(HeaderValue::as_bytes));
         if let Some(method) = method(path) {
-            observed.set_operation(format!("{}/{}", method.parent_service().name(), method.name()));
+            observed.set_operation(method.name.as_str());
         }
         let serving = observed.scope(self.0.call(request));
         Either::Right(Box::pin(serving.map(move |mut result| {

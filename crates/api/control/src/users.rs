@@ -53,7 +53,7 @@ impl Users for Api {
         &self,
         request: Request<ListUsersRequest>,
     ) -> Result<Response<ListUsersResponse>, Status> {
-        let ListUsersRequest { page_size, page_token, stale } = request.into_inner();
+        let ListUsersRequest { page_size, page_token, stale, .. } = request.into_inner();
         let list = |page| async move { self.operations.list_users(&page, Consistency::Stale).await };
         self.read(
             stale,

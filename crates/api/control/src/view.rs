@@ -1,6 +1,7 @@
 //! Converts operation results to response messages.
 
 use barque_model_codec::ToProto;
+use barque_model_codec::task::partial_task_to_proto;
 use barque_operations::capacity_provider::CapacityProviderView;
 use barque_operations::cluster::ClusterView;
 use barque_operations::instance::InstanceView;
@@ -13,6 +14,7 @@ use barque_proto::control::v1 as wire;
 use tonic::Status;
 
 use crate::error::status;
+use crate::read_mask::Selection;
 
 pub(crate) fn cluster(view: &ClusterView) -> wire::ClusterView {
     wire::ClusterView {
@@ -50,13 +52,24 @@ pub(crate) fn capacity_provider(view: &CapacityProviderView) -> wire::CapacityPr
 }
 
 pub(crate) fn task(view: &TaskView) -> wire::TaskView {
-    let mut task = view.task.to_proto();
-    task.last_status = view.task.visible_status().to_string();
+    partial_task(view, &Selection::All)
+}
+
+/// Converts a task without building the fields that `selection` omits entirely.
+pub(crate) fn partial_task(view: &TaskView, selection: &Selection) -> wire::TaskView {
+    let task = |selection: &Selection| {
+        let mut task = partial_task_to_proto(&view.task, |name| selection.field(name).is_some());
+        if !task.last_status.is_empty() {
+            view.task.visible_status().as_str().clone_into(&mut task.last_status);
+        }
+        task
+    };
+    let text = |name, value: &String| selection.field(name).map(|_| value.clone()).unwrap_or_default();
     wire::TaskView {
-        task: Some(task),
-        arn: view.arn.clone(),
-        instance_name: view.instance_name.clone(),
-        zone: view.zone.clone(),
+        task: selection.field("task").map(task),
+        arn: text("arn", &view.arn),
+        instance_name: text("instance_name", &view.instance_name),
+        zone: text("zone", &view.zone),
         connected: view.connected,
     }
 }

@@ -32,7 +32,7 @@ use crate::limits::Limits;
 use crate::presigned::Verifier;
 use crate::protocol::Protocol;
 use crate::service::ecs::Ecs;
-use crate::service::{Head, KitService, Service, Services, built_in};
+use crate::service::{Head, KitService, Reply, Service, Services, built_in};
 use crate::{body, event_stream, query_string, sigv4};
 
 /// The AWS endpoint, which serves all services on one port.
@@ -187,16 +187,17 @@ impl Gateway {
         request.set_operation(format!("{name}:{operation}"));
         let long_slot = head.limits.timeout.map(|_| admission.long_request()).transpose()?;
         let _slot = long_slot.is_none().then_some(slot);
-        let output = request.scope(service.open(&operation, input, signer)).await;
+        let output = request.scope(service.call(&operation, input, signer)).await;
         // The client chose the name, so it must not remain as a label value.
         if output.as_ref().is_err_and(|error| error.code == Code::UnknownOperation) {
             request.set_operation(UNKNOWN_OPERATION);
         }
         Ok(match output? {
-            Output::Document(output) => protocol
+            Reply::Json(output) => protocol.json_success(output).map(Body::from),
+            Reply::Output(Output::Document(output)) => protocol
                 .success(service.schema(), &operation, &output, &request.id().to_string())
                 .map(Body::from),
-            Output::Events(events) => {
+            Reply::Output(Output::Events(events)) => {
                 event_stream::response(events, admission.long_request()?, closing.clone())
             }
         })

@@ -48,6 +48,7 @@ mod reference;
 mod request_id;
 mod serve;
 mod service;
+mod signing_key;
 mod sigv4;
 
 #[cfg(test)]

@@ -24,6 +24,14 @@ use crate::schema::Schema;
 /// Maximum size of an unsigned call, which is decoded before its sender is known.
 const UNSIGNED_BYTES_MAX: usize = 64 * 1024;
 
+/// The successful result of a call.
+pub(crate) enum Reply {
+    /// Documents that the protocol of the call has yet to encode.
+    Output(Output),
+    /// The encoded output of a service that speaks only awsJson.
+    Json(Vec<u8>),
+}
+
 /// An AWS service, or a part of one, which maps input documents to output documents.
 #[async_trait]
 pub(crate) trait Service: Send + Sync + 'static {
@@ -41,12 +49,7 @@ pub(crate) trait Service: Send + Sync + 'static {
     }
 
     /// Executes a call.
-    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError>;
-
-    /// Executes a call whose response may be a stream of events.
-    async fn open(&self, operation: &str, input: Value, signer: Signer) -> Result<Output, ApiError> {
-        self.call(operation, input, signer).await.map(Output::Document)
-    }
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, ApiError>;
 
     /// Returns the limits of an operation that differ from those of the endpoint.
     fn limits(&self, _operation: &str) -> OperationLimits {
@@ -77,14 +80,9 @@ impl Service for KitService {
         self.service.accepts_unsigned(operation)
     }
 
-    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, ApiError> {
         let request = Request { operation, caller: &signer.caller, requester: &signer.requester() };
-        Ok(self.service.call(&self.operations, request, input).await?)
-    }
-
-    async fn open(&self, operation: &str, input: Value, signer: Signer) -> Result<Output, ApiError> {
-        let request = Request { operation, caller: &signer.caller, requester: &signer.requester() };
-        Ok(self.service.open(&self.operations, request, input).await?)
+        Ok(Reply::Output(self.service.open(&self.operations, request, input).await?))
     }
 
     fn limits(&self, operation: &str) -> OperationLimits {

@@ -12,8 +12,7 @@
 
 use std::borrow::Cow;
 use std::future::ready;
-use std::str::FromStr as _;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use barque_service_kit::Origin;
@@ -24,14 +23,14 @@ use http::{Request, Uri, header, request};
 use scratchstack_aws_signature::auth::SigV4Authenticator;
 use scratchstack_aws_signature::canonical::CanonicalRequest;
 use scratchstack_aws_signature::{
-    GetSigningKeyRequest, GetSigningKeyResponse, KSecretKey, SignatureError, SignatureOptions,
-    SignedHeaderRequirements,
+    GetSigningKeyRequest, GetSigningKeyResponse, SignatureError, SignatureOptions, SignedHeaderRequirements,
 };
 
 use crate::connection::origin;
-use crate::credentials::{Credentials, SECRET_ACCESS_KEY_LENGTH, Signer};
+use crate::credentials::{Credentials, Signer};
 use crate::error::{ApiError, Code};
 use crate::query_string::parameter;
+use crate::signing_key::{KeyScope, SigningKeys};
 
 /// How far the time of a signature may differ from the clock.
 const VALIDITY: TimeDelta = TimeDelta::minutes(15);
@@ -233,14 +232,20 @@ struct Key {
     token: Option<String>,
 }
 
-/// Derives the signing key for `request` if `key` matches its access key ID and session token.
+static SIGNING_KEYS: LazyLock<SigningKeys> = LazyLock::new(SigningKeys::default);
+
+/// Returns the signing key for `request` if `key` matches its access key ID and session token.
 fn signing_key(request: &GetSigningKeyRequest, key: Option<&Key>) -> Result<GetSigningKeyResponse, BoxError> {
     let secret = key
         .filter(|key| key.id == request.access_key() && key.token.as_deref() == request.session_token())
         .map(|key| &key.secret)
         .ok_or_else(|| SignatureError::InvalidClientTokenId(UNKNOWN_KEY.to_owned()))?;
-    let secret = KSecretKey::<{ 4 + SECRET_ACCESS_KEY_LENGTH }>::from_str(secret)?;
-    let signing_key = secret.to_ksigning(request.request_date(), request.region(), request.service());
+    let signing_key = SIGNING_KEYS.get(KeyScope {
+        secret: secret.clone(),
+        date: request.request_date(),
+        region: request.region().to_owned(),
+        service: request.service().to_owned(),
+    })?;
     Ok(GetSigningKeyResponse::builder().signing_key(signing_key).build()?)
 }
 

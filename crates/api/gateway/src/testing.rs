@@ -17,7 +17,7 @@ use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::limits::Limits;
 use crate::schema::Schema;
-use crate::service::Service;
+use crate::service::{Reply, Service};
 
 /// The example key from AWS's documentation.
 pub(crate) const KEY: &str = "AKIAIOSFODNN7EXAMPLE";
@@ -43,11 +43,12 @@ impl Service for Echo {
         operation == "AssumeRoleWithWebIdentity" && self.0.signing_name() == "sts"
     }
 
-    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, ApiError> {
         if operation == "Hang" {
             std::future::pending::<()>().await;
         }
-        Ok(json!({"operation": operation, "input": input, "caller": signer.caller.arn}))
+        let output = json!({"operation": operation, "input": input, "caller": signer.caller.arn});
+        Ok(Reply::Output(barque_service_kit::Output::Document(output)))
     }
 }
 

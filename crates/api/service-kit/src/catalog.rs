@@ -4,8 +4,10 @@ use crate::resource::Resource;
 use crate::store_error::StoreError;
 use barque_store::Row;
 use barque_store::limits::KIND_BYTES_MAX;
+use parking_lot::Mutex;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use thiserror::Error;
 
 /// A resource kind with the schema of its message.
@@ -34,24 +36,25 @@ pub enum CatalogError {
     /// Two kinds would share their rows.
     #[error("resource kind {0} is defined twice")]
     Duplicate(&'static str),
-    /// The descriptors do not define the kind's message.
-    #[error("the descriptors of resource kind {0} do not define its message")]
-    MissingMessage(&'static str),
 }
 
 /// All resource kinds, for code that handles resources without knowing their services.
 #[derive(Debug, Clone, Default)]
-pub struct Catalog(BTreeMap<&'static str, MessageDescriptor>);
+pub struct Catalog {
+    kinds: BTreeMap<&'static str, Kind>,
+    /// The descriptor sets that have been needed, by their address. The kinds of a service share one.
+    pools: Arc<Mutex<BTreeMap<usize, Option<DescriptorPool>>>>,
+}
 
 impl Catalog {
     /// Creates a catalog.
     ///
     /// # Errors
     ///
-    /// Returns an error if a kind is malformed, defined twice or lacks its descriptor.
+    /// Returns an error if a kind is malformed or defined twice.
     pub fn new(kinds: impl IntoIterator<Item = Kind>) -> Result<Self, CatalogError> {
-        let mut messages = BTreeMap::new();
-        for Kind { name, message, descriptors } in kinds {
+        let mut catalog = Self::default();
+        for kind @ Kind { name, .. } in kinds {
             let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
             let is_word = |word: &str| !word.is_empty() && word.bytes().all(is_valid);
             let has_form =
@@ -59,18 +62,26 @@ impl Catalog {
             if !has_form || name.len() > KIND_BYTES_MAX {
                 return Err(CatalogError::Malformed(name));
             }
-            let pool = DescriptorPool::decode(descriptors).ok();
-            let message = pool.and_then(|pool| pool.get_message_by_name(&message()));
-            if messages.insert(name, message.ok_or(CatalogError::MissingMessage(name))?).is_some() {
+            if catalog.kinds.insert(name, kind).is_some() {
                 return Err(CatalogError::Duplicate(name));
             }
         }
-        Ok(Self(messages))
+        Ok(catalog)
+    }
+
+    /// Returns the message of a kind, and decodes the descriptors of its service on first use.
+    fn message(&self, kind: &str) -> Option<MessageDescriptor> {
+        let Kind { message, descriptors, .. } = *self.kinds.get(kind)?;
+        let mut pools = self.pools.lock();
+        let pool = pools.entry(descriptors.as_ptr().addr());
+        pool.or_insert_with(|| DescriptorPool::decode(descriptors).ok())
+            .as_ref()?
+            .get_message_by_name(&message())
     }
 
     /// Returns the names of all kinds, sorted.
     pub fn kinds(&self) -> impl Iterator<Item = &'static str> {
-        self.0.keys().copied()
+        self.kinds.keys().copied()
     }
 
     /// Returns the body of a row in the JSON mapping of protobuf. The secret value is not part of it.
@@ -80,21 +91,26 @@ impl Catalog {
     /// Returns [`StoreError::Undecodable`] if the kind is unknown or the body is corrupt.
     pub fn to_json(&self, row: &Row) -> Result<String, StoreError> {
         let undecodable = |reason: String| StoreError::Undecodable { key: row.key.clone(), reason };
-        let descriptor = self.0.get(row.key.kind.as_str());
+        let descriptor = self.message(&row.key.kind);
         let descriptor = descriptor.ok_or_else(|| undecodable("its kind is unknown".to_owned()))?;
-        let message = DynamicMessage::decode(descriptor.clone(), row.body.as_slice());
+        let message = DynamicMessage::decode(descriptor, row.body.as_slice());
         let message = message.map_err(|error| undecodable(error.to_string()))?;
         serde_json::to_string(&message).map_err(|error| undecodable(error.to_string()))
     }
 
     /// Returns one line for each kind, and for each field and enum value that it can store. A test compares
     /// them with `proto/resources.txt`, so that a stored format cannot change unnoticed.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the descriptors of a kind do not define its message, which is a build defect.
     #[must_use]
     pub fn schema(&self) -> BTreeSet<String> {
         let mut lines = BTreeSet::new();
-        for (kind, message) in &self.0 {
+        for kind in self.kinds() {
+            let message = self.message(kind).expect("the descriptors of each kind define its message");
             lines.insert(format!("kind {kind} {}", message.full_name()));
-            describe(message, &mut lines);
+            describe(&message, &mut lines);
         }
         lines
     }

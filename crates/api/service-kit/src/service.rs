@@ -55,13 +55,12 @@ impl Service {
     ///
     /// # Panics
     ///
-    /// Panics if the table is malformed. The methods that add operations panic if the operation or one of its
-    /// supported fields is not in the table. Both are build defects that any test of the service reveals.
+    /// Panics if the table is malformed. In debug builds, the methods that add operations panic if the operation or
+    /// one of its supported fields is not in the table. Both are build defects that any test of the service reveals.
     #[must_use]
     pub fn new(table: &'static str) -> Self {
-        let schema = Schema::from_table(table).expect("the embedded table is valid");
         Self {
-            schema,
+            schema: Schema::embedded(table),
             handlers: BTreeMap::new(),
             codes: Vec::new(),
             kinds: Vec::new(),
@@ -120,6 +119,9 @@ impl Service {
 
     /// Adds a background loop, which every master runs until it shuts down. A loop that only the leader should
     /// run checks leadership itself, and its transactions keep it correct if two masters briefly overlap.
+    ///
+    /// While the service is unused, the loop must neither arm a timer nor wake for unrelated entries; see
+    /// `Replica::wait_for_rows`. A test in `barque-services` checks this.
     #[must_use]
     pub fn worker<F: Future<Output = Infallible> + Send + 'static>(
         mut self,
@@ -204,9 +206,12 @@ impl Service {
     }
 
     fn add(mut self, name: &'static str, handler: Handler) -> Self {
-        let input = self.schema.operation(name).expect("the operation is in the table").input;
-        let unknown = input.map(|input| unknown_paths(&self.schema, input, handler.support.fields));
-        assert!(unknown.as_ref().is_none_or(Vec::is_empty), "{name} has no fields {unknown:?}");
+        // The check loads the whole table, which a master otherwise does only when the service is called.
+        if cfg!(debug_assertions) {
+            let input = self.schema.operation(name).expect("the operation is in the table").input;
+            let unknown = input.map(|input| unknown_paths(&self.schema, input, handler.support.fields));
+            assert!(unknown.as_ref().is_none_or(Vec::is_empty), "{name} has no fields {unknown:?}");
+        }
         self.handlers.insert(name, handler);
         self
     }

@@ -202,6 +202,7 @@ impl Layout {
                 secret_access_key: Some(self.access.secret_access_key.clone()),
                 cluster_id: None,
                 timing: TimingName::default(),
+                lease_reads: options.lease_reads,
                 lost_after_ms: options.lost_after_ms,
                 // No delay, for fast feedback during development.
                 healthy_after_s: 0,

@@ -40,6 +40,9 @@ pub(crate) struct DevOptions {
     /// Heartbeat timeout, after which an agent is considered lost and its tasks are rescheduled
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 8000, value_parser = clap::value_parser!(u64).range(2000..))]
     pub(super) lost_after_ms: u64,
+    /// Confirm reads with the leader's lease, which relies on the clock (the masters' `lease_reads`)
+    #[arg(long)]
+    pub(super) lease_reads: bool,
     /// Host paths that tasks may mount although they are denied by default (the agents'
     /// `tasks.allowed_paths`)
     #[arg(long, value_name = "PATH,...", value_delimiter = ',')]

@@ -100,6 +100,11 @@ pub(crate) struct ServerConfig {
     // The default is not serialized, because earlier releases do not know its name.
     #[serde(default, skip_serializing_if = "TimingName::is_default")]
     pub(crate) timing: TimingName,
+    /// Whether this master's reads rely on the leader's lease instead of a round of heartbeats; `false` if
+    /// unset. Reads can then be stale if the clock of any master runs more than 5% fast or slow.
+    // The default is not serialized, because earlier releases do not know the setting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lease_reads: bool,
     /// The heartbeat timeout, after which an agent is considered lost. Agents send eight heartbeats per
     /// timeout.
     #[serde(default = "default_lost_after_ms")]

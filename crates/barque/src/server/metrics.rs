@@ -35,6 +35,8 @@ pub(super) fn start(
         let sample = Sample {
             identity: [&name, &zone],
             status: Some(operations.replica().consensus().status()),
+            raft_usage: Some(operations.replica().consensus().usage()),
+            lease_confirmations: Some(operations.replica().consensus().lease_confirmations()),
             health: Some(operations.health()),
             workload: operations.replica().with_state(Workload::of),
             sessions: dispatcher.session_count(),
@@ -58,6 +60,8 @@ pub(crate) struct Sample<'a> {
     /// The master's name and zone.
     identity: [&'a str; 2],
     status: Option<Status>,
+    raft_usage: Option<barque_consensus::Usage>,
+    lease_confirmations: Option<u64>,
     health: Option<Health>,
     workload: Workload,
     sessions: usize,
@@ -83,6 +87,7 @@ impl Sample<'_> {
         self.add_blobs(catalog);
         self.logs.add_to(catalog);
         self.add_raft(catalog);
+        self.add_compaction(catalog);
         self.add_health(catalog);
         self.workload.add_to(catalog);
     }
@@ -126,6 +131,35 @@ impl Sample<'_> {
             "Masters by `role`, which is `voter` or `learner`",
             ["role"],
             members,
+        );
+        catalog.counter(
+            "barque_raft_lease_confirmations_total",
+            "Batches of reads that this master confirmed with its lease while it was the leader",
+            self.lease_confirmations.map(|count| count as f64),
+        );
+    }
+
+    fn add_compaction(&self, catalog: &mut Catalog) {
+        let usage = self.raft_usage;
+        catalog.gauge(
+            "barque_raft_unsnapshotted_log_bytes",
+            "Size of the entries applied since the newest snapshot, including 512 bytes of overhead for each",
+            usage.map(|usage| usage.log_bytes as f64),
+        );
+        catalog.gauge(
+            "barque_raft_snapshot_state_bytes",
+            "Uncompressed size of the state in the newest snapshot",
+            usage.map(|usage| usage.state_bytes as f64),
+        );
+        catalog.counter(
+            "barque_raft_snapshots_total",
+            "Snapshots that this master has built",
+            usage.map(|usage| usage.built_snapshots as f64),
+        );
+        catalog.counter(
+            "barque_raft_snapshot_bytes_total",
+            "Uncompressed size of the snapshots that this master has built",
+            usage.map(|usage| usage.built_bytes as f64),
         );
     }
 

@@ -71,9 +71,9 @@ impl RegistrationService for Registrations {
         let masters =
             replica.consensus().status().members.into_values().map(|node| node.control_addr).collect();
         Ok(Response::new(replica.with_state(|state| {
-            let conflicting = state.instances().find(|other| {
-                other.connected && other.cluster == cluster && other.name == name && Some(other.id) != own
-            });
+            let conflicting = state
+                .instances_named(&name)
+                .find(|other| other.connected && other.cluster == cluster && Some(other.id) != own);
             GetRegistrationResponse {
                 masters,
                 is_cluster_available: is_cluster_available(state, &cluster),

@@ -17,52 +17,61 @@ impl ToProto for Task {
     type Proto = wire::Task;
 
     fn to_proto(&self) -> wire::Task {
-        let times = &self.times;
-        let (service, deployment) = service_to_proto(self.service.as_ref());
-        wire::Task {
-            id: self.id.to_string(),
-            cluster: self.cluster.to_string(),
-            instance: id::optional_text(self.instance.as_ref()),
-            family: self.definition.family.to_string(),
-            revision: self.definition.revision,
-            overrides: Some(self.overrides.to_proto()),
-            group: self.group.clone(),
-            started_by: self.started_by.clone(),
-            service,
-            deployment,
-            launch_type: self.launch_type.as_str().to_owned(),
-            tags: self.tags.to_proto(),
-            reserved: Some(self.reserved.to_proto()),
-            ports: self.ports.to_proto(),
-            desired_status: self.desired_status.as_str().to_owned(),
-            last_status: self.last_status.as_str().to_owned(),
-            health: self.health.as_str().to_owned(),
-            health_changed_at_ms: self.health_changed_at.0,
-            containers: self.containers.to_proto(),
-            generation: self.generation,
-            version: self.version,
-            stop_code: stop_code_to_proto(self.stop_code),
-            stopped_reason: self.stopped_reason.clone(),
-            created_at_ms: times.created_at.0,
-            pull_started_at_ms: time_to_proto(times.pull_started_at),
-            pull_stopped_at_ms: time_to_proto(times.pull_stopped_at),
-            started_at_ms: time_to_proto(times.started_at),
-            stopping_at_ms: time_to_proto(times.stopping_at),
-            execution_stopped_at_ms: time_to_proto(times.execution_stopped_at),
-            stopped_at_ms: time_to_proto(times.stopped_at),
-            protected_until_ms: time_to_proto(self.protected_until),
-            capacity_provider: id::optional_text(self.capacity_provider.as_ref()),
-            placement_constraints: self.placement.constraints.to_proto(),
-            placement_strategy: self.placement.strategy.to_proto(),
-            fence_after_s: self.fence_after_s,
-            devices: self.devices.to_proto(),
-            enable_execute_command: self.enable_execute_command,
-            network: self.network.to_proto(),
-            interface: self.interface.to_proto(),
-            routing: self.routing.as_ref().and_then(|routing| routing.to_proto()),
-            target_health: self.target_health.to_proto(),
-            drain: self.drain.to_proto(),
-        }
+        partial_task_to_proto(self, |_| true)
+    }
+}
+
+/// Converts the fields of a task whose protobuf names `is_selected` accepts. The others have their defaults.
+pub fn partial_task_to_proto(task: &Task, is_selected: impl Fn(&str) -> bool) -> wire::Task {
+    macro_rules! selected_fields {
+        ($($field:ident: $value:expr,)*) => {
+            wire::Task { $($field: if is_selected(stringify!($field)) { $value } else { Default::default() },)* }
+        };
+    }
+    let times = &task.times;
+    selected_fields! {
+        id: task.id.to_string(),
+        cluster: task.cluster.to_string(),
+        instance: id::optional_text(task.instance.as_ref()),
+        family: task.definition.family.to_string(),
+        revision: task.definition.revision,
+        overrides: Some(task.overrides.to_proto()),
+        group: task.group.clone(),
+        started_by: task.started_by.clone(),
+        service: service_to_proto(task.service.as_ref()).0,
+        deployment: task.service.as_ref().map_or(0, |(_, deployment)| deployment.0),
+        launch_type: task.launch_type.as_str().to_owned(),
+        tags: task.tags.to_proto(),
+        reserved: Some(task.reserved.to_proto()),
+        ports: task.ports.to_proto(),
+        desired_status: task.desired_status.as_str().to_owned(),
+        last_status: task.last_status.as_str().to_owned(),
+        health: task.health.as_str().to_owned(),
+        health_changed_at_ms: task.health_changed_at.0,
+        containers: task.containers.to_proto(),
+        generation: task.generation,
+        version: task.version,
+        stop_code: stop_code_to_proto(task.stop_code),
+        stopped_reason: task.stopped_reason.clone(),
+        created_at_ms: times.created_at.0,
+        pull_started_at_ms: time_to_proto(times.pull_started_at),
+        pull_stopped_at_ms: time_to_proto(times.pull_stopped_at),
+        started_at_ms: time_to_proto(times.started_at),
+        stopping_at_ms: time_to_proto(times.stopping_at),
+        execution_stopped_at_ms: time_to_proto(times.execution_stopped_at),
+        stopped_at_ms: time_to_proto(times.stopped_at),
+        protected_until_ms: time_to_proto(task.protected_until),
+        capacity_provider: id::optional_text(task.capacity_provider.as_ref()),
+        placement_constraints: task.placement.constraints.to_proto(),
+        placement_strategy: task.placement.strategy.to_proto(),
+        fence_after_s: task.fence_after_s,
+        devices: task.devices.to_proto(),
+        enable_execute_command: task.enable_execute_command,
+        network: task.network.to_proto(),
+        interface: task.interface.to_proto(),
+        routing: task.routing.as_ref().and_then(|routing| routing.to_proto()),
+        target_health: task.target_health.to_proto(),
+        drain: task.drain.to_proto(),
     }
 }
 

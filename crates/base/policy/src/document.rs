@@ -84,6 +84,8 @@ pub(crate) struct Statement {
     pub(crate) grantees: Vec<Grantee>,
     /// The other elements in the form that `iam-rs` reads, with variables not yet substituted.
     pub(crate) body: Value,
+    /// The text before the first wildcard of each `Action`, or `None` for a statement with `NotAction`.
+    action_prefixes: Option<Vec<String>>,
     /// Whether the statement had an empty `Sid` or `Condition`, which `body` omits.
     had_empty_element: bool,
 }
@@ -212,11 +214,22 @@ impl Statement {
                 _ => {}
             }
         }
-        let statement = Self { grantees, body: body.into(), had_empty_element };
+        let prefix = |action: &str| action.split(['*', '?']).next().unwrap_or_default().to_owned();
+        let action_prefixes =
+            body.get("Action").map(|actions| strings(actions).into_iter().map(prefix).collect());
+        let statement = Self { grantees, body: body.into(), action_prefixes, had_empty_element };
         if kind == PolicyKind::Trust {
             statement.check_shared_issuer()?;
         }
         Ok(statement)
+    }
+
+    /// Returns `false` only if the statement does not apply to `action`. This is much cheaper than evaluating it.
+    pub(crate) fn may_apply_to(&self, action: &str) -> bool {
+        let is_prefix = |prefix: &String| {
+            action.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+        };
+        self.action_prefixes.as_ref().is_none_or(|prefixes| prefixes.iter().any(is_prefix))
     }
 
     pub(crate) fn is_allow(&self) -> bool {

@@ -150,13 +150,14 @@ impl Permissions {
 /// A request in the form that `iam-rs` evaluates.
 struct Evaluation<'a> {
     principal: &'a Principal,
+    action: &'a str,
     principal_keys: Vec<(String, String)>,
     /// One request for each ARN of the resource, or `None` if an ARN is malformed.
     requests: Option<Vec<IAMRequest>>,
 }
 
 impl<'a> Evaluation<'a> {
-    fn new(principal: &'a Principal, request: Request<'_>) -> Self {
+    fn new(principal: &'a Principal, request: Request<'a>) -> Self {
         let principal_keys = principal.context_keys();
         let to_request = |arn: &str| {
             let request_keys = request.context.iter().map(|(name, value)| match value {
@@ -176,11 +177,14 @@ impl<'a> Evaluation<'a> {
         };
         let arns = std::iter::once(request.resource.unwrap_or(NO_RESOURCE)).chain(request.alias);
         let requests = arns.map(to_request).collect();
-        Self { principal, principal_keys, requests }
+        Self { principal, action: request.action, principal_keys, requests }
     }
 
     fn identity_policy(&self, document: &Document) -> Decision {
         match document.compiled() {
+            _ if !document.statements().iter().any(|statement| statement.may_apply_to(self.action)) => {
+                Decision::NotAllowed
+            }
             Some(compiled) => self.run(compiled),
             None => self.run_statements(document.statements().iter()),
         }
@@ -205,7 +209,8 @@ impl<'a> Evaluation<'a> {
     }
 
     fn run_statements<'s>(&self, statements: impl Iterator<Item = &'s Statement>) -> Decision {
-        let resolved = statements.filter_map(|statement| self.resolve(statement)).collect();
+        let candidates = statements.filter(|statement| statement.may_apply_to(self.action));
+        let resolved = candidates.filter_map(|statement| self.resolve(statement)).collect();
         evaluator(resolved).map_or(Decision::Denied, |compiled| self.run(&compiled))
     }
 
@@ -219,15 +224,15 @@ impl<'a> Evaluation<'a> {
         self.requests.iter().flatten().map(decide).max().unwrap_or(Decision::Denied)
     }
 
-    /// Substitutes the variables in a statement. An `Allow` with an unset variable is dropped; in a `Deny`, an
-    /// unset variable matches nothing. A value that would become a pattern counts as unset.
+    /// Substitutes the variables in a statement. An unset variable takes its default. Without one, an `Allow` is
+    /// dropped, and in a `Deny` the variable matches nothing. A value that would become a pattern counts as unset.
     fn resolve(&self, statement: &Statement) -> Option<Value> {
         let (mut body, is_allow) = (statement.body.clone(), statement.is_allow());
-        let value = |name: &str| {
+        let value = |name: &str, default: Option<&str>| {
             let found = self.principal_keys.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
             let value =
                 found.map(|(_, value)| value.clone()).filter(|value| !value.contains(['*', '?', '$']));
-            value.or_else(|| (!is_allow).then(|| UNMATCHABLE.to_owned()))
+            value.or_else(|| default.or((!is_allow).then_some(UNMATCHABLE)).map(str::to_owned))
         };
         let mut is_resolved = true;
         for name in ["Resource", "NotResource", "Condition"] {

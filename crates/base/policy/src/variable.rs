@@ -62,8 +62,9 @@ fn variable(inner: &str) -> Result<Part<'_>, VariableError> {
     }
 }
 
-/// Substitutes the variables in all strings of `value`. Returns `false` if any variable is unset.
-pub(crate) fn resolve(value: &mut Value, values: &impl Fn(&str) -> Option<String>) -> bool {
+/// Substitutes the variables in all strings of `value`. `values` receives each variable's name and default.
+/// Returns `false` if it has no value for a variable.
+pub(crate) fn resolve(value: &mut Value, values: &impl Fn(&str, Option<&str>) -> Option<String>) -> bool {
     match value {
         Value::String(text) => {
             let resolved = resolved(text, values);
@@ -80,7 +81,7 @@ pub(crate) fn resolve(value: &mut Value, values: &impl Fn(&str) -> Option<String
 /// Resolves every part, even after a failure, so that no variable is left for `iam-rs` to interpret.
 fn resolve_all<'v>(
     parts: impl IntoIterator<Item = &'v mut Value>,
-    values: &impl Fn(&str) -> Option<String>,
+    values: &impl Fn(&str, Option<&str>) -> Option<String>,
 ) -> bool {
     let mut is_resolved = true;
     for part in parts {
@@ -89,11 +90,11 @@ fn resolve_all<'v>(
     is_resolved
 }
 
-fn resolved(text: &str, values: &impl Fn(&str) -> Option<String>) -> Option<String> {
+fn resolved(text: &str, values: &impl Fn(&str, Option<&str>) -> Option<String>) -> Option<String> {
     let parts = parts(text).ok()?;
     let part = |part: &Part<'_>| match part {
         Part::Text(text) => Some((*text).to_owned()),
-        Part::Variable { name, default } => values(name).or_else(|| default.map(ToOwned::to_owned)),
+        Part::Variable { name, default } => values(name, *default),
     };
     parts.iter().map(part).collect()
 }

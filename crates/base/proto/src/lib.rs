@@ -9,6 +9,15 @@
 /// The encoded `FileDescriptorSet` of all files under `/proto`, for server reflection and tests.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
+/// [`DESCRIPTORS`] without comments and source positions, which take most of the memory of a decoded set.
+pub const COMPACT_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/compact-descriptors.bin"));
+
+/// Returns the `read_mask` of a list request that selects `paths`.
+#[must_use]
+pub fn read_mask(paths: &[&str]) -> prost_types::FieldMask {
+    prost_types::FieldMask { paths: paths.iter().map(|path| (*path).to_owned()).collect() }
+}
+
 macro_rules! package {
     ($(#[$doc:meta])* $name:ident, $path:literal) => {
         $(#[$doc])*

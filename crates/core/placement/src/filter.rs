@@ -45,7 +45,8 @@ const FILTERS: [Filter; 13] = [
 ];
 
 /// Returns whether one more task of the request may be placed on the instance.
-pub(crate) fn admits(request: &Request, candidate: &Candidate) -> bool {
+#[must_use]
+pub fn admits(request: &Request, candidate: &Candidate) -> bool {
     FILTERS.iter().all(|filter| (filter.check)(request, candidate))
 }
 

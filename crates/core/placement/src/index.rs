@@ -167,6 +167,11 @@ impl Partition {
         self.buckets.len()
     }
 
+    /// Returns whether the buckets are so small that scanning all `instances` is cheaper than visiting each.
+    pub(crate) fn is_fine_grained(&self, instances: usize) -> bool {
+        self.len() > 1 && self.len() * 8 > instances
+    }
+
     /// Returns the bucket of a position.
     pub(crate) fn bucket_of(&self, position: usize) -> usize {
         self.bucket_of[position]

@@ -16,8 +16,9 @@
 //! - The same request, view and seed give the same result.
 //! - An unplaced task comes with a reason for every instance of the view that is visible to it.
 //! - With an indexed view ([`View::indexed`]), placing a few tasks does not scan the fleet. It costs about
-//!   the square root of the number of instances, unless a constraint leaves only a few of them or the request
-//!   has outgoing tasks or penalties. The result equals that of a full scan.
+//!   the square root of the number of instances, unless a constraint leaves only a few of them. A larger batch,
+//!   or one with outgoing tasks or penalties, ranks a number of instances in proportion to those. The result
+//!   equals that of a full scan.
 //! - With any other view, a batch of `k` tasks over `n` instances costs one scan and `k` steps of
 //!   `log n + b`, where `b` is the number of distinct values of the spread attributes (usually the zones).
 //!
@@ -28,7 +29,7 @@
 //! - Input and output: [`request`], [`view`], and [`failure`] for the reasons why an instance does not fit.
 //! - Decisions: `place` and `scale_in`, with one file per filter in `filter/`, `ranking` for the order of
 //!   feasible instances and `seed` for ties.
-//! - Indexed search: `search`, backed by `index`, `membership` and `order`.
+//! - Indexed search: `search` and `shortlist`, backed by `index`, `membership` and `order`.
 //! - Devices: [`devices`] such as GPUs, and [`fragmentation`] to keep them usable.
 //!
 //! # Examples
@@ -88,13 +89,14 @@ pub mod request;
 mod scale_in;
 mod search;
 mod seed;
+mod shortlist;
 pub mod view;
 mod workload;
 
 pub use candidate::{Candidate, GroupCount};
 pub use devices::Devices;
 pub use failure::{FilterFailure, PlacementFailure};
-pub use filter::check;
+pub use filter::{admits, check};
 pub use place::{Placed, Placement, place};
 pub use request::{Request, RequiredGroups, service_strategies};
 pub use scale_in::{Stoppable, scale_in};

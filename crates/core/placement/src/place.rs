@@ -10,6 +10,7 @@ use crate::filter::{admits, check, is_open};
 use crate::ranking::{Entry, Keys, Prefer, Ranking};
 use crate::request::Request;
 use crate::seed::TieBreaker;
+use crate::shortlist::{self, Contender};
 use crate::view::View;
 use crate::{fragmentation, search};
 
@@ -41,7 +42,7 @@ pub struct Placed {
 #[must_use]
 pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
     let tie_breaker = TieBreaker::new(view.candidates().len(), seed);
-    // The view's indexes do not account for a request's outgoing tasks and penalties.
+    // The searches do not account for a request's outgoing tasks and penalties.
     let indexed_result = if request.outgoing.is_empty() && request.penalties.is_empty() {
         search::positions(request, view, tie_breaker)
             .or_else(|| fragmentation::positions(request, view, tie_breaker))
@@ -50,7 +51,7 @@ pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
     };
     let mut positions = match indexed_result {
         Some(positions) => positions,
-        None => place_by_scan(request, view, tie_breaker),
+        None => place_by_ranking(request, view, tie_breaker),
     };
     let remaining = request.count.saturating_sub(u32::try_from(positions.len()).unwrap_or(u32::MAX));
     positions.extend(place_after_stops(request, remaining, view, tie_breaker));
@@ -80,39 +81,43 @@ fn place_after_stops(request: &Request, count: u32, view: &mut View, tie_breaker
     if count == 0 || !releasing.any(|candidate| admits(request, candidate)) {
         return Vec::new();
     }
-    let positions = place_by_scan(&Request { count, ..request.clone() }, &mut view.eventual(), tie_breaker);
+    let positions =
+        place_by_ranking(&Request { count, ..request.clone() }, &mut view.eventual(), tie_breaker);
     for position in &positions {
         view.charge(*position, request);
     }
     positions
 }
 
-/// Places the tasks with one scan of all instances, charging each, and returns their positions in the view.
-fn place_by_scan(request: &Request, view: &mut View, tie_breaker: TieBreaker) -> Vec<usize> {
-    let mut ranking = Ranking::new(&request.strategies, Prefer::Least, view.candidates());
-    for (position, candidate) in view.candidates().iter().enumerate() {
-        ranking.count(position, staying(request, candidate));
+/// Places the tasks by ranking a shortlist or else all instances, charging each, and returns their positions in
+/// the view.
+fn place_by_ranking(request: &Request, view: &mut View, tie_breaker: TieBreaker) -> Vec<usize> {
+    let contenders = shortlist::contenders(request, view, tie_breaker).unwrap_or_else(|| {
+        (0..view.candidates().len()).map(|position| Contender { position, unranked_tasks: 0 }).collect()
+    });
+    view.ranked_count = view.ranked_count.saturating_add(contenders.len());
+    let candidates = contenders.iter().map(|contender| &view.candidates()[contender.position]);
+    let mut ranking = Ranking::new(&request.strategies, Prefer::Least, candidates);
+    let offer = |ranking: &mut Ranking<'_>, view: &View, number: usize, charged: u32| {
+        let position = contenders[number].position;
+        let candidate = &view.candidates()[position];
         if admits(request, candidate) {
-            ranking.push(entry(request, ranking.strategies(), candidate, (position, 0), tie_breaker));
+            let entry = entry(request, ranking.strategies(), candidate, (position, charged), tie_breaker);
+            ranking.push(Entry { position: number, ..entry });
         }
+    };
+    for (number, Contender { position, unranked_tasks }) in contenders.iter().enumerate() {
+        ranking.count(number, staying(request, &view.candidates()[*position]) + unranked_tasks);
+        offer(&mut ranking, view, number, 0);
     }
     let mut positions = Vec::new();
     while positions.len() < request.count as usize {
         let Some(best) = ranking.pop() else { break };
-        positions.push(best.position);
-        view.charge(best.position, request);
+        let position = contenders[best.position].position;
+        positions.push(position);
+        view.charge(position, request);
         ranking.count(best.position, 1);
-        let candidate = &view.candidates()[best.position];
-        if admits(request, candidate) {
-            let charged = best.tie.0 + 1;
-            ranking.push(entry(
-                request,
-                ranking.strategies(),
-                candidate,
-                (best.position, charged),
-                tie_breaker,
-            ));
-        }
+        offer(&mut ranking, view, best.position, best.tie.0 + 1);
     }
     positions
 }

@@ -30,7 +30,7 @@ pub(crate) struct Entry {
     pub(crate) keys: Keys,
     /// Breaks ties between equal keys.
     pub(crate) tie: (u32, u64),
-    /// Position in the view.
+    /// Position among the ranked instances.
     pub(crate) position: usize,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Ranking<'a> {
     prefer: Prefer,
     /// Task counts per strategy and attribute value.
     counts: Vec<Vec<u64>>,
-    /// The attribute values of each instance in the view.
+    /// The attribute values of each ranked instance.
     values: Vec<Values>,
     buckets: Vec<Bucket>,
     bucket_of: BTreeMap<Values, usize>,
@@ -74,15 +74,19 @@ pub(crate) struct Ranking<'a> {
 
 impl<'a> Ranking<'a> {
     /// Creates an empty ranking, numbering the attribute values with all counts at 0.
-    pub(crate) fn new(strategies: &'a [PlacementStrategy], prefer: Prefer, candidates: &[Candidate]) -> Self {
+    pub(crate) fn new<'c>(
+        strategies: &'a [PlacementStrategy],
+        prefer: Prefer,
+        candidates: impl Iterator<Item = &'c Candidate> + Clone,
+    ) -> Self {
         let strategies = strategies.get(..PLACEMENT_STRATEGIES_MAX).unwrap_or(strategies);
-        let mut values: Vec<Values> = candidates.iter().map(|_| Values::default()).collect();
+        let mut values: Vec<Values> = candidates.clone().map(|_| Values::default()).collect();
         let mut counts: Vec<Vec<u64>> = strategies.iter().map(|_| Vec::from([0])).collect();
         for (level, strategy) in strategies.iter().enumerate() {
             let PlacementStrategy::Spread(SpreadField::Attribute(name)) = strategy else { continue };
             // An absent attribute counts as a separate value.
             let mut numbers: BTreeMap<Option<&str>, usize> = BTreeMap::new();
-            for (candidate, values) in candidates.iter().zip(&mut values) {
+            for (candidate, values) in candidates.clone().zip(&mut values) {
                 let next = numbers.len();
                 values[level] = *numbers.entry(candidate.instance.attribute(name)).or_insert(next);
             }

@@ -36,7 +36,7 @@ pub fn scale_in(
     count: u32,
     seed: u64,
 ) -> Vec<TaskId> {
-    let mut ranking = Ranking::new(strategies, Prefer::Most, view.candidates());
+    let mut ranking = Ranking::new(strategies, Prefer::Most, view.candidates().iter());
     let tie_breaker = TieBreaker::new(view.candidates().len(), seed);
     let mut hosts: BTreeMap<usize, Host> = BTreeMap::new();
     for task in tasks {

@@ -26,7 +26,7 @@ const PROBES_MAX: usize = 128;
 /// Maximum number of tied instances that are compared directly instead of probing in seeded order.
 const TIES_MAX: usize = 64;
 
-/// Maximum batch size for the indexed search; larger batches are cheaper with one full scan.
+/// Maximum batch size for the indexed search; larger batches are cheaper with a shortlist.
 const TASKS_MAX: u32 = 64;
 
 /// Places the tasks using the indexes, charging each, and returns their positions in the view. Returns `None`
@@ -37,8 +37,7 @@ pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBrea
     }
     let chain = Chain::of(&request.strategies, tie_breaker)?;
     let (partition, candidates, _) = view.partition(chain.attribute, &request.member_of)?;
-    let has_many_buckets = partition.len() > 1 && partition.len() * 8 > candidates.len();
-    if request.count > TASKS_MAX || has_many_buckets {
+    if request.count > TASKS_MAX || partition.is_fine_grained(candidates.len()) {
         return None;
     }
     let mut positions = Vec::new();
@@ -57,17 +56,17 @@ pub(crate) fn positions(request: &Request, view: &mut View, tie_breaker: TieBrea
 }
 
 /// A chain of strategies, split into the parts that the search handles.
-struct Chain<'a> {
+pub(crate) struct Chain<'a> {
     /// The attribute of a leading `spread` strategy.
-    attribute: Option<&'a str>,
+    pub(crate) attribute: Option<&'a str>,
     /// The first strategy with a per-instance key.
-    first: Option<&'a PlacementStrategy>,
+    pub(crate) first: Option<&'a PlacementStrategy>,
     /// The permutation that breaks the remaining ties, if no further strategy does.
-    order: Option<Permutation>,
+    pub(crate) order: Option<Permutation>,
 }
 
 impl<'a> Chain<'a> {
-    fn of(strategies: &'a [PlacementStrategy], tie_breaker: TieBreaker) -> Option<Self> {
+    pub(crate) fn of(strategies: &'a [PlacementStrategy], tie_breaker: TieBreaker) -> Option<Self> {
         use PlacementStrategy::{Binpack, Random, Spread};
         let (attribute, rest) = match strategies {
             [Spread(SpreadField::Attribute(name)), rest @ ..] => (Some(name.as_str()), rest),

@@ -21,6 +21,8 @@ pub struct View {
     candidates: Vec<Candidate>,
     positions: BTreeMap<InstanceId, usize>,
     index: Option<Index>,
+    /// See [`View::ranked_count`].
+    pub(crate) ranked_count: usize,
 }
 
 impl View {
@@ -29,7 +31,7 @@ impl View {
         let by_id: BTreeMap<InstanceId, Candidate> =
             candidates.into_iter().map(|candidate| (candidate.instance.id, candidate)).collect();
         let positions = by_id.keys().enumerate().map(|(slot, id)| (*id, slot)).collect();
-        Self { candidates: by_id.into_values().collect(), positions, index: None }
+        Self { candidates: by_id.into_values().collect(), positions, ..Self::default() }
     }
 
     /// Adds an index, for a view that serves many decisions.
@@ -41,13 +43,20 @@ impl View {
     /// Returns a copy without an index in which each position holds its [`Candidate::eventual`].
     pub(crate) fn eventual(&self) -> Self {
         let candidates = self.candidates.iter().map(|candidate| candidate.eventual().clone()).collect();
-        Self { candidates, positions: self.positions.clone(), index: None }
+        Self { candidates, positions: self.positions.clone(), ..Self::default() }
     }
 
     /// Returns all candidates, in unspecified order.
     #[must_use]
     pub fn candidates(&self) -> &[Candidate] {
         &self.candidates
+    }
+
+    /// Returns how many instances the decisions on this view have ranked in total, as a measure of their cost. The
+    /// indexed search for a few tasks ranks none.
+    #[must_use]
+    pub const fn ranked_count(&self) -> usize {
+        self.ranked_count
     }
 
     /// Returns all candidates, sorted by ID.

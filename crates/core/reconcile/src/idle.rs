@@ -1,6 +1,6 @@
 //! Fast path for idle services, which are the vast majority. A new leader plans every service, and a new
-//! instance triggers planning for its whole cluster. This module identifies the services that need no action
-//! without classifying its tasks.
+//! zone triggers planning for its whole cluster. This module identifies the services that need no action
+//! without classifying their tasks.
 
 use crate::message;
 use crate::service_tasks::count;
@@ -14,10 +14,16 @@ use barque_model::{
 use barque_state::health::has_health_check;
 use barque_state::{State, TaskSummary, zone_key};
 
-/// Returns true if the service's plan would be empty and have no wake-up time. False is inconclusive: the
-/// service is then planned in full.
-pub(crate) fn is_idle(state: &State, service: &Service, now: Timestamp) -> bool {
-    let Some(primary) = service.primary() else { return false };
+/// A service whose plan would be empty and have no wake-up time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Idle {
+    /// Whether rebalancing could move a task to a new instance in one of the current zones.
+    pub(crate) may_spread: bool,
+}
+
+/// Checks whether the service is idle. `None` is inconclusive: the service is then planned in full.
+pub(crate) fn check(state: &State, service: &Service, now: Timestamp) -> Option<Idle> {
+    let primary = service.primary()?;
     let is_settled = service.status == ServiceStatus::Active
         && service.controller == DeploymentController::Ecs
         && service.scheduling_strategy == SchedulingStrategy::Replica
@@ -26,9 +32,7 @@ pub(crate) fn is_idle(state: &State, service: &Service, now: Timestamp) -> bool 
         && service.active_deployment().is_none()
         && TrafficShift::pending(service).is_none()
         && message::is_steady(service);
-    let Some(definition) = state.task_definition(&primary.definition).filter(|_| is_settled) else {
-        return false;
-    };
+    let definition = state.task_definition(&primary.definition).filter(|_| is_settled)?;
     let (has_health_check, after_ms) = (has_health_check(definition), service.healthy_after_ms());
     let is_healthy = |task: &TaskSummary| match task.health {
         _ if task.target_health.is_some_and(|health| health != HealthStatus::Healthy) => false,
@@ -46,28 +50,32 @@ pub(crate) fn is_idle(state: &State, service: &Service, now: Timestamp) -> bool 
             continue;
         }
         let instance = task.instance.and_then(|id| Some((id, state.instance_summary(id)?)));
-        let Some((id, instance)) = instance.filter(|(_, instance)| instance.accepts_tasks) else {
-            return false;
-        };
+        let (id, instance) = instance.filter(|(_, instance)| instance.accepts_tasks)?;
         let is_in_desired_state = task.last_status == TaskStatus::Running
             && task.desired_status == DesiredStatus::Running
             && task.deployment == primary.id
             && task.protected_until.is_none()
             && is_healthy(task);
         if !is_in_desired_state {
-            return false;
+            return None;
         }
         hosts.push((instance.zone, id));
     }
-    count(hosts.iter()) == service.desired_count
-        && (!service.is_rebalanced() || is_balanced(state, service, hosts))
+    if count(hosts.iter()) != service.desired_count {
+        return None;
+    }
+    if !service.is_rebalanced() {
+        return Some(Idle { may_spread: false });
+    }
+    hosts.sort_unstable();
+    let may_spread = hosts.windows(2).any(|pair| pair[0] == pair[1]);
+    is_balanced(state, service, &hosts).then_some(Idle { may_spread })
 }
 
 /// Applies the balance test of [`crate::rebalance`] for a service that spreads across zones and then
 /// instances. A service with another strategy may fail this test when it has two tasks on one instance, and
-/// is then planned in full.
-fn is_balanced(state: &State, service: &Service, mut hosts: Vec<(u64, InstanceId)>) -> bool {
-    hosts.sort_unstable();
+/// is then planned in full. `hosts` must be sorted.
+fn is_balanced(state: &State, service: &Service, hosts: &[(u64, InstanceId)]) -> bool {
     let (mut min, mut max) = (u32::MAX, 0);
     for (name, open_instances) in state.available_zones_of(service) {
         let zone = zone_key(name);

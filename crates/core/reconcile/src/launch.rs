@@ -13,7 +13,7 @@ use crate::service::PlanContext;
 use crate::service_tasks::{Member, MemberStatus, ServiceTasks, count, deployment_of};
 use crate::start::{self, Start};
 use crate::throttle::Throttle;
-use crate::view::{self, Placer, PlanPlacer, UncachedPlacer};
+use crate::view::{self, FirstFitPlacer, Placer, PlanPlacer};
 use crate::{message, stop};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -282,7 +282,7 @@ impl<'a> Launch<'_, 'a> {
         if self.reclaimable_instances(request, throttle).next().is_some() {
             return None;
         }
-        let start = Start::place(&UncachedPlacer, (state, service, primary), request.clone(), 0);
+        let start = Start::place(&FirstFitPlacer, (state, service, primary), request.clone(), 0);
         (start.count() == 0).then_some(start)
     }
 

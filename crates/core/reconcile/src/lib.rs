@@ -6,7 +6,7 @@
 //!
 //! [`plan()`] compares a service with its desired state and returns commands and a wake-up time. It is
 //! level-triggered: nothing is carried between plans, so a new leader continues where the old one stopped.
-//! [`affected`] returns the services that an event affects, [`plan_cleanup`] purges old stopped tasks,
+//! [`Watchlist`] returns the services that events affect, [`plan_cleanup`] purges old stopped tasks,
 //! [`plan_drains`] ends drains at their deadlines, and [`capacity`] places waiting tasks and sizes fleets.
 //!
 //! **Invariants**
@@ -39,7 +39,7 @@
 //!   and `lost` replaces tasks of disconnected agents.
 //! - Other concerns: `rebalance`, `drain`, `release`, `close`, `cleanup`, and `message` for service events.
 //! - Support: [`view`] builds placement views, `view_cache` caches them, `workload` describes GPU demand, and
-//!   `wake` maps events to services.
+//!   `wake` and `watchlist` map events to services.
 //!
 //! # Examples
 //! Plan a new service and apply the commands. The next plan is empty.
@@ -95,6 +95,7 @@ mod traffic;
 pub mod view;
 mod view_cache;
 mod wake;
+mod watchlist;
 mod workload;
 
 pub use cleanup::{Retention, plan_cleanup};
@@ -109,5 +110,5 @@ pub use task_counts::{Reservation, TaskCounts, reservation, task_counts};
 pub use task_set::stability;
 pub use traffic::{RuleWeights, TrafficShift};
 pub use view_cache::{TENTATIVE_CHARGE_MS, ViewCache};
-pub use wake::affected;
+pub use watchlist::Watchlist;
 pub use workload::with_gpu_workload;

@@ -12,11 +12,11 @@
 use crate::message;
 use crate::plan::{Note, Plan};
 use crate::service_tasks::{ServiceTasks, count, deployment_of};
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
-use barque_model::id::{ClusterName, InstanceId, TaskId};
-use barque_model::{OnDisconnect, Service, Task, Timestamp};
+use barque_model::id::{ClusterName, TaskId};
+use barque_model::{ContainerInstance, OnDisconnect, Service, Task, Timestamp};
 use barque_state::State;
 
 /// Disconnects within this window count as one event; a switch failure or rack power loss takes less time.
@@ -42,30 +42,38 @@ const STOP_TIMEOUT_S: u32 = 30;
 /// Instances that disconnected together and make up more than a third of their cluster.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct MassLoss {
-    pub(crate) disconnected: BTreeSet<InstanceId>,
-    pub(crate) instances: u32,
+    /// Number of such instances, by the time at which they disconnected.
+    disconnects: BTreeMap<Timestamp, u32>,
+    /// Number of instances in the cluster.
+    instances: u32,
 }
 
-/// Detects a mass loss. Scans all instances of the cluster.
+impl MassLoss {
+    /// Returns whether an instance of the cluster is part of the loss.
+    pub(crate) fn includes(&self, instance: &ContainerInstance) -> bool {
+        !instance.connected && self.disconnects.contains_key(&instance.connectivity_changed_at)
+    }
+}
+
+/// Detects a mass loss. Instances that are lost together share one time, so the cost does not depend on their
+/// number.
 pub(crate) fn mass_loss(state: &State, cluster: &ClusterName) -> Option<MassLoss> {
-    let instances = count(state.instances_of(cluster));
-    let mut disconnects: Vec<(Timestamp, InstanceId)> = state
-        .instances_of(cluster)
-        .filter(|instance| !instance.connected)
-        .map(|instance| (instance.connectivity_changed_at, instance.id))
-        .collect();
-    disconnects.sort_unstable();
-    let mut disconnected = BTreeSet::new();
-    let mut first = 0;
-    for (last, (disconnected_at, _)) in disconnects.iter().enumerate() {
-        while disconnected_at.since_ms(disconnects[first].0) > LOSS_WINDOW_MS {
+    let instances = u32::try_from(state.instance_count(cluster)).unwrap_or(u32::MAX);
+    let all: Vec<(Timestamp, u32)> = state.disconnects(cluster).collect();
+    let mut disconnects = BTreeMap::new();
+    let (mut first, mut first_new, mut lost) = (0, 0, 0);
+    for (last, (disconnected_at, number)) in all.iter().enumerate() {
+        lost += number;
+        while disconnected_at.since_ms(all[first].0) > LOSS_WINDOW_MS {
+            lost -= all[first].1;
             first += 1;
         }
-        if is_mass_loss(count(disconnects[first..=last].iter()), instances) {
-            disconnected.extend(disconnects[first..=last].iter().map(|(_, id)| *id));
+        if is_mass_loss(lost, instances) {
+            disconnects.extend(all[first.max(first_new)..=last].iter().copied());
+            first_new = last + 1;
         }
     }
-    (!disconnected.is_empty()).then_some(MassLoss { disconnected, instances })
+    (!disconnects.is_empty()).then_some(MassLoss { disconnects, instances })
 }
 
 /// Returns the earliest time at which a lost task may be replaced: immediately, after the service's
@@ -84,10 +92,6 @@ fn replaceable_at(state: &State, task: &Task, policy: OnDisconnect) -> Timestamp
         (None, OnDisconnect::Keep | OnDisconnect::Fence { .. }) => 0,
     };
     instance.connectivity_changed_at.plus_ms(u64::from(after_s) * 1000)
-}
-
-fn is_on(task: &Task, instances: &BTreeSet<InstanceId>) -> bool {
-    task.instance.is_some_and(|instance| instances.contains(&instance))
 }
 
 const fn is_mass_loss(lost: u32, instances: u32) -> bool {
@@ -120,7 +124,9 @@ impl Losses {
             return Self::default();
         }
         let mass = mass_loss(state, &service.key.cluster);
-        let in_mass_loss = |task: &Task| mass.as_ref().is_some_and(|mass| is_on(task, &mass.disconnected));
+        let in_mass_loss = |task: &Task| {
+            mass.as_ref().is_some_and(|mass| state.instance_of(task).is_some_and(|it| mass.includes(it)))
+        };
         let policy = OnDisconnect::from_tags(&service.tags);
         let mut frozen: Vec<&Task> = Vec::new();
         let mut until: Option<Timestamp> = None;
@@ -143,7 +149,7 @@ impl Losses {
         let is_short = held > 0 || held_previous > 0 && service_tasks.fallback.is_some();
         if let Some(mass) = mass.as_ref().filter(|_| is_mass && is_short) {
             plan.wake_by(now.plus_ms(RECHECK_INTERVAL_MS));
-            let disconnected = count(mass.disconnected.iter());
+            let disconnected = mass.disconnects.values().sum();
             plan.note(Note::LossHeld {
                 lost: disconnected,
                 instances: mass.instances,

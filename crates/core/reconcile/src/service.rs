@@ -30,7 +30,9 @@ pub fn plan(state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Plan 
 #[must_use]
 pub fn plan_with(placer: &dyn Placer, state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Plan {
     match state.service(key) {
-        Some(service) if !idle::is_idle(state, service, now) => plan_full(placer, state, service, now, seed),
+        Some(service) if idle::check(state, service, now).is_none() => {
+            plan_full(placer, state, service, now, seed)
+        }
         _ => Plan::default(),
     }
 }

@@ -4,9 +4,12 @@ use crate::daemon::reserve::DaemonReserve;
 use crate::workload::{self, with_gpu_workload};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{ContainerInstance, Port, Resources, Task};
-use barque_placement::{Candidate, Devices, GroupCount, Placement, Request, RequiredGroups, View, place};
+use barque_placement::{
+    Candidate, Devices, GroupCount, Placed, Placement, Request, RequiredGroups, View, admits, place,
+};
 use barque_state::{State, Usage};
 use core::cell::RefCell;
 
@@ -29,6 +32,27 @@ impl Placer for UncachedPlacer {
         let packing = with_gpu_workload(request, || workload::for_cluster(state, cluster));
         let request = packing.as_ref().unwrap_or(request);
         place(request, &mut for_cluster(state, cluster, request), seed)
+    }
+}
+
+/// A placer that only finds out whether any task of a request fits. It places one task on the first instance that
+/// admits it, and builds a view of the cluster only if there is none.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FirstFitPlacer;
+
+impl Placer for FirstFitPlacer {
+    fn place(&self, state: &State, cluster: &ClusterName, request: &Request, seed: u64) -> Placement {
+        let daemons = DaemonReserve::of(state, cluster);
+        let mut candidates = state
+            .instances_of(cluster)
+            .map(|instance| candidate_with_daemon_reserve(state, instance, &daemons));
+        match candidates.find(|candidate| admits(request, candidate)).filter(|_| request.count > 0) {
+            Some(first) => Placement {
+                placed: Vec::from([Placed { slot: 0, instance: first.instance.id }]),
+                unplaced: None,
+            },
+            None => UncachedPlacer.place(state, cluster, request, seed),
+        }
     }
 }
 
@@ -197,5 +221,28 @@ fn add_groups(candidate: &mut Candidate, state: &State, is_required: impl Fn(&st
         let staying =
             if candidate.instance.connected { count.present.saturating_sub(count.terminating) } else { 0 };
         candidate.groups.insert(group.clone(), GroupCount { present: count.present, staying });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barque_state::builder::Builder;
+
+    #[test]
+    fn first_fit_stops_at_the_first_instance_and_explains_a_failure_in_full() {
+        let mut world = Builder::new("default");
+        let instances =
+            [(1, 256), (2, 1024), (3, 1024)].map(|(id, memory)| world.instance(id, "a", 1024, memory));
+        let cluster = world.key("web").cluster;
+        let [fitting, too_large] = [512, 2048].map(|memory_mib| {
+            let definition = world.definition("web", 1, memory_mib, &[]);
+            let spec = &world.state().task_definition(&definition).expect("definition should exist").spec;
+            Request::new(spec, "web", 4).expect("request should be valid")
+        });
+        let place =
+            |placer: &dyn Placer, request: &Request| placer.place(world.state(), &cluster, request, 0);
+        assert_eq!(place(&FirstFitPlacer, &fitting).placed, [Placed { slot: 0, instance: instances[1] }]);
+        assert_eq!(place(&FirstFitPlacer, &too_large), place(&UncachedPlacer, &too_large));
     }
 }

@@ -95,6 +95,12 @@ impl ViewCache {
         }
     }
 
+    /// Returns the sum of [`View::ranked_count`] over the cached views.
+    #[must_use]
+    pub fn ranked_count(&self) -> usize {
+        self.clusters.values().map(|cached| cached.view.ranked_count()).sum()
+    }
+
     /// Clears the cache, for a state that has changed without events.
     pub fn clear(&mut self) {
         *self = Self::default();

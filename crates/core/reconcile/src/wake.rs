@@ -10,12 +10,8 @@ use barque_model::security_group::groups_of;
 use barque_model::{SecurityGroupId, Service, ServiceStatus, TaggedResource, Task};
 use barque_state::{Event, State};
 
-/// Returns the services to replan after an event, without duplicates. `state` is the state after the event.
-///
-/// Capacity freed by standalone tasks or by other services is not covered here. A service that is waiting for
-/// capacity schedules its own retry ([`Plan::wake_at`](crate::Plan::wake_at)).
-#[must_use]
-pub fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
+/// Returns the services that an event affects directly, without duplicates. `state` is the state after the event.
+pub(crate) fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
     match event {
         Event::InstanceRegistered(id) | Event::InstanceUpdated(id) | Event::InstanceDeregistered(id) => {
             affected_by_instance(*id, state)
@@ -61,16 +57,8 @@ pub fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
     }
 }
 
-/// Returns the services with tasks on the instance. If it accepts tasks, returns all services in its cluster,
-/// because any may be waiting for capacity.
+/// Returns the services with tasks on the instance.
 fn affected_by_instance(id: InstanceId, state: &State) -> Vec<ServiceKey> {
-    if let Some(instance) = state.instance(id).filter(|instance| instance.accepts_tasks()) {
-        let services = state.services_of(&instance.cluster);
-        return services
-            .filter(|service| service.status != ServiceStatus::Inactive)
-            .map(|service| service.key.clone())
-            .collect();
-    }
     let services = state.tasks_on(id).filter_map(|task| service_of(task));
     services.collect::<BTreeSet<_>>().into_iter().collect()
 }

@@ -255,6 +255,28 @@ impl State {
         self.instances.of_cluster(cluster)
     }
 
+    /// Returns the number of registered instances in a cluster.
+    #[must_use]
+    pub fn instance_count(&self, cluster: &ClusterName) -> usize {
+        self.instances.count_of_cluster(cluster)
+    }
+
+    /// Returns the registered instances with this host name, sorted by ID.
+    pub fn instances_named(&self, name: &str) -> impl Iterator<Item = &Arc<ContainerInstance>> + use<'_> {
+        self.instances.named(name)
+    }
+
+    /// Returns each time at which a cluster's disconnected instances lost their agents, with their number, oldest
+    /// first.
+    pub fn disconnects(&self, cluster: &ClusterName) -> impl Iterator<Item = (Timestamp, u32)> {
+        self.instances.disconnects(cluster)
+    }
+
+    /// Returns a cluster's zones, each with its number of non-Fargate instances that accept tasks, if it has any.
+    pub fn available_zones(&self, cluster: &ClusterName) -> impl Iterator<Item = (&str, u32)> {
+        self.instances.available_zones(cluster)
+    }
+
     /// Returns the availability zones that a service's tasks may use, each with its number of instances that
     /// accept tasks. The count is 0 for `FARGATE`, whose instances are launched on demand.
     pub fn available_zones_of<'a>(&'a self, service: &Service) -> impl Iterator<Item = (&'a str, u32)> {

@@ -104,9 +104,11 @@ async fn run_client(client: &impl Caller, window: Window, first: Instant) -> any
     Ok(latencies_ms)
 }
 
+/// Returns the middle value, or the mean of the two middle values.
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+    let middle = values.get(values.len().saturating_sub(1) / 2).zip(values.get(values.len() / 2));
+    middle.map_or(f64::NAN, |(lower, upper)| lower.midpoint(*upper))
 }
 
 pub(crate) fn largest(values: Vec<f64>) -> f64 {

@@ -6,25 +6,31 @@
 
 mod api;
 mod control;
+mod daemon;
 mod decisions;
 mod encryption;
 mod engine;
 mod entries;
 mod fleet;
 mod footprint;
+mod growth;
 mod instances;
+mod kubernetes;
 mod load;
 mod measure;
+mod nomad;
 mod options;
 mod peers;
 mod plans;
 mod plot;
 mod population;
 mod processes;
+mod pull;
 mod restart;
 mod run_info;
 mod start;
 mod subprocess;
+mod summary;
 mod swarm;
 mod tasks;
 mod trace;
@@ -35,12 +41,12 @@ use clap::{Parser, ValueEnum};
 use measure::Measure;
 use run_info::RunInfo;
 use std::path::PathBuf;
-use std::process::ExitCode;
+use summary::Recorded;
 
 /// Benchmarks for placement, state, reconciliation and complete installations.
 #[derive(Parser)]
 struct Arguments {
-    /// Suites to run; defaults to all.
+    /// Suites to run; defaults to all, or to none with --include.
     suites: Vec<Suite>,
     #[command(flatten)]
     options: BenchOptions,
@@ -50,6 +56,12 @@ struct Arguments {
     /// Output file for the SVG plot [default: bench.svg next to this binary]
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
+    /// Also plot Barque's ratios to other systems as SVG.
+    #[arg(long, value_name = "FILE")]
+    summary: Option<PathBuf>,
+    /// Add the comparisons in the --json files of earlier runs to the summary.
+    #[arg(long, value_name = "FILE,..", value_delimiter = ',')]
+    include: Vec<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -70,16 +82,24 @@ enum Suite {
     Encryption,
     /// Container start time of both runtimes, compared with `docker run` and runc.
     Start,
+    /// Cold pulls of an image by one agent and by three, compared with Docker.
+    Pull,
     /// Idle memory and CPU of the masters and of an agent with twenty tasks.
     Footprint,
     /// Thousands of simulated instances on three masters, with tasks.
     Fleet,
+    /// Counted operations and instructions of the control plane, as the fleet grows.
+    Growth,
     /// Services, compared with Docker Swarm on the same daemon.
     Tasks,
     /// Time to start 100 tasks on the `oci` runtime, compared with `--baseline`.
     ScaleUp,
     /// AWS and gRPC API calls, with 100 000 tasks in the state.
     Api,
+    /// API throughput, task start, failover and idle memory, compared with Nomad.
+    Nomad,
+    /// Placement of 10 000 tasks on 5 000 instances, compared with kube-scheduler.
+    Kubernetes,
 }
 
 impl Suite {
@@ -97,37 +117,50 @@ impl Suite {
             Self::Failover => peers::failover(options),
             Self::Encryption => encryption::measure(options),
             Self::Start => start::measure(options),
+            Self::Pull => pull::measure(options),
             Self::Footprint => footprint::measure(options),
             Self::Fleet => instances::measure(options),
+            Self::Growth => growth::measure(options),
             Self::Tasks => tasks::measure(options),
             Self::ScaleUp => tasks::scale_up::measure(options),
             Self::Api => api::measure(options),
+            Self::Nomad => nomad::measure(options),
+            Self::Kubernetes => kubernetes::measure(options),
         }
     }
 }
 
-fn main() -> ExitCode {
-    let Arguments { suites, options, json, plot } = Arguments::parse();
-    let suites = if suites.is_empty() { Suite::value_variants() } else { &suites };
+fn main() -> anyhow::Result<()> {
+    let Arguments { suites, options, json, plot, summary, include } = Arguments::parse();
+    let mut comparisons = Vec::new();
+    for path in &include {
+        let recorded = Recorded::read(path)?;
+        println!("{}: {}\n", path.display(), recorded.run_info);
+        comparisons.extend(recorded.comparisons);
+    }
+    let suites = if suites.is_empty() && include.is_empty() { Suite::value_variants() } else { &suites };
     let measure = |suite: &Suite| {
         suite
             .measure(&options)
             .inspect_err(|reason| eprintln!("{suite:?}: left out: {reason:#}"))
             .unwrap_or_default()
     };
-    let (sitting, measures) = RunInfo::record(|| suites.iter().flat_map(measure).collect::<Vec<_>>());
-    print!("{sitting}\n\n{}", measure::table(&measures));
-    let plot = plot.or_else(|| Some(std::env::current_exe().ok()?.with_file_name("bench.svg")));
-    let mut exit = ExitCode::SUCCESS;
-    for (path, text) in [(json, measure::json(&sitting, &measures)), (plot, plot::svg(&measures))] {
-        let Some(path) = path else { continue };
-        match std::fs::write(&path, text) {
-            Ok(()) => eprintln!("wrote {}", path.display()),
-            Err(error) => {
-                eprintln!("{}: {error}", path.display());
-                exit = ExitCode::FAILURE;
-            }
-        }
+    let mut files = Vec::new();
+    if !suites.is_empty() {
+        let (run_info, measures) = RunInfo::record(|| suites.iter().flat_map(measure).collect::<Vec<_>>());
+        print!("{run_info}\n\n{}", measure::table(&measures));
+        comparisons.extend(summary::comparisons(&measures));
+        let plot = plot.or_else(|| Some(std::env::current_exe().ok()?.with_file_name("bench.svg")));
+        files.extend([(json, measure::json(&run_info, &measures)), (plot, plot::svg(&measures))]);
     }
-    exit
+    if !comparisons.is_empty() {
+        print!("\n{}", summary::table(&comparisons));
+    }
+    files.push((summary, plot::ratios::svg(&comparisons)));
+    for (path, text) in files {
+        let Some(path) = path else { continue };
+        std::fs::write(&path, text).with_context(|| format!("failed to write {}", path.display()))?;
+        eprintln!("wrote {}", path.display());
+    }
+    Ok(())
 }

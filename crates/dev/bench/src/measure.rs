@@ -2,6 +2,7 @@
 
 use crate::load::{largest, median};
 use crate::run_info::RunInfo;
+use crate::summary::comparisons;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -19,6 +20,8 @@ pub(crate) struct Measure {
     pub(crate) target: Option<f64>,
     /// The scaled parameter, if the measurement is part of a series.
     pub(crate) size: Option<Size>,
+    /// The system that the summary compares this measurement with.
+    pub(crate) peer: Option<&'static str>,
 }
 
 /// A parameter value, such as 5 000 instances or 64 clients.
@@ -30,7 +33,7 @@ pub(crate) struct Size {
 
 impl Measure {
     pub(crate) fn new(name: impl Into<String>, value: f64, unit: &'static str) -> Self {
-        Self { name: name.into(), value, unit, target: None, size: None }
+        Self { name: name.into(), value, unit, target: None, size: None, peer: None }
     }
 
     pub(crate) fn with_target(self, target: f64) -> Self {
@@ -41,18 +44,34 @@ impl Measure {
         Self { size: Some(Size { count: count.into(), dimension }), ..self }
     }
 
-    /// Formats the value with about three significant digits.
-    pub(crate) fn rounded(&self) -> String {
-        let digits = usize::from(self.value < 10.0) + usize::from(self.value < 100.0);
-        format!("{:.digits$}", self.value)
+    /// Adds a measurement named `SUBJECT: Barque` to the summary, beside the one named `SUBJECT: {peer}`.
+    pub(crate) fn compared_with(self, peer: &'static str) -> Self {
+        Self { peer: Some(peer), ..self }
     }
 
-    fn label(&self) -> String {
+    /// Appends the name of the measured system, giving `SUBJECT: SYSTEM`.
+    pub(crate) fn of(self, system: &str) -> Self {
+        Self { name: format!("{}: {system}", self.name), ..self }
+    }
+
+    pub(crate) fn rounded(&self) -> String {
+        rounded(self.value)
+    }
+
+    /// Returns the name with the size.
+    pub(crate) fn label(&self) -> String {
         match self.size {
             Some(Size { count, dimension }) => format!("{}, {count} {dimension}", self.name),
             None => self.name.clone(),
         }
     }
+}
+
+/// Formats a value with about three significant digits.
+pub(crate) fn rounded(value: f64) -> String {
+    let digits =
+        usize::from(value < 0.1 && value > 0.0) + usize::from(value < 10.0) + usize::from(value < 100.0);
+    format!("{value:.digits$}")
 }
 
 /// Aggregates rounds into one value per measurement: the median, or the maximum if the target is zero.
@@ -147,8 +166,9 @@ pub(crate) fn json(run_info: &RunInfo, measures: &[Measure]) -> String {
         }
         value
     };
+    let comparisons = comparisons(measures);
     let measures: Vec<_> = measures.iter().map(to_json).collect();
-    format!("{:#}\n", json!({ "sitting": run_info, "measures": measures }))
+    format!("{:#}\n", json!({ "sitting": run_info, "measures": measures, "comparisons": comparisons }))
 }
 
 #[cfg(test)]
@@ -163,6 +183,12 @@ mod tests {
         };
         let figures = medians([7.0, 0.0, 2.0].into_iter().flat_map(round).collect());
         assert_eq!(figures.iter().map(|figure| figure.value).collect::<Vec<_>>(), [2.0, 20.0, 7.0]);
+    }
+
+    #[test]
+    fn median_of_two_rounds_is_their_mean() {
+        let figures = medians(vec![Measure::new("start", 1.0, "s"), Measure::new("start", 2.0, "s")]);
+        assert_eq!(figures[0].value, 1.5);
     }
 
     #[test]

@@ -9,7 +9,9 @@ mod etcd;
 mod failover;
 mod load;
 
-pub(crate) use barque::{Access, CLUSTER, Masters, sibling_binary};
+pub(crate) use barque::{Access, CLUSTER, Masters, sibling_binary, write as write_tag};
+pub(crate) use etcd::Members as EtcdMembers;
+pub(crate) use failover::next_write;
 
 use crate::control::TIMEOUT;
 use crate::measure::Measure;
@@ -90,7 +92,7 @@ impl Client {
 
     /// Writes the value. It is durable on a quorum when this returns.
     async fn write(&self, number: u64) -> Result<(), Status> {
-        let value = format!("{number:0VALUE_BYTES$}");
+        let value = value(number);
         match self.peer {
             Peer::Barque => barque::write(&self.channel, value).await,
             Peer::Etcd => etcd::write(&self.channel, value).await,
@@ -104,6 +106,11 @@ impl Client {
             Peer::Etcd => etcd::read(&self.channel).await,
         }
     }
+}
+
+/// Returns the value that a client writes in its call `number`.
+pub(crate) fn value(number: u64) -> String {
+    format!("{number:0VALUE_BYTES$}")
 }
 
 /// Makes a unary call without generated code, so that both systems use the same client path.
@@ -121,6 +128,12 @@ where
 /// Measures the throughput and latency of writes and reads.
 pub(crate) fn writes(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
     run(async {
+        if options.lease_reads {
+            let lease = Members::Barque(Masters::start_with_lease_reads(options.program.clone()).await?);
+            until_ready(Peer::Barque, &lease).await?;
+            let read_index = start(Peer::Barque, options.program.clone()).await?;
+            return load::measure_read_modes(&[lease, read_index], options).await;
+        }
         let clusters = [
             (Peer::Barque, start(Peer::Barque, options.program.clone()).await?),
             (Peer::Etcd, start(Peer::Etcd, None).await?),

@@ -4,6 +4,7 @@
 //! Names such as `writes: Barque` and `writes: etcd` share a panel. The plot supports light and dark themes.
 
 mod bars;
+pub(crate) mod ratios;
 
 use crate::measure::{CLIENTS, Curve, Measure, curves};
 use std::fmt::Write as _;
@@ -86,17 +87,21 @@ pub(crate) fn svg(measures: &[Measure]) -> String {
     };
     let (width, height) =
         (PANEL.0 * 2.0, panel_origin(panels.len().div_ceil(PANELS_PER_ROW) * PANELS_PER_ROW).1);
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\">\n\
-         <style>{}</style>\n<rect class=\"page\" width=\"100%\" height=\"100%\"/>\n",
-        style()
-    );
+    let mut svg = String::new();
     for (number, panel) in panels.iter().enumerate() {
         let (x, y) = panel_origin(number);
         let _ = writeln!(svg, "<g transform=\"translate({x} {y})\">{panel}</g>");
     }
-    svg.push_str("</svg>\n");
-    svg
+    document(width, height, &svg)
+}
+
+/// Wraps `content` in an SVG document with the style sheet and a background.
+fn document(width: f64, height: f64, content: &str) -> String {
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\">\n\
+         <style>{}</style>\n<rect class=\"page\" width=\"100%\" height=\"100%\"/>\n{content}</svg>\n",
+        style()
+    )
 }
 
 /// A panel's title, the key that its entries share, and its named entries.

@@ -7,8 +7,6 @@ use barque_proto::control::v1::CreateServiceRequest;
 use std::time::Duration;
 use tokio::process::Child;
 
-/// Gives a realistic fifty tasks per instance at 100 000 tasks.
-const INSTANCES: u32 = 2_000;
 const TASKS_PER_SERVICE: u32 = 5_000;
 const WAIT: (Duration, Duration) = (Duration::from_secs(900), Duration::from_millis(200));
 
@@ -30,9 +28,9 @@ impl Population {
         let masters =
             Masters::start_with(options.program.clone(), &["--agents", "0", "--runtime", "sim"]).await?;
         let control = Control::connect(&masters.addresses()).await?;
-        let instances = masters.simulate("fleet", INSTANCES)?;
+        let instances = masters.simulate("fleet", options.instances)?;
         until("the instances have joined", WAIT, async || {
-            Ok(control.status().await?.connected_instance_count == INSTANCES)
+            Ok(control.status().await?.connected_instance_count == options.instances)
         })
         .await?;
         control.register(FAMILY, "", small_container("any")).await?;

@@ -33,7 +33,7 @@ impl Caller for Writer {
 pub(crate) async fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
     let default_tasks = if options.quick { 10_000 } else { 100_000 };
     let tasks = options.sizes(&[default_tasks]).into_iter().max().unwrap_or(default_tasks);
-    // Each master takes a snapshot at least every 20 000 entries.
+    // Enough for a snapshot, which is due when the log reaches 16 MiB and half the size of the state.
     let entries = if options.quick { 30_000 } else { 100_000 };
     let Population { masters, instances, control } = Population::start(options, tasks).await?;
     let applied = async || anyhow::Ok(control.status().await.map_err(status_message)?.applied_index);

@@ -1,14 +1,16 @@
 //! Context of a benchmark run: date, host, peer versions and background load.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::fs::read_to_string;
 use std::process::Command;
 
 /// Index of the steal time column in `/proc/stat`.
 const STEAL_COLUMN: usize = 7;
+/// The programs whose versions are recorded.
+const PEER_PROGRAMS: [&str; 5] = ["etcd", "dockerd", "nomad", "kube-scheduler", "wrk"];
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RunInfo {
     date: String,
     machine: String,
@@ -29,7 +31,7 @@ impl RunInfo {
         let stolen_percent =
             passed.get(STEAL_COLUMN).unwrap_or(&0.0) * 100.0 / passed.iter().sum::<f64>().max(1.0);
         let date = jiff::Timestamp::now().strftime("%F %R UTC").to_string();
-        let peers = ["etcd", "dockerd"].into_iter().filter_map(version).collect();
+        let peers = PEER_PROGRAMS.into_iter().filter_map(version).collect();
         (Self { date, machine: machine(), peers, load_average, stolen_percent }, measured)
     }
 }

@@ -104,12 +104,19 @@ pub(crate) struct Faults {
     pub(crate) delay_ms_max: u64,
     /// Maximum pause between a user's writes. Writes dominate the cost of a run.
     pub(crate) write_pause_ms_max: u64,
+    /// Maximum pause between a user's reads.
+    pub(crate) read_pause_ms_max: u64,
 }
 
 impl Faults {
     /// Returns a schedule without incidents or scheduling delays, as the baseline for network drills.
     pub(crate) const fn none() -> Self {
-        Self { incidents: Vec::new(), delay_ms_max: 1, write_pause_ms_max: 3000 }
+        Self { incidents: Vec::new(), delay_ms_max: 1, write_pause_ms_max: 3000, read_pause_ms_max: 500 }
+    }
+
+    /// Like [`Faults::none`], with requests frequent enough to find a stale read within one lease.
+    pub(crate) fn for_lease_drills() -> Self {
+        Self { write_pause_ms_max: 300, read_pause_ms_max: 60, ..Self::none() }
     }
 
     /// Picks a random subset of incidents, at rates that differ by orders of magnitude.
@@ -122,7 +129,7 @@ impl Faults {
             }
         }
         let (delay_ms_max, write_pause_ms_max) = (1 << random.below(7), 1000 << random.below(3));
-        Self { incidents, delay_ms_max, write_pause_ms_max }
+        Self { incidents, delay_ms_max, write_pause_ms_max, ..Self::none() }
     }
 }
 

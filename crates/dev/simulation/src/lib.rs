@@ -19,7 +19,8 @@
 //! faster); real processes, TLS and the AWS endpoint (`chaos-tests`).
 //!
 //! **Modules**
-//! - `world` drives time, events and machines; `fault` schedules faults.
+//! - `world` drives time, events and machines; `fault` schedules faults; `reads` selects read modes and
+//!   clock drift.
 //! - `master` and `instance` run on the machines.
 //! - `disk`, `snapshots`, `damage`, `network`, `workers` and `system` simulate the environment.
 //! - `user` and `operator` generate requests.
@@ -37,6 +38,7 @@ mod network;
 mod observer;
 mod operator;
 mod oracle;
+mod reads;
 mod rules;
 mod snapshots;
 mod system;
@@ -52,6 +54,7 @@ use std::time::{Duration, Instant};
 
 use barque_seed_runner::{Outcome, Violation};
 
+pub use reads::Reads;
 use world::World;
 
 /// Stack size of the simulation thread, which all machines share.
@@ -66,13 +69,13 @@ const STALL_WALL_TIME_MAX: Duration = Duration::from_secs(900);
 /// Runs the simulation for `seed`, with its files in the empty directory `dir`. May be called only once per
 /// process. If `is_verbose` is set, prints events to standard output.
 #[must_use]
-pub fn simulate(seed: u64, span: Duration, dir: &Path, is_verbose: bool) -> Outcome {
+pub fn simulate(seed: u64, span: Duration, reads: Reads, dir: &Path, is_verbose: bool) -> Outcome {
     let files = dir.to_owned();
     // Use a fresh thread, because each thread seeds its hash map order once from the RNG.
     let world = Builder::new().stack_size(STACK_BYTES).spawn(move || {
         system::seed(seed);
         system::enter();
-        outcome(seed, World::new(seed, &files, is_verbose), span)
+        outcome(seed, World::new(seed, reads, &files, is_verbose), span)
     });
     let world = world.expect("the simulation thread should start");
     let (mut virtual_time, mut cpu_time, mut since) = (system::time(), system::cpu_time(), Instant::now());
@@ -117,6 +120,7 @@ fn outcome(seed: u64, mut world: World, span: Duration) -> Outcome {
     }));
     let healed_after = catch_unwind(AssertUnwindSafe(|| world.run(span))).unwrap_or_default();
     let rare = system::buggify().counts().map(|(kind, count)| (kind.to_owned(), count));
+    let rare = rare.chain([("read confirmed by a lease".to_owned(), world.oracle.lease_confirmations())]);
     Outcome {
         seed,
         digest: world.digest(),

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use barque_seed_runner::{Outcome, RunOptions, Violation, exit_code, run_all};
-use barque_simulation::simulate;
+use barque_simulation::{Reads, simulate};
 use clap::{Args, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 
@@ -52,6 +52,8 @@ struct Parameters {
     /// Duration of fault injection, in simulated seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
+    #[command(flatten)]
+    reads: Reads,
 }
 
 fn main() -> ExitCode {
@@ -73,7 +75,7 @@ fn run_in_process(seed: u64, kind: Parameters, is_verbose: bool) -> Outcome {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("off"));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
     let dir = tempfile::tempdir().expect("a temporary directory should be created");
-    let outcome = simulate(seed, Duration::from_secs(kind.seconds), dir.path(), is_verbose);
+    let outcome = simulate(seed, Duration::from_secs(kind.seconds), kind.reads, dir.path(), is_verbose);
     if is_verbose {
         println!("{outcome:#?}");
     }
@@ -83,7 +85,9 @@ fn run_in_process(seed: u64, kind: Parameters, is_verbose: bool) -> Outcome {
 /// Runs one simulation in a child process.
 fn run_in_child(seed: u64, kind: Parameters) -> Outcome {
     let mut program = Command::new(std::env::current_exe().unwrap_or_else(|_| "barque-simulation".into()));
-    program.args(["world", &seed.to_string(), "--seconds", &kind.seconds.to_string()]);
+    program
+        .args(["world", &seed.to_string(), "--seconds", &kind.seconds.to_string()])
+        .args(kind.reads.arguments());
     let output = program.stdin(Stdio::null()).stderr(Stdio::null()).output();
     let reported = output.as_ref().ok().and_then(|output| serde_json::from_slice(&output.stdout).ok());
     reported.unwrap_or_else(|| {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use barque_consensus::{ConsensusConfig, Node, StartError, Timing};
+use barque_consensus::{ConsensusConfig, Node, ReadMode, SnapshotPolicy, StartError, Timing};
 use barque_controller::Controller;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
 use barque_identity::Security;
@@ -14,6 +14,7 @@ use barque_model::Scope;
 use barque_reconcile::Retention;
 use barque_replica::{Replica, ReplicaConfig};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tonic::transport::Server;
 
 use crate::disk::Disk;
@@ -40,6 +41,11 @@ pub(crate) struct Master {
     pub(crate) timing: Timing,
     /// Maximum pause between its users' writes.
     pub(crate) write_pause_ms_max: u64,
+    /// Maximum pause between its user's reads.
+    pub(crate) read_pause_ms_max: u64,
+    pub(crate) read_mode: ReadMode,
+    /// Makes the master request a leadership transfer.
+    pub(crate) transfer: Arc<Notify>,
     /// Why the process exited, if it did so on its own.
     pub(crate) exit: Arc<Mutex<Option<Exit>>>,
 }
@@ -81,9 +87,9 @@ async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<I
         security: security.clone(),
         workers: Arc::new(master.workers),
         timing: master.timing,
+        read_mode: master.read_mode,
         // Small values, so that a lagging master needs snapshot installation.
-        snapshot_interval_entries: 250,
-        log_entries_kept: 50,
+        snapshots: SnapshotPolicy { log_bytes_min: 160 << 10, log_entries_kept_max: Some(50) },
         ..ConsensusConfig::new(master.id, node(master.id), master.dir.clone(), CLUSTER_ID.to_owned())
     };
     let replica = Replica::start_on(Arc::new(master.disk.clone()), ReplicaConfig::new(consensus)).await?;
@@ -103,11 +109,20 @@ async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<I
         .add_service(dispatcher.peer_service());
     let serving = server.serve_with_incoming(network::listen(CONTROL_PORT).await?);
     observer::spawn(&replica, oracle);
-    user::spawn(&replica, oracle, master.write_pause_ms_max);
+    user::spawn(&replica, oracle, master.write_pause_ms_max, master.read_pause_ms_max);
+    tokio::spawn(transfer_on_request(replica.clone(), Arc::clone(&master.transfer)));
     tokio::spawn(operator::serve(replica.clone(), operator));
     tokio::select! {
         reason = replica.halted() => Err(reason.into()),
         served = serving => Err(format!("the server stopped: {served:?}").into()),
+    }
+}
+
+async fn transfer_on_request(replica: Replica, requests: Arc<Notify>) {
+    loop {
+        requests.notified().await;
+        // A master that is cut off does not learn the outcome.
+        let _ = replica.consensus().transfer_leadership(None).await;
     }
 }
 

@@ -23,7 +23,7 @@ async fn watch(replica: Replica, oracle: Oracle) {
     let id = consensus.node_id();
     let mut applied = replica.applied();
     let mut services = Services::default();
-    let (mut has_applied, mut led_term, mut cursor) = (true, 0, None);
+    let (mut has_applied, mut led_term, mut cursor, mut confirmations) = (true, 0, None, 0);
     loop {
         if has_applied {
             let index = *applied.borrow_and_update();
@@ -53,6 +53,8 @@ async fn watch(replica: Replica, oracle: Oracle) {
         if !consensus.is_ready() {
             oracle.record_unready(id);
         }
+        let earlier = std::mem::replace(&mut confirmations, consensus.lease_confirmations());
+        oracle.add_lease_confirmations(confirmations - earlier);
         match consensus.leader_token() {
             Some(token) => oracle.record_lease(id, token.term, token.valid_until),
             None => oracle.record_step_down(id),

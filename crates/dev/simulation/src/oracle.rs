@@ -120,6 +120,8 @@ struct Observations {
     /// By master: the last term in which it was leader.
     led: BTreeMap<u64, u64>,
     leases: BTreeMap<u64, Lease>,
+    /// Number of read indexes that a lease has confirmed.
+    lease_confirmations: u64,
     positions: BTreeMap<u64, Position>,
     /// Set once faults are repaired: the masters that have acknowledged a write since.
     repaired: Option<BTreeSet<u64>>,
@@ -334,6 +336,14 @@ impl Oracle {
             observed.violate("at most one master holds the leader lease", found);
         }
         observed.leases.insert(master, Lease { term, until, since, last_seen: now });
+    }
+
+    pub(crate) fn add_lease_confirmations(&self, count: u64) {
+        self.0.lock().lease_confirmations += count;
+    }
+
+    pub(crate) fn lease_confirmations(&self) -> u64 {
+        self.0.lock().lease_confirmations
     }
 
     /// Records that a master no longer holds the leader lease.

@@ -37,12 +37,13 @@ const WRITERS: u64 = 3;
 /// Number of recent revisions checked for a call that was applied twice.
 const RECENT_REVISIONS: usize = 10;
 
-/// Spawns the users of a master, which run until it dies. Writers pause for up to `write_pause_ms_max`.
-pub(crate) fn spawn(replica: &Replica, oracle: &Oracle, write_pause_ms_max: u64) {
+/// Spawns the users of a master, which run until it dies. Writers and the reader pause for up to the given
+/// times.
+pub(crate) fn spawn(replica: &Replica, oracle: &Oracle, write_pause_ms_max: u64, read_pause_ms_max: u64) {
     for writer in 0..WRITERS {
         tokio::spawn(write(replica.clone(), oracle.clone(), writer, write_pause_ms_max));
     }
-    tokio::spawn(read(replica.clone(), oracle.clone()));
+    tokio::spawn(read(replica.clone(), oracle.clone(), read_pause_ms_max));
     tokio::spawn(change_services(replica.clone(), oracle.clone()));
     tokio::spawn(commit(replica.clone(), oracle.clone()));
 }
@@ -86,9 +87,9 @@ fn written_twice(state: &State, family: &Family) -> Option<String> {
 }
 
 /// Repeatedly checks that a linearizable read sees all acknowledged writes.
-async fn read(replica: Replica, oracle: Oracle) {
+async fn read(replica: Replica, oracle: Oracle, pause_ms_max: u64) {
     loop {
-        pause(500).await;
+        pause(pause_ms_max).await;
         let known = oracle.acknowledged_revisions();
         if replica.ready(Consistency::Linearizable).await.is_err() {
             continue;

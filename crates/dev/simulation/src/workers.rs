@@ -54,6 +54,8 @@ pub(crate) fn pause(span: Duration) -> bool {
 pub(crate) struct Lockstep {
     /// Maximum delay before a turn.
     pub(crate) delay_ms_max: u64,
+    /// Rate of the lease clock relative to virtual time.
+    pub(crate) clock_percent: u64,
 }
 
 impl Lockstep {
@@ -91,6 +93,10 @@ impl Workers for Lockstep {
 
     fn runtime(&self, _name: &str, _threads: usize) -> io::Result<(Handle, Option<Runtime>)> {
         Ok((Handle::current(), None))
+    }
+
+    fn uptime(&self) -> Duration {
+        system::time() * u32::try_from(self.clock_percent).unwrap_or(u32::MAX) / 100
     }
 }
 

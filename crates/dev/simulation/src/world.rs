@@ -1,6 +1,7 @@
 //! The simulated world: machines, their network and the event loop.
 
 mod degraded;
+mod lease;
 mod lost_disk;
 mod machines;
 mod outage;
@@ -22,6 +23,7 @@ use crate::master::Master;
 use crate::network::name;
 use crate::operator::Operator;
 use crate::oracle::{NotConverged, Oracle};
+use crate::reads::Reads;
 use crate::system;
 use crate::workers::Lockstep;
 use barque_rng::{Random, mix};
@@ -93,6 +95,7 @@ pub(crate) struct World {
     pub(crate) operator: Operator,
     pub(crate) faults: Faults,
     timing: Timing,
+    reads: Reads,
     pub(crate) random: Random,
     pub(crate) oracle: Oracle,
     /// Scheduled events, keyed by time and sequence number.
@@ -108,10 +111,14 @@ pub(crate) struct World {
 
 impl World {
     /// Creates the world for `seed`, with its files in `dir`.
-    pub(crate) fn new(seed: u64, dir: &Path, is_verbose: bool) -> Self {
+    pub(crate) fn new(seed: u64, reads: Reads, dir: &Path, is_verbose: bool) -> Self {
         let mut random = Random::new(seed);
-        let drill_timing = degraded::drill_timing(seed);
-        let faults = if drill_timing.is_some() { Faults::none() } else { Faults::generate(&mut random) };
+        let (timing, faults) = match degraded::drill_timing(seed) {
+            // This profile leaves the least time between the end of a lease and the next election.
+            _ if reads.lease_drills => (Timing::Lan, Faults::for_lease_drills()),
+            Some(timing) => (timing, Faults::none()),
+            None => (Timing::default(), Faults::generate(&mut random)),
+        };
         let sim = turmoil::Builder::new()
             .rng_seed(random.next_u64())
             .tick_duration(STEP)
@@ -136,7 +143,8 @@ impl World {
             backups: BTreeMap::new(),
             operator: Operator::new((1..=masters).collect()),
             faults,
-            timing: drill_timing.unwrap_or_default(),
+            timing,
+            reads,
             random,
             oracle: Oracle::default(),
             events: BTreeMap::new(),
@@ -158,7 +166,9 @@ impl World {
     /// Injects faults for `span`, repairs them and waits for convergence. Returns the time to converge.
     pub(crate) fn run(&mut self, span: Duration) -> Duration {
         self.schedule_incidents();
-        if degraded::drill_timing(self.seed).is_some() {
+        if self.reads.lease_drills {
+            self.run_lease_drills(span);
+        } else if degraded::drill_timing(self.seed).is_some() {
             self.run_drills(span);
         }
         while self.sim.elapsed() < span && self.oracle.violation().is_none() {
@@ -193,8 +203,9 @@ impl World {
         self.sim.elapsed()
     }
 
-    pub(crate) const fn workers(&self) -> Lockstep {
-        Lockstep { delay_ms_max: self.faults.delay_ms_max }
+    pub(crate) fn workers(&self, machine: u64) -> Lockstep {
+        let clock_percent = self.reads.clock_percent(self.seed, machine);
+        Lockstep { delay_ms_max: self.faults.delay_ms_max, clock_percent }
     }
 
     pub(crate) fn schedule(&mut self, wait_ms: u64, event: Event) {

@@ -3,6 +3,7 @@
 
 use crate::master::Purpose;
 use crate::world::World;
+use barque_model::routing::DRAIN_MS_MAX;
 use barque_model::{TargetHealth, TaskId, TaskStatus};
 use barque_state::builder::timed_out;
 use barque_state::command::{ReleaseDrain, SetTargetHealth};
@@ -38,12 +39,17 @@ impl World {
     /// depend on the state's own record of drains.
     pub(crate) fn track_targets(&mut self, master_index: usize, entry: &Entry, applied: &Applied) {
         let held = &mut self.ledger.held_targets;
-        if let Command::ReleaseDrain(release) = &entry.command
-            && entry.principal == PRINCIPAL
-        {
-            held.retain(|task| !release.tasks.contains(task));
-        }
         let state = &self.masters[master_index].state;
+        if let Command::ReleaseDrain(release) = &entry.command {
+            // The controller ends a drain at its deadline, which a master with a wrong clock can bring forward.
+            let is_overdue = |id: TaskId| {
+                let stopping_at = state.task(id).and_then(|task| task.times.stopping_at);
+                stopping_at.is_some_and(|at| state.now().since_ms(at) >= DRAIN_MS_MAX)
+            };
+            held.retain(|id| {
+                !(release.tasks.contains(id) && (entry.principal == PRINCIPAL || is_overdue(*id)))
+            });
+        }
         held.retain(|id| state.task(*id).is_some_and(|task| task.last_status == TaskStatus::Running));
         for event in &applied.events {
             let Change::TaskStopRequested(reference) = event else { continue };

@@ -5,7 +5,8 @@ use crate::master::Purpose;
 use crate::world::{Event, World};
 use barque_model::id::ServiceKey;
 use barque_model::{InstanceId, ServiceStatus, Timestamp};
-use barque_reconcile::{Retention, affected, affects_drains, plan, plan_cleanup, plan_drains};
+use barque_reconcile::view::UncachedPlacer;
+use barque_reconcile::{Retention, Watchlist, affects_drains, plan_cleanup, plan_drains};
 use barque_state::command::SetInstancesConnected;
 use barque_state::{Applied, Command};
 use std::collections::{BTreeMap, VecDeque};
@@ -34,6 +35,7 @@ pub(crate) struct Driver {
     catch_up_index: u64,
     has_started: bool,
     due: BTreeMap<Job, u64>,
+    watchlist: Watchlist,
     busy: BTreeMap<Job, ActivePlan>,
     /// Simulated time at which this master became leader, in milliseconds.
     since: u64,
@@ -52,6 +54,7 @@ impl World {
             catch_up_index: self.log_begin + self.log.len() as u64,
             has_started: false,
             due: BTreeMap::new(),
+            watchlist: Watchlist::default(),
             busy: BTreeMap::new(),
             since: self.now,
         });
@@ -90,12 +93,12 @@ impl World {
         let now = Timestamp(self.clock_of(master_index));
         let seed = self.random.next_u64();
         let master = &mut self.masters[master_index];
+        let Some(driver) = &mut master.driver else { return };
         let plan = match &job {
-            Job::Service(key) => plan(&master.state, key, now, seed),
+            Job::Service(key) => driver.watchlist.plan(&UncachedPlacer, &master.state, key, now, seed),
             Job::Cleanup => plan_cleanup(&master.state, now, Retention::default()),
             Job::Drains => plan_drains(&master.state, now),
         };
-        let Some(driver) = &mut master.driver else { return };
         driver.due.remove(&job);
         if plan.is_empty() {
             let wait = plan.wake_at.map(|wake_at| wake_at.since_ms(now).max(1));
@@ -143,13 +146,11 @@ impl World {
         let now = self.now;
         let master = &mut self.masters[master_index];
         let Some(driver) = &mut master.driver else { return };
-        for event in &applied.events {
-            if affects_drains(event, &master.state) {
-                driver.due.insert(Job::Drains, now);
-            }
-            for service in affected(event, &master.state) {
-                driver.due.insert(Job::Service(service), now);
-            }
+        if applied.events.iter().any(|event| affects_drains(event, &master.state)) {
+            driver.due.insert(Job::Drains, now);
+        }
+        for service in driver.watchlist.affected(&applied.events, &master.state) {
+            driver.due.insert(Job::Service(service), now);
         }
     }
 

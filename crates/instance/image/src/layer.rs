@@ -10,7 +10,7 @@
 //! from `user.overlay.*` (mount option `userxattr`).
 
 use std::ffi::{OsStr, OsString};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufReader, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -29,6 +29,8 @@ const OPAQUE: &[u8] = b".wh..wh..opq";
 const LAYER_BYTES_MAX: u64 = 64 << 30;
 /// Maximum memory for the directory timestamps of a layer, in bytes.
 const DIRECTORY_TIMES_BYTES_MAX: usize = 64 << 20;
+/// Maximum size of one write, in bytes. `io::copy` would make a system call for every 8 KiB.
+const WRITE_BYTES_MAX: usize = 256 << 10;
 
 /// The privileges of the unpacking process, which determine what archive metadata is preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,9 +49,12 @@ impl Privileges {
 }
 
 /// Decompresses a layer, detecting gzip, zstd or no compression from its magic bytes.
-pub(crate) fn decompress<'a>(stream: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
-    let mut stream = BufReader::with_capacity(64 << 10, stream);
-    let head = stream.fill_buf()?;
+pub(crate) fn decompress<'a>(mut stream: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    // A single read from a download may return only part of the magic bytes.
+    let mut magic = Vec::new();
+    stream.by_ref().take(8).read_to_end(&mut magic)?;
+    let stream = BufReader::with_capacity(64 << 10, io::Cursor::new(magic.clone()).chain(stream));
+    let head = magic.as_slice();
     Ok(if head.starts_with(&[0x1f, 0x8b]) {
         Box::new(flate2::bufread::MultiGzDecoder::new(stream))
     } else if matches!(head, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]) {
@@ -76,6 +81,7 @@ pub(crate) fn unpack(root: &Path, stream: impl Read, privileges: Privileges) -> 
         directory_times: Vec::new(),
         directory_times_bytes: 0,
         bytes: 0,
+        buffer: vec![0; WRITE_BYTES_MAX],
     };
     entries(stream, |error| ImageError::malformed("layer", error), |entry| unpacker.entry(entry))?;
     unpacker.finish();
@@ -89,6 +95,7 @@ struct Unpacker {
     directory_times: Vec<(PathBuf, Timestamps)>,
     directory_times_bytes: usize,
     bytes: u64,
+    buffer: Vec<u8>,
 }
 
 impl Unpacker {
@@ -199,16 +206,20 @@ impl Unpacker {
         Ok(rfs::linkat(&target_parent, target_name.as_os_str(), parent, name, AtFlags::empty())?)
     }
 
-    fn file(&mut self, parent: &OwnedFd, name: &OsStr, contents: impl Read) -> io::Result<()> {
+    fn file(&mut self, parent: &OwnedFd, name: &OsStr, mut contents: impl Read) -> io::Result<()> {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mut file = std::fs::File::from(rfs::openat(parent, name, flags, Mode::from_raw_mode(0o600))?);
-        let remaining = LAYER_BYTES_MAX.saturating_sub(self.bytes);
-        let copied = io::copy(&mut contents.take(remaining.saturating_add(1)), &mut file)?;
-        if copied > remaining {
-            return Err(io::Error::other("the layer unpacks to more than 64 GiB"));
+        loop {
+            let count = contents.read(&mut self.buffer)?;
+            if count == 0 {
+                return Ok(());
+            }
+            self.bytes += count as u64;
+            if self.bytes > LAYER_BYTES_MAX {
+                return Err(io::Error::other("the layer unpacks to more than 64 GiB"));
+            }
+            file.write_all(&self.buffer[..count])?;
         }
-        self.bytes += copied;
-        Ok(())
     }
 
     fn finish(&self) {

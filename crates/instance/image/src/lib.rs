@@ -9,8 +9,9 @@
 //! ```
 //!
 //! **Invariants**
-//! - A layer directory appears atomically: it is unpacked in a staging directory, verified against its
-//!   digest, synced and renamed. It is immutable afterwards, so several agents on one host may share a store.
+//! - A layer directory appears atomically: it is unpacked in a private staging directory while it downloads,
+//!   verified against its digest, synced and renamed. It is immutable afterwards, so several agents on one host
+//!   may share a store.
 //! - A layer is identified by the digest of its uncompressed content and is unpacked independently of the
 //!   images that share it.
 //! - Only the user who created a store may use it, because root and unprivileged users unpack layers
@@ -24,7 +25,8 @@
 //! Modules: `reference` parses image references; `config` parses image configurations; `layer` unpacks
 //! layers; `archive` loads `docker save` and OCI archives and prepares them for a push; `registry` and `pull`
 //! access registries; `build` builds images locally; `platform` selects a manifest from an index; `store` manages
-//! the files; `copy` populates volumes; `metadata` sets owners, permissions, timestamps and extended attributes.
+//! the files; `copy` populates volumes; `metadata` sets owners, permissions, timestamps and extended attributes;
+//! `pipe` connects the threads that decompress and unpack.
 
 mod archive;
 mod build;
@@ -34,6 +36,7 @@ mod digest;
 mod error;
 mod layer;
 mod metadata;
+mod pipe;
 mod platform;
 mod pull;
 pub mod reference;

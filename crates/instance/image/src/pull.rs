@@ -1,15 +1,14 @@
 //! Pulls images from registries.
 
 mod failure;
+mod layers;
 mod session;
 
-use std::fs::{self, File};
-use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use barque_runtime::{ImageInfo, PullBehavior, RegistryCredentials};
 use oci_client::Reference;
-use oci_client::manifest::OciImageManifest;
 
 use super::config::ImageConfig;
 use super::registry::Registries;
@@ -101,11 +100,8 @@ impl ImageStore {
             ));
         }
         let store = self.clone();
-        let lock = blocking(move || store.lock_shared()).await?;
-        let staging = self.create_staging_dir()?;
-        let fetched = self.fetch_layers(session, &manifest, &config, &staging).await;
-        let _ = fs::remove_dir_all(&staging);
-        fetched?;
+        let lock = Arc::new(blocking(move || store.lock_shared()).await?);
+        layers::fetch(self, &lock, session, &manifest.layers, &config.rootfs.diff_ids).await?;
         let record = RefRecord {
             reference: parsed.whole(),
             image_id: digest::sha256(&description.config),
@@ -118,30 +114,6 @@ impl ImageStore {
         self.put(&description.config, &record)?;
         drop(lock);
         Ok(record.info(name))
-    }
-
-    async fn fetch_layers(
-        &self,
-        session: &Session<'_>,
-        manifest: &OciImageManifest,
-        config: &ImageConfig,
-        staging: &Path,
-    ) -> Result<(), ImageError> {
-        for (number, (layer, diff_id)) in manifest.layers.iter().zip(&config.rootfs.diff_ids).enumerate() {
-            if self.has_layer(diff_id) {
-                continue;
-            }
-            let path = staging.join(number.to_string());
-            session.fetch(layer, &path).await?;
-            let (store, diff_id, from) = (self.clone(), diff_id.clone(), path.clone());
-            blocking(move || {
-                let file = File::open(&from).map_err(ImageError::io("failed to open", &from))?;
-                store.add_layer(&diff_id, file)
-            })
-            .await?;
-            let _ = fs::remove_file(&path);
-        }
-        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ mod usage;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use barque_runtime::ImageInfo;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::ImageConfig;
 use super::digest::{self, DigestReader};
-use super::{ImageError, layer, reference};
+use super::{ImageError, layer, pipe, reference};
 
 /// Number of hexadecimal digest digits in a layer's directory name. 128 bits are short enough for 125 layers
 /// to fit in the single page of overlayfs mount options.
@@ -196,34 +196,33 @@ impl ImageStore {
         let _ = fs::remove_file(self.root.join("leases").join(format!("{id}.json")));
     }
 
-    /// Unpacks a layer unless it is already stored. `stream` may be compressed.
-    pub(crate) fn add_layer(&self, diff_id: &str, stream: impl Read) -> Result<(), ImageError> {
+    /// Unpacks a layer unless it is already stored. `stream` may be compressed. The layer is stored only if the
+    /// stream ends without an error.
+    pub(crate) fn add_layer(&self, diff_id: &str, stream: impl Read + Send) -> Result<(), ImageError> {
         let Some(target) = self.layer_path(diff_id) else {
             return Err(ImageError::malformed("layer", format!("\"{diff_id}\" is not a sha256 digest")));
         };
         if target.is_dir() {
             return Ok(());
         }
-        let temporary = self.layers_dir().join(temporary_name());
-        fs::create_dir(&temporary).map_err(ImageError::io("failed to create", &temporary))?;
-        let result = self.unpack_verified(diff_id, stream, &temporary, &target);
-        if result.is_err() {
-            let _ = fs::remove_dir_all(&temporary);
-        }
+        let staging = self.create_staging_dir()?;
+        let result = Self::unpack_verified(diff_id, stream, &staging.join("layer"), &target);
+        let _ = fs::remove_dir_all(&staging);
         result
     }
 
     fn unpack_verified(
-        &self,
         diff_id: &str,
-        stream: impl Read,
+        stream: impl Read + Send,
         temporary: &Path,
         target: &Path,
     ) -> Result<(), ImageError> {
-        let uncompressed = layer::decompress(stream).map_err(|err| ImageError::malformed("layer", err))?;
-        let mut uncompressed = DigestReader::new(uncompressed);
-        layer::unpack(temporary, &mut uncompressed, layer::Privileges::current())?;
-        let actual = uncompressed.finish().map_err(|err| ImageError::malformed("layer", err))?;
+        fs::create_dir(temporary).map_err(ImageError::io("failed to create", temporary))?;
+        let actual = pipe::with_decompressed(stream, |uncompressed| {
+            let mut uncompressed = DigestReader::new(uncompressed);
+            layer::unpack(temporary, &mut uncompressed, layer::Privileges::current())?;
+            uncompressed.finish().map_err(|err| ImageError::malformed("layer", err))
+        })?;
         if actual != diff_id {
             return Err(ImageError::malformed(
                 "layer",
@@ -235,11 +234,8 @@ impl ImageStore {
             .map_err(|err| ImageError::io("failed to sync", temporary)(err.into()))?;
         match fs::rename(temporary, target) {
             Ok(()) => Ok(()),
-            // Another process stored the same layer first.
-            Err(_) if target.is_dir() => {
-                let _ = fs::remove_dir_all(temporary);
-                Ok(())
-            }
+            // Another pull stored the same layer first.
+            Err(_) if target.is_dir() => Ok(()),
             Err(err) => Err(ImageError::io("failed to rename", temporary)(err)),
         }
     }
@@ -318,9 +314,11 @@ impl ImageStore {
     }
 
     /// Creates a staging directory. If it is left behind, the next [`Self::open`] removes it.
+    ///
+    /// Other users cannot enter it, because it holds unverified files, which may be setuid programs or devices.
     pub(crate) fn create_staging_dir(&self) -> Result<PathBuf, ImageError> {
         let path = self.layers_dir().join(temporary_name());
-        fs::create_dir(&path).map_err(ImageError::io("failed to create", &path))?;
+        fs::DirBuilder::new().mode(0o700).create(&path).map_err(ImageError::io("failed to create", &path))?;
         Ok(path)
     }
 

@@ -32,8 +32,6 @@ use worker::{SocketName, Worker};
 
 /// The interval for retries, and for finding the namespaces of interfaces.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval without nodes, when only the report can be due.
-const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum time between the starts of two processes.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,13 +115,14 @@ impl Supervisor {
                 reporter.report(&self.link.status, config, &workers, *saved.borrow_and_update());
             }
             let has_nodes = config.as_ref().is_some_and(|config| !config.nodes.is_empty());
+            let is_idle = !has_nodes && workers.all.is_empty();
             let has_tasks = resolver.has_tasks();
             tokio::select! {
                 _ = updates.changed() => {}
                 _ = saved.changed() => reporter.invalidate(),
                 () = self.link.tasks_changed.notified(), if has_tasks => resolver.invalidate(),
                 () = workers.receive(&self.dir) => reporter.invalidate(),
-                () = tokio::time::sleep(if has_nodes { POLL_INTERVAL } else { IDLE_INTERVAL }) => {}
+                () = tokio::time::sleep(POLL_INTERVAL), if !is_idle => {}
             }
         }
     }

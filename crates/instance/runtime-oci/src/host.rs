@@ -30,6 +30,7 @@ use super::error::ConnectError;
 use super::layout::{
     self, ContainerDir, ContainerRecord, ExitRecord, Network, Port, StartedRecord, TaskDir, TaskRecord,
 };
+use super::locks::Locks;
 use super::process::ProcessIdentity;
 use super::protocol::Request;
 use super::zygote::Zygote;
@@ -55,9 +56,9 @@ pub(super) struct Host {
     /// Serializes connection attempts so that each shim has only one connection.
     pub(super) connecting: tokio::sync::Mutex<()>,
     /// Serializes changes to each task.
-    pub(super) locks: Mutex<BTreeMap<TaskKey, Arc<tokio::sync::Mutex<()>>>>,
+    pub(super) locks: Locks<TaskKey>,
     /// Serializes pulls of each image, so that a second pull reuses the result of the first.
-    pub(super) pulls: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
+    pub(super) pulls: Locks<String>,
     pub(super) tracker: TaskTracker,
     pub(super) cancel: CancellationToken,
 }
@@ -99,7 +100,7 @@ impl Host {
     }
 
     pub(super) fn lock(&self, task: &TaskKey) -> Arc<tokio::sync::Mutex<()>> {
-        self.locks.lock().entry(task.clone()).or_default().clone()
+        self.locks.get(task.clone())
     }
 
     /// Returns the connection to a task's shim, reconnecting if necessary, or `None` if there is no shim.

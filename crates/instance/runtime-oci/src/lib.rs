@@ -68,6 +68,7 @@ mod host;
 mod images;
 mod layout;
 mod local_driver;
+mod locks;
 mod logfile;
 mod names;
 

@@ -30,6 +30,7 @@ use super::client::{self};
 use super::config::OciConfig;
 use super::host::{Host, not_found, unavailable};
 use super::layout::{self, Network, StartedRecord, TaskDir, TaskRecord};
+use super::locks::Locks;
 use super::protocol::{Exec, Reply, Request};
 use super::shared_volumes::SharedVolumes;
 use super::zygote::Zygote;
@@ -94,8 +95,8 @@ impl OciRuntime {
             zygote: Zygote::default(),
             shims: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
-            locks: Mutex::default(),
-            pulls: Mutex::default(),
+            locks: Locks::new(),
+            pulls: Locks::new(),
             tracker: TaskTracker::new(),
             cancel: CancellationToken::new(),
             config,
@@ -181,13 +182,9 @@ impl Runtime for OciRuntime {
         credentials: Option<&RegistryCredentials>,
     ) -> Result<ImageInfo, RuntimeError> {
         let host = &self.host;
-        let lock = host.pulls.lock().entry(image.to_owned()).or_default().clone();
-        let guard = lock.lock().await;
-        let result = host.images.pull(image, behavior, credentials, &host.config.pull).await;
-        drop(guard);
-        // Waiting pulls hold their own reference, so unreferenced locks can be dropped.
-        host.pulls.lock().retain(|_, lock| Arc::strong_count(lock) > 1);
-        Ok(result?)
+        let lock = host.pulls.get(image.to_owned());
+        let _guard = lock.lock().await;
+        Ok(host.images.pull(image, behavior, credentials, &host.config.pull).await?)
     }
 
     async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError> {
@@ -498,7 +495,6 @@ impl Runtime for OciRuntime {
         let trash: PathBuf = host.config.root.join("tasks").join(format!(".removed-{}", key.0));
         let removed = fs::rename(&task.0, &trash).and_then(|()| layout::remove_tree(&trash));
         host.shims.lock().remove(key);
-        host.locks.lock().remove(key);
         removed.map_err(|err| unavailable(format!("failed to remove {}: {err}", task.0.display())))
     }
 

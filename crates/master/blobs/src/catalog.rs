@@ -8,7 +8,7 @@ use prost::Message;
 use std::io;
 use std::sync::Arc;
 
-const KIND: &str = "blobs:object";
+pub(crate) const KIND: &str = "blobs:object";
 const PRINCIPAL: &str = "barque:blobs";
 /// Maximum number of objects. Each takes about 500 bytes of every master's memory.
 const OBJECTS_MAX: u32 = 1_000_000;

@@ -8,13 +8,18 @@ use barque_replica::free_bytes_min;
 use barque_seal::Sealer;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io};
+use tokio::sync::Notify;
 
 const TEMPORARY_SUFFIX: &str = ".tmp";
+/// The sticky bit, which has no effect on regular files, stores [`Entry::was_named`]. Without it, a master that
+/// restarts often would keep the files of deleted objects forever, because each start begins a new grace period.
+const NAMED_MODE: u32 = 0o1000;
 
 /// The location and limits of a master's files.
 #[derive(Debug, Clone)]
@@ -35,6 +40,8 @@ pub(crate) struct Disk {
     config: DiskConfig,
     files: Mutex<BTreeMap<String, Entry>>,
     used_bytes: AtomicU64,
+    /// Notified when a file has been written.
+    pub(crate) file_added: Notify,
 }
 
 #[derive(Debug)]
@@ -66,13 +73,15 @@ impl Disk {
                 let entry = entry?;
                 let name = entry.file_name().to_string_lossy().into_owned();
                 if format::is_id(&name) {
-                    files.insert(name, Entry::new(entry.metadata()?.len()));
+                    let metadata = entry.metadata()?;
+                    let was_named = metadata.permissions().mode() & NAMED_MODE != 0;
+                    files.insert(name, Entry { was_named, ..Entry::new(metadata.len()) });
                 } else if name.ends_with(TEMPORARY_SUFFIX) {
                     fs::remove_file(entry.path())?;
                 }
             }
             let used_bytes = AtomicU64::new(files.values().map(|entry| entry.stored_bytes).sum());
-            Ok(Arc::new(Self { config, files: Mutex::new(files), used_bytes }))
+            Ok(Arc::new(Self { config, files: Mutex::new(files), used_bytes, file_added: Notify::new() }))
         })
         .await
     }
@@ -119,22 +128,36 @@ impl Disk {
     /// Returns the files that are no longer needed. The catalog has named exactly the files `named` at some time
     /// after `read_at`. A file that it has never named is kept for `grace`, because its write may still be committed.
     pub(crate) fn unused(&self, named: &BTreeSet<&str>, read_at: Instant, grace: Duration) -> Vec<String> {
-        let mut unused = Vec::new();
-        for (id, entry) in self.files.lock().iter_mut() {
-            if named.contains(id.as_str()) {
-                entry.was_named = true;
-            } else if entry.was_named || read_at.saturating_duration_since(entry.added_at) > grace {
-                unused.push(id.clone());
-            }
-        }
-        unused
+        let is_settled =
+            |entry: &Entry| entry.was_named || read_at.saturating_duration_since(entry.added_at) > grace;
+        let files = self.files.lock();
+        let unused = files.iter().filter(|(id, entry)| !named.contains(id.as_str()) && is_settled(entry));
+        unused.map(|(id, _)| id.clone()).collect()
     }
 
-    /// Records that the catalog has named a file.
-    pub(crate) fn mark_named(&self, id: &str) {
-        if let Some(entry) = self.files.lock().get_mut(id) {
-            entry.was_named = true;
+    /// Records that the catalog has named these files.
+    pub(crate) async fn mark_named(&self, named: &BTreeSet<&str>) {
+        let mut paths = Vec::new();
+        for id in named {
+            if let Some(entry) = self.files.lock().get_mut(*id).filter(|entry| !entry.was_named) {
+                entry.was_named = true;
+                paths.push(self.path(id));
+            }
         }
+        if paths.is_empty() {
+            return;
+        }
+        // A lost mark only delays the file's deletion after a restart, so errors are ignored and nothing is synced.
+        let _ = blocking(move || {
+            for path in paths {
+                let _ = fs::metadata(&path).and_then(|metadata| {
+                    let mode = metadata.permissions().mode() | NAMED_MODE;
+                    fs::set_permissions(&path, fs::Permissions::from_mode(mode))
+                });
+            }
+            Ok(())
+        })
+        .await;
     }
 
     /// Deletes a file if it exists. A failure is logged, and the next repair tries again.

@@ -1,7 +1,7 @@
 //! Keeps this master's disk in line with the catalog: copies missing and damaged files from other masters, deletes
 //! unused ones, and verifies the rest periodically.
 
-use crate::catalog::Catalog;
+use crate::catalog::{self, Catalog};
 use crate::master::Master;
 use crate::write::MAJORITY_TIMEOUT;
 use crate::{Blobs, format, read};
@@ -17,8 +17,6 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 const REPAIR_INTERVAL: Duration = Duration::from_secs(10);
-/// Interval while the store is unused, so that a new master starts to copy soon after it has received the state.
-const UNUSED_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a repair may copy before it raises the alarm.
 const ALARM_DELAY: Duration = Duration::from_secs(60);
 /// How long a file that the catalog has never named is kept. It far exceeds the time that a write has to commit.
@@ -31,15 +29,20 @@ const SCRUB_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 const SCRUB_PAUSE: Duration = Duration::from_millis(20);
 
 impl Blobs {
-    /// Repairs and scrubs this master's files forever.
+    /// Repairs and scrubs this master's files forever, from the time that there is an object or a file.
     pub async fn run(&self) -> Infallible {
+        if self.disk.is_empty() {
+            tokio::select! {
+                () = self.replica.wait_for_rows(&[catalog::KIND]) => {}
+                () = self.disk.file_added.notified() => {}
+            }
+        }
         let repair = async {
             loop {
                 if let Err(error) = self.repair(UNNAMED_GRACE).await {
                     tracing::debug!(%error, "failed to read the catalog of the blob store");
                 }
-                let interval = if self.is_unused() { UNUSED_INTERVAL } else { REPAIR_INTERVAL };
-                let _ = timeout(interval, self.repair_requested.notified()).await;
+                let _ = timeout(REPAIR_INTERVAL, self.repair_requested.notified()).await;
             }
         };
         let scrub = async {
@@ -66,9 +69,9 @@ impl Blobs {
         } else {
             Catalog::current(&self.replica).await?.files().await?
         };
-        let unused =
-            self.disk.unused(&files.iter().map(|file| file.id.as_str()).collect(), read_at, unnamed_grace);
-        for id in unused {
+        let named = files.iter().map(|file| file.id.as_str()).collect();
+        self.disk.mark_named(&named).await;
+        for id in self.disk.unused(&named, read_at, unnamed_grace) {
             self.disk.remove(id).await;
         }
         let (local, others): (Vec<_>, Vec<_>) =
@@ -118,7 +121,7 @@ impl Blobs {
         }
         self.disk.check_space(format::stored_bytes(file.size_bytes))?;
         self.disk.store(&file.id, read::open(sources, file, 0..file.size_bytes).await?).await?;
-        self.disk.mark_named(&file.id);
+        self.disk.mark_named(&BTreeSet::from([file.id.as_str()])).await;
         Ok(())
     }
 

@@ -1,6 +1,5 @@
 //! The loop that makes and executes plans while this master is the leader.
 
-use crate::affected::affected_services;
 use crate::alarms::{AlarmSource, NoAlarms, watch};
 use crate::execute::execute_plan;
 use crate::traffic::{NoLoadBalancer, Traffic};
@@ -8,7 +7,7 @@ use crate::wake_queue::WakeQueue;
 use barque_model::id::ServiceKey;
 use barque_model::{ServiceStatus, Timestamp};
 use barque_reconcile::capacity::{is_affected_by, plan_capacity};
-use barque_reconcile::{Note, Plan, Retention, affects_drains, plan_cleanup, plan_drains, plan_with};
+use barque_reconcile::{Note, Plan, Retention, Watchlist, affects_drains, plan_cleanup, plan_drains};
 use barque_replica::{Consistency, Replica};
 use barque_telemetry::metrics::Scheduler;
 use futures::FutureExt;
@@ -20,8 +19,6 @@ use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Maximum number of changes per read.
-const BATCH_CHANGES_MAX: usize = 1024;
 /// Maximum number of plans executed concurrently. A higher limit increases Raft log throughput, but plans are
 /// then more likely to be based on stale state.
 const PLANS_MAX: usize = 32;
@@ -74,6 +71,7 @@ impl Controller {
             retention,
             traffic,
             queue: WakeQueue::default(),
+            watchlist: Watchlist::default(),
             in_progress: BTreeSet::new(),
             failures: BTreeMap::new(),
             plans: JoinSet::new(),
@@ -112,6 +110,7 @@ struct Driver {
     retention: Retention,
     traffic: Arc<dyn Traffic>,
     queue: WakeQueue<Job>,
+    watchlist: Watchlist,
     /// Jobs whose plan is being executed.
     in_progress: BTreeSet<Job>,
     /// Consecutive failures of each job.
@@ -163,6 +162,7 @@ impl Driver {
             return;
         }
         self.queue = WakeQueue::default();
+        self.watchlist = Watchlist::default();
         self.in_progress.clear();
         self.failures.clear();
         let mut applied = self.replica.applied();
@@ -201,29 +201,30 @@ impl Driver {
         self.queue.wake(Job::Capacity);
     }
 
-    fn read_changes(&mut self, mut after: u64) -> u64 {
-        loop {
-            let changes = match self.replica.changes_after(after, BATCH_CHANGES_MAX) {
+    /// Wakes the jobs that the changes after the log index `after` affect, and returns the last index.
+    fn read_changes(&mut self, after: u64) -> u64 {
+        let (applied, is_complete) = self.replica.with_state(|state| {
+            // A snapshot can end with entries of Raft itself, which the state's index does not cover.
+            let changes = match self.replica.changes_after(after, usize::MAX) {
                 Ok(changes) => changes,
-                Err(expired) => {
-                    self.wake_all();
-                    after = expired.oldest;
-                    continue;
-                }
+                Err(expired) => return (state.last_applied().max(expired.oldest), false),
             };
-            let Some(last) = changes.last() else { return after };
-            after = last.index;
             let events = changes.iter().flat_map(|change| change.events.iter());
             if events.clone().any(is_affected_by) {
                 self.queue.wake(Job::Capacity);
             }
-            if self.replica.with_state(|state| events.clone().any(|event| affects_drains(event, state))) {
+            if events.clone().any(|event| affects_drains(event, state)) {
                 self.queue.wake(Job::Drains);
             }
-            for service in self.replica.with_state(|state| affected_services(events, state)) {
+            for service in self.watchlist.affected(events, state) {
                 self.queue.wake(Job::Service(service));
             }
+            (state.last_applied().max(after), true)
+        });
+        if !is_complete {
+            self.wake_all();
         }
+        applied
     }
 
     /// Plans the due jobs and starts executing them. Returns whether more jobs may be ready.
@@ -272,7 +273,7 @@ impl Driver {
 
     /// Makes the plan for a job, or returns `None` if planning panicked. A bug triggered by one service must
     /// not block the others, since every leader would hit it again.
-    fn plan(&self, job: &Job, now: Timestamp) -> Option<Plan> {
+    fn plan(&mut self, job: &Job, now: Timestamp) -> Option<Plan> {
         let scheduler = match job {
             Job::Service(_) => Some(Scheduler::Service),
             Job::Capacity => Some(Scheduler::Capacity),
@@ -281,7 +282,7 @@ impl Driver {
         let _timer = scheduler.map(Scheduler::timer);
         let plan = catch_unwind(AssertUnwindSafe(|| {
             self.replica.with_state(|state| match job {
-                Job::Service(key) => plan_with(&self.replica, state, key, now, rand::random()),
+                Job::Service(key) => self.watchlist.plan(&self.replica, state, key, now, rand::random()),
                 Job::Cleanup => plan_cleanup(state, now, self.retention),
                 Job::Drains => plan_drains(state, now),
                 Job::Capacity => plan_capacity(&self.replica, state, now, rand::random()),

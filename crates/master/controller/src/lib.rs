@@ -18,15 +18,13 @@
 //! - Each service has at most one plan in progress. A change during that plan triggers another.
 //!
 //! **Modules**
-//! - `driver` is the main loop, `wake_queue` holds the due jobs, `affected` maps changes to services, and
-//!   `execute` executes plans.
+//! - `driver` is the main loop, `wake_queue` holds the due jobs, and `execute` executes plans.
 //! - `traffic` shifts traffic and `alarms` polls alarm states during deployments.
 //! - `fleet` manages the machines of capacity providers, and `autopilot` promotes and replaces masters.
 //!
 //! **Not here**: the contents of plans (`barque-reconcile`), task placement (`barque-placement`), agent
 //! liveness (`barque-dispatcher`).
 
-mod affected;
 mod alarms;
 mod autopilot;
 mod driver;

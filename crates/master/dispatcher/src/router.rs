@@ -14,8 +14,10 @@ const BATCH_CHANGES_MAX: usize = 1024;
 
 /// Routes changes until `stop` is cancelled.
 pub(crate) async fn run(replica: Replica, sessions: Arc<Sessions>, stop: CancellationToken) {
-    let mut applied = replica.applied();
-    let mut after = *applied.borrow_and_update();
+    let mut applied = replica.subscribe(|state, event| {
+        instance_of(event).is_some() || affects_all(event) || released(event, state, 0).is_some()
+    });
+    let mut after = *replica.applied().borrow();
     sessions.wake_all();
     loop {
         match replica.changes_after(after, BATCH_CHANGES_MAX) {

@@ -100,6 +100,9 @@ impl Operations {
     /// Returns whether this principal is unrestricted or can grant itself any permission.
     #[must_use]
     pub fn is_administrator(&self, principal: &Principal) -> bool {
+        if !self.is_limited(principal) {
+            return true;
+        }
         let requester =
             Requester { principal: principal.clone(), access_key_id: None, source: None, is_tls: false };
         let policies = self.replica().with_state(|state| self.policies(state, &requester));

@@ -81,7 +81,7 @@ impl History {
         Ok(self.since(after)?.take(count_max).cloned().collect())
     }
 
-    pub(crate) fn since(&self, after: u64) -> Result<impl Iterator<Item = &Change>, CursorExpired> {
+    pub(crate) fn since(&self, after: u64) -> Result<impl Iterator<Item = &Change> + Clone, CursorExpired> {
         if after < self.complete_after {
             return Err(CursorExpired { after, oldest: self.complete_after });
         }

@@ -40,6 +40,7 @@ mod origins;
 mod read_guard;
 mod replica;
 pub mod simulation;
+mod subscriptions;
 mod views;
 
 pub use alarms::{AlarmKind, Alarms, HealthAlarm};

@@ -7,6 +7,7 @@ use crate::digests::Digests;
 use crate::feed::Feed;
 use crate::history::{Change, History};
 use crate::origins::{self, Origins};
+use crate::subscriptions::Subscriptions;
 use crate::views::Views;
 use barque_codec::{decode_entry, decode_snapshot, supports};
 use barque_consensus::{Encode, Halt, StateMachine};
@@ -29,6 +30,8 @@ pub(crate) struct Shared {
     pub(crate) origins: Mutex<Origins>,
     /// Locked after `state` if both are needed.
     pub(crate) feed: Mutex<Feed>,
+    /// Locked after `state` and `history`.
+    pub(crate) subscriptions: Mutex<Subscriptions>,
     pub(crate) clock: Clock,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) halt: watch::Sender<Option<String>>,
@@ -43,10 +46,20 @@ impl Default for Shared {
             views: Mutex::default(),
             origins: Mutex::default(),
             feed: Mutex::default(),
+            subscriptions: Mutex::default(),
             clock: Clock::start(),
             applied: watch::Sender::new(0),
             halt: watch::Sender::new(None),
         }
+    }
+}
+
+impl Shared {
+    /// Announces that the state reflects `index`.
+    fn publish(&self, index: u64) {
+        self.applied.send_replace(index);
+        let (state, history) = (self.state.read(), self.history.read());
+        self.subscriptions.lock().notify(index, &state, &history);
     }
 }
 
@@ -123,7 +136,7 @@ impl StateMachine for Machine {
         if let (Some(archive), Some((before, calls))) = (&self.archive, calls) {
             archive.add_calls(before, calls);
         }
-        self.shared.applied.send_replace(index);
+        self.shared.publish(index);
     }
 
     fn capture(&self) -> Encode {
@@ -160,7 +173,7 @@ impl StateMachine for Machine {
         // Dropping some 100,000 values is slow, so do it outside the lock.
         drop(replaced);
         self.shared.clock.follow(self.shared.state.read().now());
-        self.shared.applied.send_replace(last_applied);
+        self.shared.publish(last_applied);
         Ok(())
     }
 }

@@ -260,7 +260,7 @@ impl Replica {
         self.shared.origins.lock().get(task.id, task.desired_status)
     }
 
-    /// Subscribes to the last applied index.
+    /// Subscribes to the last applied index. A control loop should use [`Replica::subscribe`] instead.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.shared.applied.subscribe()

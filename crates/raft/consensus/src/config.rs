@@ -1,12 +1,13 @@
 //! Node configuration and its mapping to openraft's.
 
+use crate::compaction::SnapshotPolicy;
 use crate::error::StartError;
+use crate::lease::ReadMode;
 use crate::timing::Timing;
-use barque_buggify::buggify;
 use barque_identity::Security;
 use barque_seal::Sealer;
 use barque_storage::{Node, Threads, Workers};
-use openraft::{Config, SnapshotPolicy};
+use openraft::Config;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,11 +32,10 @@ pub struct ConsensusConfig {
     pub sealer: Sealer,
     /// Heartbeat and election timing.
     pub timing: Timing,
-    /// Maximum number of entries between snapshots.
-    pub snapshot_interval_entries: u64,
-    /// Number of snapshotted entries that log compaction keeps for slightly lagging followers. If it is at
-    /// least `snapshot_interval_entries`, the previous snapshot can replace a corrupt newest one.
-    pub log_entries_kept: u64,
+    /// How the leader is confirmed for the linearizable reads that this node serves.
+    pub read_mode: ReadMode,
+    /// When snapshots are taken.
+    pub snapshots: SnapshotPolicy,
     /// Maximum number of pending proposals on this node.
     pub pending_proposals_max: usize,
     /// How long to wait for a killed process that still holds the data directory.
@@ -58,8 +58,8 @@ impl ConsensusConfig {
             security: Security::plain(),
             sealer: Sealer::default(),
             timing: Timing::default(),
-            snapshot_interval_entries: 20_000,
-            log_entries_kept: 20_000,
+            read_mode: ReadMode::default(),
+            snapshots: SnapshotPolicy::default(),
             pending_proposals_max: 8192,
             lock_timeout: Duration::from_secs(10),
             sole_founder_delay: Duration::ZERO,
@@ -76,21 +76,14 @@ impl ConsensusConfig {
                 self.cluster_id
             )));
         }
-        if self.snapshot_interval_entries == 0 || self.pending_proposals_max == 0 {
-            return Err(StartError::Config(
-                "the snapshot interval and the pending proposal limit must not be zero".to_owned(),
-            ));
+        if self.pending_proposals_max == 0 {
+            return Err(StartError::Config("the pending proposal limit must not be zero".to_owned()));
         }
         Ok(())
     }
 
     pub(crate) fn openraft(&self) -> Result<Config, StartError> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        // Stagger snapshots by up to a quarter of the interval, so that a quorum is never snapshotting at the
-        // same time.
-        let stagger = self.snapshot_interval_entries / 4 * (self.node_id % 256) / 256;
-        let snapshot_interval =
-            (self.snapshot_interval_entries - stagger).div_ceil(if buggify!(SnapshotsOften) { 8 } else { 1 });
         let config = Config {
             cluster_name: self.cluster_id.clone(),
             // This is only the heartbeat timeout; `ticker` triggers the heartbeats.
@@ -99,10 +92,9 @@ impl ConsensusConfig {
             election_timeout_min: millis(self.timing.election_timeout_min()),
             election_timeout_max: millis(self.timing.election_timeout_max()),
             max_payload_entries: 1024,
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_interval),
-            max_in_snapshot_log_to_keep: self.log_entries_kept,
-            // Send a snapshot only if the log no longer has the entries that a follower needs.
-            replication_lag_threshold: self.snapshot_interval_entries + self.log_entries_kept + 1024,
+            // `compaction` triggers snapshots and purges the log.
+            snapshot_policy: openraft::SnapshotPolicy::Never,
+            max_in_snapshot_log_to_keep: u64::MAX,
             // A node that rejoins after a partition must not depose a healthy leader.
             enable_pre_vote: Some(true),
             // The committed index on disk may lag behind what was applied, so a restarted leader must win a

@@ -4,6 +4,7 @@ use crate::batch::Batcher;
 use crate::forwarded::ForwardedRequests;
 use crate::leadership::{LeaderToken, Leadership};
 use crate::leadership_transfer::LeadershipTransfers;
+use crate::lease::ReadMode;
 use crate::links::Links;
 use crate::membership::{Directory, Discovery};
 use crate::pending::Progress;
@@ -11,7 +12,7 @@ use crate::supervisor::Supervisor;
 use crate::timing::Timing;
 use crate::transport::Peers;
 use barque_storage::types::{LeaderId, TypeConfig};
-use barque_storage::{DurableMachine, Halt, LogId, Node, SnapshotStore, Workers};
+use barque_storage::{DurableMachine, Halt, LogId, Node, SnapshotStore, Usage, Workers};
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{Fatal, LinearizableReadError, RaftError};
@@ -29,6 +30,9 @@ pub(crate) struct Core {
     pub(crate) node_id: u64,
     pub(crate) cluster_id: MetadataValue<Ascii>,
     pub(crate) timing: Timing,
+    pub(crate) read_mode: ReadMode,
+    /// The sizes of the log and the state.
+    pub(crate) usage: watch::Receiver<Usage>,
     /// Weak, so that a handle that outlives the node does not keep the data directory locked.
     pub(crate) snapshots: Weak<SnapshotStore>,
     pub(crate) peers: Arc<Peers>,

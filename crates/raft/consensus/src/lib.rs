@@ -12,9 +12,10 @@
 //!   read its own write there.
 //! - **A payload is applied at most once per [`Consensus::propose`]**: it is retried only after the log
 //!   proves that the earlier attempt can never be applied.
-//! - [`Consensus::read_barrier`] (read index) is linearizable on every node and does not depend on clocks.
-//!   [`LeaderToken`] (leader lease) assumes bounded clock drift, and guards only actions that are validated
-//!   again when applied.
+//! - [`Consensus::read_barrier`] (read index) is linearizable on every node and does not depend on clocks,
+//!   unless that node is configured with [`ReadMode::Lease`]. [`LeaderToken`] (leader lease) assumes bounded
+//!   clock drift, and guards only actions that are validated again when applied.
+//! - The total size of the snapshots that a node builds is linear in the size of the entries and the state.
 //! - No message is sent to or accepted from a node of another cluster.
 //! - **A vote belongs to a data directory**, not to a name: a node whose directory differs from the one in
 //!   the membership does not vote, campaign or acknowledge entries.
@@ -31,8 +32,8 @@
 //!   stopped node's data.
 //! - API: `operation` (propose, read, membership, status, messages to the leader) and [`StateMachine`].
 //! - Writes: `append` (batched appends), `batch` (request coalescing), `forwarded` (deduplication), `pending`
-//!   (pending outcomes).
-//! - Reads: `follower_read` (reads without a heartbeat round).
+//!   (pending outcomes), `compaction` (snapshots and log purges).
+//! - Reads: `follower_read` and `lease` (reads without a heartbeat round).
 //! - Leadership: `leadership`, `leadership_transfer`, `slow_disk` (transfers away from a slow disk), `ticker`
 //!   (heartbeats), `links` (peer probes), `health` (reachability and lag of the members).
 //! - Membership: `membership` (bootstrap, directory identities, addresses) and [`autopilot`] (voter
@@ -42,6 +43,7 @@
 mod append;
 pub mod autopilot;
 mod batch;
+mod compaction;
 mod config;
 mod core;
 mod error;
@@ -50,6 +52,7 @@ mod forwarded;
 mod health;
 mod leadership;
 mod leadership_transfer;
+mod lease;
 mod links;
 mod membership;
 mod node;
@@ -64,11 +67,13 @@ mod ticker;
 mod timing;
 mod transport;
 
-pub use barque_storage::{Encode, Halt, Node, OpenError};
+pub use barque_storage::{Encode, Halt, Node, OpenError, Usage};
+pub use compaction::SnapshotPolicy;
 pub use config::{ConsensusConfig, PAYLOAD_BYTES_MAX};
 pub use error::{MembershipError, ProposeError, ReadError, StartError};
 pub use health::MemberHealth;
 pub use leadership::{LeaderToken, Leadership};
+pub use lease::ReadMode;
 pub use node::Consensus;
 pub use offline_node::{OfflineNode, current_cluster_id};
 pub use operation::Proposed;

@@ -7,12 +7,13 @@ use crate::error::StartError;
 use crate::forwarded::ForwardedRequests;
 use crate::leadership::{self, LeaderToken, Leadership};
 use crate::leadership_transfer::LeadershipTransfers;
+use crate::lease::Leases;
 use crate::membership::{Directory, Discovery, directory, discovery};
 use crate::pending::{PendingProposals, Progress};
 use crate::state_machine::{Applier, StateMachine};
 use crate::supervisor::{Supervisor, publish_halt};
 use crate::transport::{Network, Peers, RaftServer, raft_server};
-use crate::{links, slow_disk, ticker};
+use crate::{compaction, links, slow_disk, ticker};
 use barque_identity::{Clients, Connection, Role};
 use barque_storage::types::TypeConfig;
 use barque_storage::{FileSystem, Halt, LogStore, ReservedDisk, Storage, StorageConfig};
@@ -90,23 +91,18 @@ impl<S: StateMachine> Consensus<S> {
             handle: handle.clone(),
         });
         let storage = open_storage(&config, disk).await?;
+        let leases = Leases::new(storage.log.is_pristine(), config.timing);
         let directory = Directory::open(&storage, &config.data_dir).await?;
 
         let waiting = Arc::new(PendingProposals::new(config.pending_proposals_max));
         let (applied, progress) = Progress::channel();
-        let applier = Applier {
-            state_machine,
-            waiting: Arc::clone(&waiting),
-            applied,
-            halt: halt.clone(),
-            outcomes: Vec::new(),
-        };
-        let machine = storage.machine(applier)?;
+        let machine = storage.machine(Applier::new(state_machine, &waiting, applied, halt.clone()))?;
+        let usage = machine.usage();
         let cluster_id = config.cluster_id.parse::<AsciiMetadataValue>();
         let cluster_id = cluster_id.map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?;
         let (node_id, security) = (config.node_id, config.security.clone());
-        let peers =
-            Arc::new(Peers::new(handle.clone(), cluster_id.clone(), node_id, security, config.timing));
+        let peers = Peers::new(handle.clone(), cluster_id.clone(), node_id, security, config.timing);
+        let peers = Arc::new(peers.with_leases(leases));
         let network = Network { peers: Arc::clone(&peers), node_id, workers: Arc::clone(&workers) };
         let log = storage.log.clone();
         // openraft spawns its tasks on the runtime where it is created.
@@ -123,6 +119,8 @@ impl<S: StateMachine> Consensus<S> {
             node_id,
             cluster_id,
             timing: config.timing,
+            read_mode: config.read_mode,
+            usage,
             snapshots: Arc::downgrade(&storage.snapshots),
             peers,
             links: Mutex::default(),
@@ -145,6 +143,7 @@ impl<S: StateMachine> Consensus<S> {
             handler_runtime,
         });
         running.spawn_monitors(&core);
+        running.tasks.spawn("compacts the log", compaction::run(Arc::clone(&core), config.snapshots));
         running.tasks.spawn("maintains the directory identity", directory::maintain(Arc::clone(&core), log));
         running.tasks.spawn("probes other masters", discovery::run(Arc::clone(&core)));
         Ok(Self { core, waiting, running })

@@ -46,15 +46,24 @@ pub trait StateMachine: Send + 'static {
 
 /// Adapts a [`StateMachine`] to the storage layer and delivers outcomes to proposers.
 pub(crate) struct Applier<S: StateMachine> {
-    pub(crate) state_machine: S,
-    pub(crate) waiting: Arc<PendingProposals<S::Outcome>>,
-    pub(crate) applied: ProgressSender,
-    pub(crate) halt: watch::Sender<Option<Halt>>,
+    state_machine: S,
+    waiting: Arc<PendingProposals<S::Outcome>>,
+    applied: ProgressSender,
+    halt: watch::Sender<Option<Halt>>,
     /// Request ID, index and outcome of each entry in the current batch.
-    pub(crate) outcomes: Vec<(u128, u64, S::Outcome)>,
+    outcomes: Vec<(u128, u64, S::Outcome)>,
 }
 
 impl<S: StateMachine> Applier<S> {
+    pub(crate) fn new(
+        state_machine: S,
+        waiting: &Arc<PendingProposals<S::Outcome>>,
+        applied: ProgressSender,
+        halt: watch::Sender<Option<Halt>>,
+    ) -> Self {
+        Self { state_machine, waiting: Arc::clone(waiting), applied, halt, outcomes: Vec::new() }
+    }
+
     fn apply_command(&mut self, log_id: &LogId, command: &Bytes) -> Result<(), Halt> {
         let Some((request_id, payload)) = command.split_first_chunk::<REQUEST_ID_BYTES>() else {
             return Err(Halt::new(format!("entry {log_id} is too short to be a command")));

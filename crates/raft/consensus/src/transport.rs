@@ -6,6 +6,7 @@ mod message;
 mod network;
 mod routes;
 mod server;
+mod unanswered;
 
 pub(crate) use client::{Lane, Peers, never_sent};
 pub(crate) use network::Network;

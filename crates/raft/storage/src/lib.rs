@@ -50,7 +50,7 @@ pub use cluster_seed::ClusterSeed;
 pub use directory::Owner;
 pub use error::{Fatal, Halt, OpenError};
 pub use log::{LogReader, LogStore};
-pub use machine::{DurableMachine, Encode, Machine};
+pub use machine::{DurableMachine, Encode, Machine, Usage};
 /// The trait that [`LogStore`] implements.
 pub use openraft::storage::RaftLogStorage;
 /// The log's file system abstraction. Implement [`FileSystem`] to use another disk.

@@ -24,6 +24,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use tail::Tail;
+pub(crate) use tail::payload_bytes;
 use writer::Change;
 
 /// Capacity of the writer's queue.

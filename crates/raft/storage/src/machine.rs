@@ -2,8 +2,10 @@
 //! provide durability.
 
 mod thread;
+mod usage;
 
 use crate::error::Halt;
+use crate::log::payload_bytes;
 use crate::snapshot::{SnapshotFile, SnapshotStore};
 use crate::space::is_full;
 use crate::types::{Applied, LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -17,6 +19,9 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use thread::Job;
+use tokio::sync::watch;
+pub use usage::Usage;
+use usage::{Counted, ENTRY_OVERHEAD_BYTES};
 
 /// Maximum entries per apply batch, so that watchers are woken regularly and the thread stays responsive.
 const BATCH_ENTRIES_MAX: usize = 512;
@@ -63,6 +68,7 @@ pub struct DurableMachine {
     position: Arc<RwLock<Position>>,
     snapshots: Arc<SnapshotStore>,
     workers: Arc<dyn Workers>,
+    usage: watch::Sender<Usage>,
 }
 
 impl DurableMachine {
@@ -74,7 +80,12 @@ impl DurableMachine {
     ) -> io::Result<Self> {
         let position = Arc::new(RwLock::new(Position::default()));
         let worker = thread::start(workers.as_ref(), machine, Arc::clone(&position))?;
-        Ok(Self { worker, position, snapshots, workers })
+        Ok(Self { worker, position, snapshots, workers, usage: watch::Sender::default() })
+    }
+
+    /// Subscribes to the sizes of the log and the state.
+    pub fn usage(&self) -> watch::Receiver<Usage> {
+        self.usage.subscribe()
     }
 }
 
@@ -94,7 +105,10 @@ impl RaftStateMachine<TypeConfig> for DurableMachine {
         let mut batches = entries.ready_chunks(BATCH_ENTRIES_MAX);
         while let Some(batch) = batches.next().await {
             let entries = batch.into_iter().collect::<Result<Vec<_>, _>>()?;
+            let bytes: u64 =
+                entries.iter().map(|(entry, _)| payload_bytes(entry) as u64 + ENTRY_OVERHEAD_BYTES).sum();
             let applied = self.worker.call(|done| Job::Apply(entries, done)).await?;
+            self.usage.send_modify(|usage| usage.log_bytes += bytes);
             for responder in applied {
                 responder.send(Applied);
             }
@@ -104,7 +118,9 @@ impl RaftStateMachine<TypeConfig> for DurableMachine {
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         let captured = Mutex::new(Some(self.worker.call(Job::Capture).await));
-        Builder { captured, snapshots: Arc::clone(&self.snapshots), workers: Arc::clone(&self.workers) }
+        self.usage.send_modify(|usage| usage.log_bytes = 0);
+        let (snapshots, workers) = (Arc::clone(&self.snapshots), Arc::clone(&self.workers));
+        Builder { captured, snapshots, workers, usage: self.usage.clone() }
     }
 
     async fn install_snapshot(
@@ -114,7 +130,13 @@ impl RaftStateMachine<TypeConfig> for DurableMachine {
     ) -> Result<(), io::Error> {
         let snapshots = Arc::clone(&self.snapshots);
         let snapshot = self.workers.blocking(move || snapshots.install(snapshot)).await??;
-        self.worker.call(|done| Job::Restore(snapshot, done)).await
+        let index = snapshot.meta().last_log_id.map(|last| last.index);
+        let state_bytes = self.worker.call(|done| Job::Restore(snapshot, done)).await?;
+        self.usage.send_modify(|usage| {
+            usage.log_bytes = 0;
+            usage.record_snapshot(index, state_bytes);
+        });
+        Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>, io::Error> {
@@ -128,6 +150,7 @@ pub struct Builder {
     captured: Mutex<Option<io::Result<(SnapshotMeta, Encode)>>>,
     snapshots: Arc<SnapshotStore>,
     workers: Arc<dyn Workers>,
+    usage: watch::Sender<Usage>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
@@ -144,7 +167,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             let (snapshots, attempt_meta) = (Arc::clone(&self.snapshots), meta.clone());
             let written = self
                 .workers
-                .blocking_in_background(move || (snapshots.write(&attempt_meta, &encode), encode));
+                .blocking_in_background(move || (write(&snapshots, &attempt_meta, &encode), encode));
             let (written, returned_encode) = written.await?;
             match written {
                 Err(error) if is_full(&error) => {
@@ -153,10 +176,30 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
                     encode = returned_encode;
                     tokio::time::sleep(DISK_FULL_RETRY_DELAY).await;
                 }
-                written => return written.map(to_raft_snapshot),
+                Err(error) => return Err(error),
+                Ok((snapshot, state_bytes)) => {
+                    self.usage.send_modify(|usage| {
+                        usage.built_snapshots += 1;
+                        usage.built_bytes += state_bytes;
+                        usage.record_snapshot(meta.last_log_id.map(|last| last.index), state_bytes);
+                    });
+                    return Ok(to_raft_snapshot(snapshot));
+                }
             }
         }
     }
+}
+
+/// Writes a snapshot. Also returns the uncompressed size of its state.
+fn write(snapshots: &SnapshotStore, meta: &SnapshotMeta, encode: &Encode) -> io::Result<(SnapshotFile, u64)> {
+    let mut state_bytes = 0;
+    let snapshot = snapshots.write(meta, |output| {
+        let mut output = Counted::new(output);
+        encode(&mut output)?;
+        state_bytes = output.bytes;
+        Ok(())
+    })?;
+    Ok((snapshot, state_bytes))
 }
 
 type RaftSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;

@@ -2,9 +2,11 @@
 
 use barque_buggify::buggify;
 use futures::future::BoxFuture;
+use rustix::time::{ClockId, clock_gettime};
 use std::fmt::Debug;
 use std::io;
 use std::thread::JoinHandle;
+use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::oneshot;
@@ -12,8 +14,8 @@ use tokio::sync::oneshot;
 /// The `nice` value of background work, which gets about a tenth of the CPU of a competing thread.
 const BACKGROUND_NICE: i32 = 10;
 
-/// Provides threads and runtimes. Production uses [`Threads`]; simulations supply a deterministic
-/// implementation.
+/// Provides threads, runtimes and the lease clock. Production uses [`Threads`]; simulations supply a
+/// deterministic implementation.
 pub trait Workers: Debug + Send + Sync {
     /// Starts a long-running task. Returns its thread, if it has one that can be joined.
     ///
@@ -37,6 +39,12 @@ pub trait Workers: Debug + Send + Sync {
     ///
     /// Returns an error if its threads cannot be created.
     fn runtime(&self, name: &str, threads: usize) -> io::Result<(Handle, Option<Runtime>)>;
+
+    /// Returns the time since the host booted. Unlike `Instant`, it advances while the host is suspended.
+    fn uptime(&self) -> Duration {
+        let uptime = clock_gettime(ClockId::Boottime);
+        Duration::new(uptime.tv_sec.unsigned_abs(), u32::try_from(uptime.tv_nsec).unwrap_or_default())
+    }
 }
 
 impl dyn Workers {

@@ -28,10 +28,9 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
     let replica = operations.replica();
     let mut applied = replica.applied();
     loop {
+        replica.wait_for_rows(&[ScalableTarget::KIND]).await;
         applied.mark_unchanged();
-        let is_active = replica.with_state(|state| state.store().count(ScalableTarget::KIND)) > 0
-            && replica.consensus().leader_token().is_some();
-        if is_active {
+        if replica.consensus().leader_token().is_some() {
             let started = Instant::now();
             if let Err(error) = reconcile(&operations, replica.now().0).await {
                 tracing::warn!(%error, "failed to scale a service; retrying");
@@ -39,11 +38,9 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
             }
             sleep((started.elapsed() * REST_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
-        let has_targets = replica.with_state(|state| state.store().count(ScalableTarget::KIND)) > 0;
         tokio::select! {
             Ok(()) = applied.changed() => {}
-            () = sleep(POLL_INTERVAL), if has_targets => {}
-            else => return std::future::pending().await,
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }

@@ -62,7 +62,7 @@ struct Leader<'a> {
 impl Leader<'_> {
     /// Runs a loop for each group. Returns when the replica stops.
     async fn lead(&self) {
-        let mut applied = self.operations.replica().applied();
+        let mut groups = self.operations.replica().subscribe_rows(&[Group::KIND]);
         let (mut names, mut loops) = (BTreeSet::new(), FuturesUnordered::new());
         let all = barque_state::store::Selector::Prefix(Group::key(""));
         loop {
@@ -75,7 +75,7 @@ impl Leader<'_> {
                 }
             });
             tokio::select! {
-                changed = applied.changed() => if changed.is_err() { return },
+                changed = groups.changed() => if changed.is_err() { return },
                 Some(name) = loops.next() => drop(names.remove(&name)),
             }
         }

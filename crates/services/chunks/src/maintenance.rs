@@ -66,11 +66,11 @@ impl<'a> Maintenance<'a> {
     }
 
     async fn run(mut self) -> Infallible {
-        let mut applied = self.operations.replica().applied();
+        let mut chunks = self.operations.replica().subscribe_rows(&[Chunk::KIND, Retired::KIND]);
         let (mut expiry_due_at, mut sweep_due_at, mut is_checked) = (Instant::now(), Instant::now(), false);
         loop {
             while self.is_unused() {
-                if applied.changed().await.is_err() {
+                if chunks.changed().await.is_err() {
                     return std::future::pending().await;
                 }
             }

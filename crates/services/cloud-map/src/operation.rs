@@ -6,7 +6,7 @@ use std::time::Duration;
 use barque_aws_protocol::shape::Timestamp;
 use barque_operations::Operations;
 use barque_routing::cloud_map::Operation;
-use barque_service_kit::{Access, Error, Page, Query, Transaction, View, transact};
+use barque_service_kit::{Access, Error, Page, Query, Resource, Transaction, View, transact};
 
 use crate::filter::Filter;
 use crate::shapes::{
@@ -124,6 +124,7 @@ pub async fn purge_operations(operations: &Operations, now_ms: u64) -> Result<bo
 /// Purges old operations while this master is the leader.
 pub(crate) async fn run_purge(operations: Operations) -> Infallible {
     loop {
+        operations.replica().wait_for_rows(&[Operation::KIND]).await;
         tokio::time::sleep(PURGE_INTERVAL).await;
         while operations.replica().consensus().leader_token().is_some() {
             match purge_operations(&operations, operations.replica().now().0).await {

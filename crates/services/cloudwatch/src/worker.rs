@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::evaluator::{TICK_MS, evaluate_composite_alarms, evaluate_metric_alarms};
 
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
-/// Minimum time between two checks of composite alarms, because every log entry can start one.
+/// Minimum time between two checks of composite alarms, because every change of an alarm starts one.
 const COMPOSITE_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
@@ -49,10 +49,9 @@ async fn metric_alarms(operations: &Operations) -> Infallible {
 }
 
 async fn composite_alarms(operations: &Operations) -> Infallible {
-    let mut evaluated = None;
+    let (mut evaluated, mut alarms) = (None, operations.replica().subscribe_rows(&[Alarm::KIND]));
     loop {
-        let mut applied = operations.replica().applied();
-        applied.mark_unchanged();
+        alarms.mark_unchanged();
         wait_until(operations, |store| has_class(store, Class::Composite)).await;
         let store = operations.replica().with_state(|state| state.store().clone());
         let version = Some(store.condition(Selector::Prefix(Alarm::key(""))));
@@ -66,7 +65,7 @@ async fn composite_alarms(operations: &Operations) -> Infallible {
             evaluated = version;
         }
         sleep(COMPOSITE_INTERVAL).await;
-        if applied.changed().await.is_err() {
+        if alarms.changed().await.is_err() {
             return std::future::pending().await;
         }
     }
@@ -74,7 +73,7 @@ async fn composite_alarms(operations: &Operations) -> Infallible {
 
 async fn series(operations: &Operations) -> Infallible {
     loop {
-        wait_until(operations, |store| store.count(Series::KIND) > 0).await;
+        operations.replica().wait_for_rows(&[Series::KIND]).await;
         sleep(EXPIRY_INTERVAL).await;
         if let Err(error) = expire_series(operations, operations.replica().now().0).await {
             tracing::warn!(%error, "failed to remove inactive metrics; retrying later");
@@ -88,10 +87,11 @@ fn has_class(store: &Store, class: Class) -> bool {
     store.count(Alarm::KIND) > 0 && store.select(&selector, None).next().is_some()
 }
 
+/// Waits for a condition on the alarms and the evaluator's progress.
 async fn wait_until(operations: &Operations, is_met: impl Fn(&Store) -> bool) {
-    let mut applied = operations.replica().applied();
+    let mut changes = operations.replica().subscribe_rows(&[Alarm::KIND, EvaluatorProgress::KIND]);
     while !operations.replica().with_state(|state| is_met(state.store())) {
-        if applied.changed().await.is_err() {
+        if changes.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
     }

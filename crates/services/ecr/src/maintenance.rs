@@ -8,13 +8,16 @@ mod garbage;
 mod sweep;
 
 use barque_operations::{Caller, Operations};
+use barque_service_kit::Resource;
+use futures::StreamExt;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::error::EcrError;
-use crate::object::WRITE_TIMEOUT;
+use crate::object::{self, WRITE_TIMEOUT};
+use crate::stored::{Blob, Repository, Upload};
 
 /// The time between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -34,7 +37,16 @@ impl<'a> Maintenance<'a> {
         Self { operations, caller: Caller { principal: "barque:ecr".to_owned() }, unnamed: BTreeSet::new() }
     }
 
+    /// Waits until the registry has rows, or objects that deleted rows have left behind.
+    async fn wait_until_used(&self) {
+        let Ok(blobs) = self.operations.blobs() else { return };
+        if blobs.list(Some(&object::DIRECTORY.into())).next().await.is_none() {
+            self.operations.replica().wait_for_rows(&[Repository::KIND, Blob::KIND, Upload::KIND]).await;
+        }
+    }
+
     async fn run(mut self) -> Infallible {
+        self.wait_until_used().await;
         let mut sweep_due_at = Instant::now();
         loop {
             sleep(PASS_INTERVAL).await;

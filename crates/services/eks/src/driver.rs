@@ -57,7 +57,7 @@ pub(crate) async fn run(operations: Operations, services: fn() -> Services) -> I
 
 /// Runs a driver for each cluster. Returns when the replica stops.
 async fn lead(operations: &Operations, services: fn() -> Services) {
-    let mut applied = operations.replica().applied();
+    let mut clusters = operations.replica().subscribe_rows(&[Cluster::KIND]);
     let (mut names, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
     let all = Selector::Prefix(Cluster::key(""));
     loop {
@@ -70,7 +70,7 @@ async fn lead(operations: &Operations, services: fn() -> Services) {
             }
         });
         tokio::select! {
-            changed = applied.changed() => if changed.is_err() { return },
+            changed = clusters.changed() => if changed.is_err() { return },
             Some(name) = drivers.next() => drop(names.remove(&name)),
         }
     }

@@ -10,12 +10,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use barque_operations::{Caller, Consistency, Operations};
+use barque_outbox::stored::{Delivery, PendingEvent};
 use barque_replica::Replica;
-use barque_service_kit::{Services, StoreError, Transaction, transact};
+use barque_service_kit::{Resource, Services, StoreError, Transaction, transact};
 use barque_state::{Event, State};
 use tokio::sync::{Notify, watch};
 
 use crate::report::Reporter;
+use crate::stored::{Cursor, Timer};
 
 /// The delay after a pass of a loop has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -23,10 +25,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const SLEEP_MS_MAX: u64 = 10_000;
 
 pub(crate) async fn run(operations: &Operations, services: &Services) -> Infallible {
+    let loops = async {
+        let kinds = &[Cursor::KIND, Timer::KIND, PendingEvent::KIND, Delivery::KIND];
+        operations.replica().wait_for_rows(kinds).await;
+        tokio::select! {
+            never = router::trim_feed(operations) => never,
+            never = while_leader(operations, services) => never,
+        }
+    };
     tokio::select! {
         never = Reporter::run(operations) => never,
-        never = router::trim_feed(operations) => never,
-        never = while_leader(operations, services) => never,
+        never = loops => never,
     }
 }
 
@@ -72,7 +81,7 @@ async fn sleep_until(replica: &Replica, time_ms: Option<u64>) {
         .await;
 }
 
-/// Follows the changes of rows.
+/// Follows the changes of this service's rows.
 struct Changes<'a> {
     replica: &'a Replica,
     applied: watch::Receiver<u64>,
@@ -81,7 +90,8 @@ struct Changes<'a> {
 
 impl<'a> Changes<'a> {
     fn new(replica: &'a Replica) -> Self {
-        Self { replica, applied: replica.applied(), after: replica.with_state(State::last_applied) }
+        let applied = replica.subscribe_rows(&[Cursor::KIND, Timer::KIND, Delivery::KIND]);
+        Self { replica, applied, after: replica.with_state(State::last_applied) }
     }
 
     /// Returns the IDs of the rows of `kinds` that changed since the last call, or `None` if any may have.
@@ -89,7 +99,8 @@ impl<'a> Changes<'a> {
         self.applied.mark_unchanged();
         let applied = self.replica.with_state(State::last_applied);
         let changes = self.replica.changes_after(self.after, usize::MAX);
-        self.after = applied;
+        // A snapshot can end with entries of Raft itself, which the state's index does not cover.
+        self.after = applied.max(changes.as_ref().err().map_or(self.after, |expired| expired.oldest));
         let id = |event: &Event| {
             let Event::ResourceChanged(key) = event else { return None };
             kinds.contains(&key.kind.as_str()).then(|| key.id.clone())
@@ -97,7 +108,7 @@ impl<'a> Changes<'a> {
         Some(changes.ok()?.iter().flat_map(|change| change.events.iter()).filter_map(id).collect())
     }
 
-    /// Waits until an entry has been applied since the last call of [`Changes::take`].
+    /// Waits until a cursor, timer or delivery may have changed since the last call of [`Changes::take`].
     async fn applied(&mut self) {
         if self.applied.changed().await.is_err() {
             std::future::pending::<()>().await;

@@ -1,7 +1,9 @@
 //! The principals that authentication and authorization read.
 
 use barque_model::UserName;
-use barque_operations::access::directory::{self, Directory, Identity, Lookup, Snapshot, TableDirectory};
+use barque_operations::access::directory::{
+    self, Directory, Documents, Identity, Lookup, Snapshot, TableDirectory,
+};
 use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::{Error, View};
 use barque_state::iam::is_migrated;
@@ -37,6 +39,10 @@ impl Directory for Iam {
         look_up(snapshot, name, TableDirectory::user, user)
     }
 
+    fn user_policies(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Documents> {
+        look_up(snapshot, name, TableDirectory::user_policies, user_policies)
+    }
+
     fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<directory::AccessKey> {
         look_up(snapshot, id, TableDirectory::access_key, |view, id| {
             Ok(view.get::<AccessKey>(id)?.and_then(|key| {
@@ -59,6 +65,10 @@ impl Directory for Iam {
         look_up(snapshot, name, TableDirectory::role, lookup::role)
     }
 
+    fn role_policies(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Documents> {
+        look_up(snapshot, name, TableDirectory::role_policies, lookup::role_policies)
+    }
+
     fn instance_profile_role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<directory::Role> {
         look_up(snapshot, name, TableDirectory::instance_profile_role, lookup::instance_profile_role)
     }
@@ -74,16 +84,15 @@ impl Directory for Iam {
 
 fn user(view: &View<'_>, name: &str) -> Result<Option<directory::User>, Error> {
     let Some(user) = User::get_exact(view, name)? else { return Ok(None) };
+    let identity = Identity { id: user.unique_id.clone(), arn: user.arn(view.scope()), tags: user.tags };
+    Ok(Some(directory::User { identity, is_limited: user.value.is_limited }))
+}
+
+fn user_policies(view: &View<'_>, name: &str) -> Result<Option<Documents>, Error> {
+    let Some(user) = User::get_exact(view, name)? else { return Ok(None) };
     let mut policies = user.policies().documents(view)?;
     for group in Group::of(view, &user)? {
         policies.extend(group.policies().documents(view)?);
     }
-    let identity = Identity {
-        id: user.unique_id.clone(),
-        arn: user.arn(view.scope()),
-        policies,
-        boundary: user.policies().boundary_document(view)?,
-        tags: user.tags,
-    };
-    Ok(Some(directory::User { identity, is_limited: user.value.is_limited }))
+    Ok(Some(Documents { policies, boundary: user.policies().boundary_document(view)? }))
 }

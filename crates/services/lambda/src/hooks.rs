@@ -32,7 +32,7 @@ pub(crate) async fn run(operations: Operations, services: fn() -> Services) -> I
 async fn lead(operations: &Operations, services: fn() -> Services) -> Infallible {
     let (replica, mut calls) = (operations.replica(), JoinSet::new());
     let mut running: BTreeMap<ServiceKey, (Hook, AbortHandle)> = BTreeMap::new();
-    let (mut applied, mut cursor) = (replica.applied(), None);
+    let (mut applied, mut cursor) = (replica.subscribe(|_, event| service_of(event).is_some()), None);
     loop {
         let changes = cursor.and_then(|cursor| replica.changes_after(cursor, CHANGES_MAX).ok());
         let keys: BTreeSet<ServiceKey> = if let Some(changes) = changes {

@@ -100,15 +100,15 @@ impl Aggregator {
 /// Publishes while this master is the leader.
 pub async fn run(operations: Operations) -> Infallible {
     let replica = operations.replica();
-    let (mut applied, mut aggregator) = (replica.applied(), Aggregator::default());
+    let mut aggregator = Aggregator::default();
     loop {
-        applied.mark_unchanged();
         if !replica.with_state(is_needed) {
             aggregator = Aggregator::default();
-            if applied.changed().await.is_err() {
-                return std::future::pending().await;
+            let mut changes = replica.subscribe(|state, _| is_needed(state));
+            while !replica.with_state(is_needed) {
+                // The sender is a part of the replica.
+                let _ = changes.changed().await;
             }
-            continue;
         }
         // The margin keeps a timer that fires early from causing a second sample.
         let now_ms = replica.now().0;

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::lifecycle::Report;
-use crate::stored::{ActiveCommand, Invocation, State};
+use crate::stored::{ActiveCommand, Command, Invocation, State};
 use step::{Reports, Step};
 
 /// Maximum number of polls that are in flight or whose reports are not yet stored.
@@ -38,8 +38,9 @@ const PASS_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const PASS_INTERVAL_MAX: Duration = Duration::from_secs(1);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
-/// Runs the loop whenever this master is the leader.
+/// Runs the loop whenever this master is the leader, from the first command on.
 pub(crate) async fn run(operations: Operations) -> Infallible {
+    operations.replica().wait_for_rows(&[Command::KIND]).await;
     let mut leadership = operations.replica().consensus().watch_leader();
     loop {
         let is_leader = leadership.borrow_and_update().is_local;

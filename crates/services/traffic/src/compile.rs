@@ -65,15 +65,16 @@ impl Invalidated {
             } else {
                 self.is_everything |= SERVICES.iter().any(|service| kind.starts_with(service));
             }
+        } else if let Event::InstanceRegistered(_)
+        | Event::InstanceUpdated(_)
+        | Event::InstanceDeregistered(_) = event
+        {
+            // A compilation visits every service, so it is avoided while nothing in the model refers to instances.
+            let has_rows =
+                [LoadBalancer::KIND, TargetGroup::KIND].iter().any(|kind| state.store().count(kind) > 0);
+            self.is_everything |= has_rows || has_routed_tasks(state);
         } else {
-            self.is_everything |= matches!(
-                event,
-                Event::InstanceRegistered(_)
-                    | Event::InstanceUpdated(_)
-                    | Event::InstanceDeregistered(_)
-                    | Event::NetworkChanged
-                    | Event::SecurityGroupChanged(_)
-            );
+            self.is_everything |= matches!(event, Event::NetworkChanged | Event::SecurityGroupChanged(_));
         }
     }
 
@@ -102,8 +103,14 @@ impl Traffic {
     /// Publishes a new model after every change that affects it.
     pub(crate) async fn follow_state(&self) -> Infallible {
         let (replica, mut cursor) = (self.operations.replica(), None);
-        let mut applied = replica.applied();
+        let mut changes = replica.subscribe(|state, event| {
+            let mut invalidated = Invalidated::default();
+            invalidated.record(state, event);
+            !invalidated.is_empty()
+        });
         loop {
+            // Unlike the state's index, this one covers the entries of Raft itself, such as a new leader's first.
+            let applied = *replica.applied().borrow();
             let (view, index, invalidated) = replica.with_state(|state| {
                 let mut invalidated = Invalidated::default();
                 match cursor.map(|after| replica.changes_after(after, usize::MAX)) {
@@ -114,17 +121,20 @@ impl Traffic {
                     Some(Err(_)) | None => invalidated.is_everything = true,
                 }
                 let view = (!invalidated.is_empty()).then(|| self.view(state));
-                (view, state.last_applied(), invalidated)
+                (view, state.last_applied().max(applied), invalidated)
             });
             let started = Instant::now();
             if let Some(view) = view {
                 let model = self.compile(&view, index, &invalidated);
+                let is_used = !model.is_empty() || replica.with_state(has_routed_tasks);
                 // Without nodes, instance events must not wake the stream of every agent.
                 let has_nodes = |it: &Model| !it.balancers.is_empty() || !it.service_connect.nodes.is_empty();
                 self.model.send_if_modified(|current| {
                     let previous = std::mem::replace(current, Arc::new(model));
                     has_nodes(&previous) || has_nodes(current)
                 });
+                self.hosts.update(&self.model.borrow());
+                self.is_used.send_if_modified(|was_used| is_used && !std::mem::replace(was_used, true));
             }
             cursor = Some(index);
             self.compiled_index.send_replace(Some(index));
@@ -132,8 +142,9 @@ impl Traffic {
             if pause >= PAUSE_MIN {
                 tokio::time::sleep(pause.min(PAUSE_MAX)).await;
             }
-            if applied.changed().await.is_err() {
-                return std::future::pending().await;
+            tokio::select! {
+                Ok(()) = changes.changed() => {}
+                () = self.index_requested.notified() => {}
             }
         }
     }
@@ -186,6 +197,10 @@ impl Traffic {
     }
 }
 
+fn has_routed_tasks(state: &State) -> bool {
+    state.routed_tasks().chain(state.draining_tasks()).next().is_some()
+}
+
 fn ingress(instance: &ContainerInstance) -> Option<(InstanceId, Ingress)> {
     let ingress = Ingress {
         address: instance.attribute(INGRESS_ADDRESS_ATTRIBUTE)?.parse().ok()?,
@@ -209,4 +224,19 @@ fn decoded<'v, R: Resource>(view: &'v View<'_>) -> impl Iterator<Item = Stored<R
 /// Skips a resource that cannot be read, so that it does not stop the updates of all others.
 fn logged<T>(result: Result<T, StoreError>) -> Option<T> {
     result.inspect_err(|error| tracing::error!(%error, "failed to compile a load balancing resource")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use barque_state::builder::Builder;
+
+    use super::*;
+
+    #[test]
+    fn registration_causes_no_compilation_while_nothing_is_routed() {
+        let (mut world, mut invalidated) = (Builder::new("default"), Invalidated::default());
+        let event = Event::InstanceRegistered(world.instance(1, "a", 1024, 1024));
+        invalidated.record(world.state(), &event);
+        assert!(invalidated.is_empty());
+    }
 }

@@ -26,6 +26,7 @@ pub mod metrics;
 mod model;
 mod reports;
 mod shift;
+mod subscription;
 mod sync;
 mod validator;
 
@@ -42,7 +43,7 @@ use barque_proxy_api::proxy_report_service_server::ProxyReportServiceServer;
 use barque_proxy_api::proxy_service_server::ProxyServiceServer;
 use model::Model;
 use reports::Reports;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
@@ -57,6 +58,11 @@ pub struct Shared {
     model: watch::Sender<Arc<Model>>,
     /// The index up to which the model is current. It also advances with changes that leave the model as it is.
     compiled_index: watch::Sender<Option<u64>>,
+    /// Asks for `compiled_index` to catch up with changes that do not affect the model.
+    index_requested: Notify,
+    /// Whether there has been anything to route. It never becomes false again.
+    is_used: watch::Sender<bool>,
+    hosts: subscription::Hosts,
     reports: Reports,
     /// Ends the agents' streams.
     stop: CancellationToken,
@@ -87,19 +93,35 @@ impl Traffic {
     /// is polled.
     #[must_use]
     pub fn new(operations: Operations, security: Security) -> Self {
-        let (model, compiled_index) = (watch::Sender::default(), watch::Sender::default());
-        let (reports, stop) = (Reports::default(), CancellationToken::new());
-        Self(Arc::new(Shared { operations, security, model, compiled_index, reports, stop }))
+        let (model, compiled_index, index_requested, is_used, hosts, reports, stop) = Default::default();
+        Self(Arc::new(Shared {
+            operations,
+            security,
+            model,
+            compiled_index,
+            index_requested,
+            is_used,
+            hosts,
+            reports,
+            stop,
+        }))
     }
 
     /// Runs all loops until the future is dropped, which also ends the agents' streams.
     pub async fn run(&self) -> Infallible {
         let _stop = self.stop.clone().drop_guard();
+        let control = async {
+            // The sender is a part of `self`.
+            let _ = self.is_used.subscribe().wait_for(|is_used| *is_used).await.map(drop);
+            tokio::select! {
+                never = self.forward_reports() => never,
+                never = self.lead() => never,
+                never = self.publish_metrics() => never,
+            }
+        };
         tokio::select! {
             never = self.follow_state() => never,
-            never = self.forward_reports() => never,
-            never = self.lead() => never,
-            never = self.publish_metrics() => never,
+            never = control => never,
         }
     }
 
@@ -113,9 +135,12 @@ impl Traffic {
             )
     }
 
-    /// Waits until the model reflects `index`, and returns the index that it reflects.
+    /// Waits until the model reflects `index`, which this master has applied, and returns the index that it reflects.
     async fn compiled(&self, index: u64) -> u64 {
         let mut compiled = self.compiled_index.subscribe();
+        if *compiled.borrow() < Some(index) {
+            self.index_requested.notify_one();
+        }
         let reached = compiled.wait_for(|compiled| *compiled >= Some(index)).await;
         reached.ok().and_then(|compiled| *compiled).unwrap_or(index)
     }

@@ -125,6 +125,11 @@ impl GroupMember {
 }
 
 impl Model {
+    /// Returns whether there is no load balancer, nor anything that belongs to one.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.balancers.is_empty() && self.groups.is_empty() && self.interfaces.is_empty()
+    }
+
     /// Returns the configuration of one machine. It contains only the certificates of the machine's own nodes.
     pub(crate) fn config_of(&self, instance: InstanceId) -> api::ProxyConfig {
         let mut config = api::ProxyConfig { index: self.index, ..api::ProxyConfig::default() };

@@ -10,11 +10,10 @@ use barque_operations::Consistency;
 use barque_proxy_api::proxy_service_server::ProxyService;
 use barque_proxy_api::{ProxyConfig, ProxyUpdate, SyncProxyRequest};
 use futures::{Stream, StreamExt};
-use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::Traffic;
-use crate::model::Model;
+use crate::subscription::Subscription;
 
 /// Timeout for the first message of a stream.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,7 +23,7 @@ struct Session {
     traffic: Traffic,
     instance: InstanceId,
     requests: Streaming<SyncProxyRequest>,
-    models: watch::Receiver<Arc<Model>>,
+    models: Subscription,
     sent: ProxyConfig,
 }
 
@@ -49,6 +48,7 @@ impl ProxyService for Traffic {
         let model = Arc::clone(&models.borrow_and_update());
         let sent = ProxyConfig { index: index.max(model.index), ..model.config_of(instance) };
         let snapshot = futures::stream::iter([Ok(sent.snapshot())]);
+        let models = self.hosts.subscribe(instance, models);
         let session = Session { traffic: self.clone(), instance, requests, models, sent };
         let updates = futures::stream::unfold(session, async |mut session| {
             session.next_update().await.map(|update| (Ok(update), session))
@@ -81,10 +81,8 @@ impl Session {
                         self.traffic.reports.record_local(self.instance, status);
                     }
                 }
-                changed = self.models.changed() => {
-                    changed.ok()?;
-                    let model = Arc::clone(&self.models.borrow_and_update());
-                    let next = model.config_of(self.instance);
+                model = self.models.next(!self.sent.nodes.is_empty()) => {
+                    let next = model?.config_of(self.instance);
                     // A machine with nodes acknowledges every index, because drains wait for it.
                     if !(next.nodes.is_empty() && self.sent.nodes.is_empty()) {
                         let update = self.sent.diff(&next);

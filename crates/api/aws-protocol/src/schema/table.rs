@@ -6,10 +6,18 @@ use std::sync::OnceLock;
 use serde::Deserialize;
 
 use super::{
-    Bounds, Kind, Location, Member, OperationSchema, Pattern, Route, Schema, SchemaError, Shape, ShapeId,
+    Bounds, Definitions, Kind, Location, Member, OperationSchema, Pattern, Route, Schema, SchemaError, Shape,
+    ShapeId,
 };
 
-pub(super) fn parse(text: &str) -> Result<Schema, SchemaError> {
+/// Returns a schema without its definitions.
+pub(super) fn parse_head(text: &str) -> Result<Schema, SchemaError> {
+    let Head { signing_name, version, protocols, target_prefix, xml_namespace } = serde_json::from_str(text)?;
+    let (table, definitions) = ("", OnceLock::new());
+    Ok(Schema { signing_name, version, protocols, target_prefix, xml_namespace, table, definitions })
+}
+
+pub(super) fn parse_definitions(text: &str) -> Result<Definitions, SchemaError> {
     let table: Table = serde_json::from_str(text)?;
     let ids: HashMap<&str, ShapeId> =
         table.shapes.keys().enumerate().map(|(index, name)| (name.as_str(), ShapeId(index))).collect();
@@ -24,22 +32,12 @@ pub(super) fn parse(text: &str) -> Result<Schema, SchemaError> {
     }
     let error_codes =
         table.shapes.iter().filter_map(|(name, shape)| Some((name.clone(), shape.code.clone()?))).collect();
-    let Table { signing_name, version, protocols, target_prefix, xml_namespace, .. } = table;
-    Ok(Schema {
-        signing_name,
-        version,
-        protocols,
-        target_prefix,
-        xml_namespace,
-        operations,
-        shapes,
-        error_codes,
-    })
+    Ok(Definitions { operations, shapes, error_codes })
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Table {
+struct Head {
     signing_name: String,
     version: String,
     protocols: Vec<String>,
@@ -47,6 +45,10 @@ struct Table {
     target_prefix: String,
     #[serde(default)]
     xml_namespace: String,
+}
+
+#[derive(Deserialize)]
+struct Table {
     operations: BTreeMap<String, TableOperation>,
     shapes: BTreeMap<String, TableShape>,
 }

@@ -104,7 +104,8 @@ impl Trail {
     }
 
     async fn next(&mut self) -> Result<Option<Vec<ChainedRecord>>, Error> {
-        let request = ListCallsRequest { after_number: self.after, page_size: PAGE_SIZE, stale: false };
+        let request =
+            ListCallsRequest { after_number: self.after, page_size: PAGE_SIZE, ..Default::default() };
         let page = self.client.list_calls(request).await?.into_inner();
         let malformed =
             |error: DecodeError| Error::Input(format!("failed to decode the master's response: {error}"));

@@ -174,7 +174,7 @@ async fn list(
 ) -> Result<ListSecurityGroupsResponse, Error> {
     let mut all = ListSecurityGroupsResponse::default();
     loop {
-        let request = ListSecurityGroupsRequest { page_token: all.next_page_token, stale: false };
+        let request = ListSecurityGroupsRequest { page_token: all.next_page_token, ..Default::default() };
         let page = client.list_security_groups(request).await?.into_inner();
         all.groups.extend(page.groups);
         all.next_page_token = page.next_page_token;

@@ -77,7 +77,7 @@ impl Taskset {
         match self {
             Self::Ls(ServiceArgs { service, cluster, target, output }) => {
                 let mut client = TaskSetsClient::new(target.connect().await?);
-                let request = ListTaskSetsRequest { cluster, service, stale: false };
+                let request = ListTaskSetsRequest { cluster, service, ..Default::default() };
                 let listed = client.list_task_sets(request).await?.into_inner();
                 output.print(&listed, |listed| render_table(&listed.task_sets))
             }

@@ -23,8 +23,12 @@ pub(super) async fn list(context: Context) -> Page {
 /// Returns the matching records up to the number in `token`, and the highest number that has not been read.
 async fn scan(context: &Context) -> Result<(Vec<(u64, AuditRecord)>, u64), ApiError> {
     let (search, only_failed) = (Search::new(context.query("q")), context.query("outcome") == "failed");
-    let request =
-        |after_number, page_size| ListCallsRequest { after_number, page_size, stale: context.stale };
+    let request = |after_number, page_size| ListCallsRequest {
+        after_number,
+        page_size,
+        stale: context.stale,
+        read_mask: None,
+    };
     let mut unread = match context.query("token").parse() {
         Ok(number) => number,
         Err(_) => context

@@ -122,6 +122,7 @@ pub(super) async fn revisions(context: Context, Path(family): Path<String>) -> P
         page_size: PAGE_ROWS as u32,
         page_token: context.query("token").into(),
         stale: context.stale,
+        read_mask: None,
     };
     let page = match context.api.task_definitions().list_task_definitions(request).await {
         Ok(response) => response.into_inner(),

@@ -41,7 +41,7 @@ async fn creates_lists_and_deletes_clusters() {
     let mut names = Vec::new();
     let mut page_token = String::new();
     loop {
-        let request = ListClustersRequest { page_size: 1, page_token, stale: true };
+        let request = ListClustersRequest { page_size: 1, page_token, stale: true, read_mask: None };
         let page = world.clusters().list_clusters(request).await.unwrap().into_inner();
         assert_eq!(page.clusters.len(), 1);
         names.extend(page.clusters.into_iter().map(|view| view.cluster.unwrap().name));

@@ -7,6 +7,7 @@ mod agents;
 mod calls;
 mod machines;
 mod matrix;
+mod read_masks;
 mod resources;
 mod streams;
 mod summaries;

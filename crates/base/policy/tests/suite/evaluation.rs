@@ -38,6 +38,25 @@ fn actions_and_resources_match_as_on_aws() {
     check(other_service, "ecs:RunTask", "cluster/test", NotAllowed);
 }
 
+/// Statements are preselected by the text before an action's first wildcard, which must not skip a `Deny`.
+#[test]
+fn deny_applies_for_every_form_of_action_pattern() {
+    let with_default = "arn:aws:ecs:*:*:cluster/${aws:PrincipalTag/unset, 'ann'}";
+    for resource in ["*", "arn:aws:ecs:*:*:cluster/${aws:username}", with_default] {
+        let decision = |actions: &str| {
+            let deny = format!(r#""Effect": "Deny", {actions}, "Resource": "{resource}""#);
+            decide(&[ALL, &deny], "ecs:DeleteCluster", "cluster/ann", &[])
+        };
+        for pattern in
+            ["*", "ecs:*", "ecs:dELETEcLUSTER", "ecs:De?ete*", "ecs:*Cluster", "ecs:DeleteCluster*"]
+        {
+            assert_eq!(decision(&format!(r#""Action": ["s3:*", "{pattern}"]"#)), Denied, "{pattern}");
+        }
+        assert_eq!(decision(r#""NotAction": "s3:*""#), Denied);
+        assert_eq!(decision(r#""Action": ["ecs:Delete", "ecs:DeleteClusters", "ecs:Del*Service"]"#), Allowed);
+    }
+}
+
 /// As on AWS, `ListClusters` and similar actions require `"Resource": "*"`.
 #[test]
 fn only_wildcard_matches_action_without_resource() {

@@ -143,6 +143,18 @@ proptest! {
     }
 
     #[test]
+    fn shortlist_matches_full_scan(
+        view in fleet(), request in any_request(), chain in indexed_chain(), seed: u64,
+        count in prop_oneof![3 => 1..6_u32, 1 => 60..80_u32],
+        outgoing in prop::collection::btree_map((1..60_u128).prop_map(InstanceId), 1..3_u32, 1..10),
+        penalties in prop::collection::btree_map((1..60_u128).prop_map(InstanceId), 0..2_u8, 0..4),
+    ) {
+        let request = Request { count, outgoing, penalties, ..request }.with_strategies(chain);
+        let expected = place(&request, &mut view.clone(), seed);
+        prop_assert_eq!(place(&request, &mut view.indexed(), seed), expected);
+    }
+
+    #[test]
     fn fragmentation_ranking_matches_with_and_without_index(
         machines in prop::collection::vec((0..2000_u32, 1..=1000_u32), 1..40),
         tasks in prop::collection::vec((0..500_u32, 1..=10_u32), 1..20), seed: u64,
@@ -197,6 +209,25 @@ proptest! {
         let _ = place(&fixture::request(&format!("count={count} mem=500 by=binpack:memory")), &mut view, seed);
         let partly = view.candidates().iter().filter(|item| !matches!(item.free.memory_mib, 0 | 2000)).count();
         prop_assert!(partly <= 1);
+    }
+}
+
+#[test]
+fn instances_ranked_for_a_batch_do_not_grow_with_the_fleet() {
+    let lines = (1..=1200).map(|number| format!("i{number} zone={}", number % 3)).collect::<Vec<_>>();
+    let fleet = fixture::view(&lines.join("\n")).indexed();
+    let zones = PlacementStrategy::Spread(SpreadField::Attribute("ecs.availability-zone".into()));
+    for own in
+        [PlacementStrategy::Spread(SpreadField::Instance), PlacementStrategy::Binpack(BinpackField::Cpu)]
+    {
+        for (count, replaced) in [(5, 5), (70, 0)] {
+            let outgoing = (1..=replaced).map(|number| (InstanceId(number.into()), 1)).collect();
+            let request = Request { count, outgoing, ..fixture::request("cpu=1 mem=1") };
+            let mut view = fleet.clone();
+            let placement = place(&request.with_strategies(vec![zones.clone(), own.clone()]), &mut view, 7);
+            assert_eq!(placement.unplaced, None);
+            assert_eq!(view.ranked_count(), (3 * count + replaced) as usize, "{own:?}");
+        }
     }
 }
 

@@ -25,9 +25,8 @@ pub fn instances_to_deregister(state: &State, now: Timestamp, after_ms: u64) -> 
             continue;
         }
         let mass = mass_loss(state, &cluster.name);
-        let is_held = |instance: &ContainerInstance| {
-            mass.as_ref().is_some_and(|mass| mass.disconnected.contains(&instance.id))
-        };
+        let is_held =
+            |instance: &ContainerInstance| mass.as_ref().is_some_and(|mass| mass.includes(instance));
         commands.extend(disconnected.into_iter().filter(|instance| !is_held(instance)).map(|instance| {
             DeregisterInstance { cluster: cluster.name.clone(), instance: instance.id, force: true }
         }));

@@ -103,8 +103,7 @@ fn daemon_stops_last_on_draining_instance() {
         instance: InstanceId(1),
         reports: vec![barque_state::builder::task_report(task, TaskStatus::Stopped)],
     }));
-    let woken =
-        ended.events.iter().flat_map(|event| barque_reconcile::affected(event, world.builder.state()));
+    let woken = barque_reconcile::Watchlist::default().affected(&ended.events, world.builder.state());
     assert!(
         woken.into_iter().any(|key| key == world.key),
         "stopping the last other task should wake the daemon service"

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Long enough for all tasks to move, including the delays between moves.
 const REBALANCE_TIMEOUT_MS: u64 = 30 * 60_000;
 
-fn rebalance(world: &mut World, enable: bool) -> &mut World {
+pub(crate) fn rebalance(world: &mut World, enable: bool) -> &mut World {
     let settings =
         ServiceSettingsChange { availability_zone_rebalancing: Some(enable), ..Default::default() };
     world.update(ServiceChanges { settings, ..ServiceChanges::default() })

@@ -1,4 +1,5 @@
-//! Container instances by ID, with an index by cluster and per-zone counts of those that accept tasks.
+//! Container instances by ID, with indexes by cluster and name, and counts of those that accept tasks or are
+//! disconnected.
 //! Deregistered instances are retained separately for a while so that they can be described.
 
 use super::summary::InstanceSummary;
@@ -21,8 +22,11 @@ const INACTIVE_INSTANCES_MAX: usize = 1000;
 pub(crate) struct Instances {
     by_id: BTreeMap<InstanceId, Arc<ContainerInstance>>,
     by_cluster: BTreeMap<ClusterName, BTreeSet<InstanceId>>,
-    /// Number of non-Fargate instances that accept tasks, by cluster and zone. Zero counts are omitted.
-    open: BTreeMap<ClusterName, BTreeMap<String, u32>>,
+    by_name: BTreeSet<(String, InstanceId)>,
+    /// Number of non-Fargate instances that accept tasks, by zone.
+    open: Counts<String>,
+    /// Number of disconnected instances, by the time at which they disconnected.
+    disconnected: Counts<Timestamp>,
     /// Summaries of the registered instances.
     summaries: BTreeMap<InstanceId, InstanceSummary>,
     /// INACTIVE instances. Their `connectivity_changed_at` is the deregistration time.
@@ -42,6 +46,20 @@ impl Instances {
 
     pub(crate) fn of_cluster(&self, cluster: &ClusterName) -> impl Iterator<Item = &Arc<ContainerInstance>> {
         self.by_cluster.get(cluster).into_iter().flatten().filter_map(|id| self.by_id.get(id))
+    }
+
+    pub(crate) fn count_of_cluster(&self, cluster: &ClusterName) -> usize {
+        self.by_cluster.get(cluster).map_or(0, BTreeSet::len)
+    }
+
+    pub(crate) fn named(&self, name: &str) -> impl Iterator<Item = &Arc<ContainerInstance>> + use<'_> {
+        let named =
+            self.by_name.range((name.to_owned(), InstanceId(0))..=(name.to_owned(), InstanceId(u128::MAX)));
+        named.filter_map(|(_, id)| self.by_id.get(id))
+    }
+
+    pub(crate) fn disconnects(&self, cluster: &ClusterName) -> impl Iterator<Item = (Timestamp, u32)> {
+        self.disconnected.of(cluster).map(|(at, instances)| (*at, instances))
     }
 
     pub(crate) fn summary(&self, id: InstanceId) -> Option<&InstanceSummary> {
@@ -76,8 +94,7 @@ impl Instances {
 
     /// Returns the zones of a cluster that have non-Fargate instances accepting tasks, with their counts.
     pub(crate) fn available_zones(&self, cluster: &ClusterName) -> impl Iterator<Item = (&str, u32)> {
-        let zones = self.open.get(cluster).into_iter().flatten();
-        zones.map(|(zone, instances)| (zone.as_str(), *instances))
+        self.open.of(cluster).map(|(zone, instances)| (zone.as_str(), instances))
     }
 
     /// Inserts an instance or replaces the one with the same ID; instances never change cluster. An INACTIVE
@@ -93,32 +110,35 @@ impl Instances {
         }
         let before = self.by_id.insert(instance.id, Arc::clone(&instance));
         if let Some(before) = &before {
-            remove_from_zone(&mut self.open, before);
+            uncount(&mut self.open, &mut self.disconnected, before);
+            self.by_name.remove(&(before.name.clone(), before.id));
         }
-        add_to_zone(&mut self.open, &instance);
+        count(&mut self.open, &mut self.disconnected, &instance);
+        self.by_name.insert((instance.name.clone(), instance.id));
         self.summaries.insert(instance.id, InstanceSummary::of(&instance));
         if before.is_none_or(|before| before.cluster != instance.cluster) {
             self.by_cluster.entry(instance.cluster.clone()).or_default().insert(instance.id);
         }
     }
 
-    /// Mutates an instance in place. The ID and cluster must not change.
+    /// Mutates an instance in place. The ID, name and cluster must not change.
     pub(crate) fn change(
         &mut self,
         id: InstanceId,
         change: impl FnOnce(&mut ContainerInstance),
     ) -> Option<Arc<ContainerInstance>> {
         let slot = self.by_id.get_mut(&id)?;
-        remove_from_zone(&mut self.open, slot);
+        uncount(&mut self.open, &mut self.disconnected, slot);
         change(Arc::make_mut(slot));
-        add_to_zone(&mut self.open, slot);
+        count(&mut self.open, &mut self.disconnected, slot);
         self.summaries.insert(id, InstanceSummary::of(slot));
         Some(Arc::clone(slot))
     }
 
     pub(crate) fn remove(&mut self, id: InstanceId) -> Option<Arc<ContainerInstance>> {
         let instance = self.by_id.remove(&id)?;
-        remove_from_zone(&mut self.open, &instance);
+        uncount(&mut self.open, &mut self.disconnected, &instance);
+        self.by_name.remove(&(instance.name.clone(), id));
         self.summaries.remove(&id);
         if let Some(ids) = self.by_cluster.get_mut(&instance.cluster) {
             ids.remove(&id);
@@ -135,30 +155,47 @@ fn is_available(instance: &ContainerInstance) -> bool {
     instance.accepts_tasks() && !instance.is_fargate()
 }
 
-/// Counts an instance in its zone if it accepts tasks.
-fn add_to_zone(clusters: &mut BTreeMap<ClusterName, BTreeMap<String, u32>>, instance: &ContainerInstance) {
+/// Adds an instance to the counts.
+fn count(open: &mut Counts<String>, disconnected: &mut Counts<Timestamp>, instance: &ContainerInstance) {
     if is_available(instance) {
-        let zones = clusters.entry(instance.cluster.clone()).or_default();
-        *zones.entry(instance.zone().to_owned()).or_default() += 1;
+        open.add(&instance.cluster, instance.zone().to_owned());
+    } else if !instance.connected {
+        disconnected.add(&instance.cluster, instance.connectivity_changed_at);
     }
 }
 
-/// Undoes [`open`] for the instance in its current state.
-fn remove_from_zone(
-    clusters: &mut BTreeMap<ClusterName, BTreeMap<String, u32>>,
-    instance: &ContainerInstance,
-) {
-    if !is_available(instance) {
-        return;
+/// Undoes [`count`] for the instance in its current state.
+fn uncount(open: &mut Counts<String>, disconnected: &mut Counts<Timestamp>, instance: &ContainerInstance) {
+    if is_available(instance) {
+        open.remove(&instance.cluster, &instance.zone().to_owned());
+    } else if !instance.connected {
+        disconnected.remove(&instance.cluster, &instance.connectivity_changed_at);
     }
-    let Some(zones) = clusters.get_mut(&instance.cluster) else { return };
-    if let Some(instances) = zones.get_mut(instance.zone()) {
-        *instances = instances.saturating_sub(1);
-        if *instances == 0 {
-            zones.remove(instance.zone());
+}
+
+/// Numbers of instances by cluster and key. Zero counts are omitted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Counts<K>(BTreeMap<ClusterName, BTreeMap<K, u32>>);
+
+impl<K: Ord> Counts<K> {
+    fn of(&self, cluster: &ClusterName) -> impl Iterator<Item = (&K, u32)> {
+        self.0.get(cluster).into_iter().flatten().map(|(key, instances)| (key, *instances))
+    }
+
+    fn add(&mut self, cluster: &ClusterName, key: K) {
+        *self.0.entry(cluster.clone()).or_default().entry(key).or_default() += 1;
+    }
+
+    fn remove(&mut self, cluster: &ClusterName, key: &K) {
+        let Some(counts) = self.0.get_mut(cluster) else { return };
+        if let Some(instances) = counts.get_mut(key) {
+            *instances = instances.saturating_sub(1);
+            if *instances == 0 {
+                counts.remove(key);
+            }
         }
-    }
-    if zones.is_empty() {
-        clusters.remove(&instance.cluster);
+        if counts.is_empty() {
+            self.0.remove(cluster);
+        }
     }
 }

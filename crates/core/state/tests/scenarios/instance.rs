@@ -247,3 +247,28 @@ fn deregistered_instance_is_describable_for_one_hour() {
     assert_eq!(status(&world), None);
     assert_eq!(world.state().check(), Vec::<String>::new());
 }
+
+#[test]
+fn instances_are_indexed_by_name_and_by_time_of_disconnect() {
+    let mut world = Builder::new("default");
+    let ids: Vec<InstanceId> = (1..=20).map(|number| world.instance(number, "a", 1024, 1024)).collect();
+    let changes = ids[..10].iter().map(|id| (*id, false)).collect();
+    world.accept(Command::SetInstancesConnected(SetInstancesConnected { changes }));
+    let first = world.now();
+    let second = world.wait_ms(1000).set_connected(ids[10], false).now();
+    let disconnects =
+        |world: &Builder| world.state().disconnects(&cluster_name("default")).collect::<Vec<_>>();
+    assert_eq!(disconnects(&world), [(first, 10), (second, 1)]);
+    world.set_connected(ids[10], true);
+    world.accept(Command::RegisterInstance(RegisterInstance {
+        id: ids[1],
+        name: "i-1".into(),
+        ..registration("default", 1024)
+    }));
+    let named =
+        |world: &Builder, name| world.state().instances_named(name).map(|it| it.id).collect::<Vec<_>>();
+    assert_eq!((named(&world, "i-1"), named(&world, "i-2")), (ids[..2].to_vec(), Vec::new()));
+    world.accept(deregister("default", false));
+    assert_eq!(named(&world, "i-1"), [ids[1]]);
+    assert_eq!(disconnects(&world), [(first, 8)]);
+}

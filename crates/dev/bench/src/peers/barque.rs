@@ -22,6 +22,8 @@ use tonic::transport::Channel;
 /// ARN of the cluster whose tag holds the benchmark's value.
 pub(crate) const CLUSTER: &str = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
 const PORTS_FROM: &str = "27100";
+/// The first port of masters with lease reads, which run beside those without.
+const LEASE_PORTS_FROM: &str = "27200";
 
 pub(crate) struct Masters {
     /// The `barque dev` process. Its children exit with it.
@@ -67,12 +69,25 @@ impl Masters {
         Self::start_with(program, &["--agents", "0", "--runtime", "sim"]).await
     }
 
+    pub(super) async fn start_with_lease_reads(program: Option<PathBuf>) -> anyhow::Result<Self> {
+        let arguments = ["--agents", "0", "--runtime", "sim", "--lease-reads"];
+        Self::start_at(program, &arguments, LEASE_PORTS_FROM).await
+    }
+
     /// Starts `barque dev` with `arguments` and waits until it is ready.
     pub(crate) async fn start_with(program: Option<PathBuf>, arguments: &[&str]) -> anyhow::Result<Self> {
+        Self::start_at(program, arguments, PORTS_FROM).await
+    }
+
+    async fn start_at(
+        program: Option<PathBuf>,
+        arguments: &[&str],
+        ports_from: &str,
+    ) -> anyhow::Result<Self> {
         let program = program.map_or_else(sibling_binary, Ok)?;
         let data = tempfile::tempdir()?;
         let mut command = Command::new(&program);
-        command.arg("dev").args(arguments).args(["--ports-from", PORTS_FROM, "--data-dir"]);
+        command.arg("dev").args(arguments).args(["--ports-from", ports_from, "--data-dir"]);
         command
             .arg(data.path())
             .stdin(Stdio::piped())
@@ -199,7 +214,7 @@ pub(crate) fn sibling_binary() -> anyhow::Result<PathBuf> {
     })
 }
 
-pub(super) async fn write(channel: &Channel, value: String) -> Result<(), Status> {
+pub(crate) async fn write(channel: &Channel, value: String) -> Result<(), Status> {
     let set = vec![Tag { key: "value".into(), value }];
     let request = ChangeTagsRequest { arn: CLUSTER.into(), set, removed: Vec::new() };
     call::<_, ChangeTagsResponse>(channel, "/barque.control.v1.Tags/ChangeTags", request).await.map(drop)

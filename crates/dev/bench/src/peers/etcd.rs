@@ -46,7 +46,7 @@ struct Header {
     member_id: u64,
 }
 
-pub(super) struct Members {
+pub(crate) struct Members {
     data: TempDir,
     running: Vec<Option<Child>>,
 }
@@ -60,7 +60,7 @@ impl Drop for Members {
 }
 
 impl Members {
-    pub(super) fn start_all() -> anyhow::Result<Self> {
+    pub(crate) fn start_all() -> anyhow::Result<Self> {
         let data = tempfile::tempdir()?;
         let mut members = Self { data, running: (0..MEMBERS).map(|_| None).collect() };
         for member in 0..usize::from(MEMBERS) {
@@ -91,11 +91,11 @@ impl Members {
         Ok(())
     }
 
-    pub(super) fn processes(&self) -> Vec<u32> {
+    pub(crate) fn processes(&self) -> Vec<u32> {
         self.running.iter().flatten().map(Child::id).collect()
     }
 
-    pub(super) fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         (0..MEMBERS).map(|number| format!("http://127.0.0.1:{}", CLIENT_PORT_BASE + number)).collect()
     }
 

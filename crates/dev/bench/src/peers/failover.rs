@@ -101,7 +101,7 @@ async fn kill_swarm_leader(members: &mut swarm::Members) -> anyhow::Result<Durat
 }
 
 /// Retries writes on two members concurrently and returns the time until one succeeds.
-async fn next_write(write: impl AsyncFn(usize) -> bool) -> anyhow::Result<Duration> {
+pub(crate) async fn next_write(write: impl AsyncFn(usize) -> bool) -> anyhow::Result<Duration> {
     let started = Instant::now();
     let retry = async |other| {
         while timeout(ATTEMPT_TIMEOUT, write(other)).await != Ok(true) {

@@ -80,6 +80,38 @@ pub(super) async fn measure(
     Ok(measures)
 }
 
+/// Compares the reads of masters with lease reads and of masters with read index, in that order.
+pub(super) async fn measure_read_modes(
+    clusters: &[Members; 2],
+    options: &BenchOptions,
+) -> anyhow::Result<Vec<Measure>> {
+    let duration = Duration::from_secs(if options.quick { 2 } else { 4 });
+    let mut measures = Vec::new();
+    for clients in options.sizes(&CLIENTS) {
+        let mut samples: [Vec<Cost>; 2] = Default::default();
+        for round in 0..options.rounds() {
+            for index in [round % 2, (round + 1) % 2] {
+                samples[index]
+                    .push(load(Peer::Barque, &clusters[index], Call::Read, clients, duration).await?);
+            }
+        }
+        let mut compare = |label: &str, unit, metric: fn(&Cost) -> f64| {
+            let [lease, read_index] =
+                samples.each_ref().map(|costs| median(costs.iter().map(metric).collect()));
+            let rows = [
+                Measure::new(format!("{label}: lease"), lease, unit),
+                Measure::new(format!("{label}: read index"), read_index, unit),
+                Measure::new(format!("{label}, lease relative to read index"), lease / read_index, "x"),
+            ];
+            measures.extend(rows.map(|row| row.with_size(clients, "clients")));
+        };
+        compare("reads", "/s", |cost| cost.calls.per_second);
+        compare("reads, p50", "ms", |cost| cost.calls.p50_ms);
+        compare("reads, CPU time per call", "us", |cost| cost.cpu_us);
+    }
+    Ok(measures)
+}
+
 fn comparison(
     call: Call,
     (label, target): (&str, f64),
@@ -98,7 +130,8 @@ fn comparison(
         Measure::new(format!("{label}, p50: etcd"), median_of(etcd, p50), "ms"),
         Measure::new(format!("{label}, p99: Barque"), median_of(barque, p99), "ms"),
         Measure::new(format!("{label}, p99: etcd"), median_of(etcd, p99), "ms"),
-        Measure::new(format!("{label}, CPU time per call: Barque"), median_of(barque, cpu), "us"),
+        Measure::new(format!("{label}, CPU time per call: Barque"), median_of(barque, cpu), "us")
+            .compared_with("etcd"),
         Measure::new(format!("{label}, CPU time per call: etcd"), median_of(etcd, cpu), "us"),
     ];
     if matches!(call, Call::Write) {

@@ -195,7 +195,7 @@ impl World {
         self.instances.keys().map(|id| network::connections_opened_by(*id)).collect()
     }
 
-    fn run_for(&mut self, span: Duration) {
+    pub(super) fn run_for(&mut self, span: Duration) {
         let until = self.sim.elapsed() + span;
         while self.sim.elapsed() < until && self.oracle.violation().is_none() {
             self.step();

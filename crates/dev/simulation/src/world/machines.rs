@@ -34,7 +34,7 @@ impl World {
     /// Starts a master that is not a member yet.
     pub(crate) fn add_master(&mut self) -> u64 {
         let id = self.new_machine();
-        let (dir, workers) = (self.dir.join(name(id)), self.workers());
+        let (dir, workers) = (self.dir.join(name(id)), self.workers(id));
         let write_pause_ms_max = self.faults.write_pause_ms_max;
         let master = Master {
             id,
@@ -43,6 +43,9 @@ impl World {
             workers,
             timing: self.timing,
             write_pause_ms_max,
+            read_pause_ms_max: self.faults.read_pause_ms_max,
+            read_mode: self.reads.mode(self.seed, id),
+            transfer: Arc::default(),
             exit: Arc::default(),
         };
         master.disk.switch_on();

@@ -327,7 +327,7 @@ fn rejects_oversized_entry_name() {
 fn detects_compression_by_magic_bytes() {
     let plain = layer(&["f a x"]);
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    io::Write::write_all(&mut gzip, &plain).unwrap();
+    gzip.write_all(&plain).unwrap();
     let zstd = zstd::encode_all(plain.as_slice(), 1).unwrap();
     for packed in [plain.clone(), gzip.finish().unwrap(), zstd] {
         let mut bytes = Vec::new();

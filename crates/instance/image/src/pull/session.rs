@@ -1,17 +1,16 @@
 //! The registry session of one pull, with retries and resumable transfers.
 
-use std::path::Path;
 use std::time::Duration;
 
 use barque_runtime::RegistryCredentials;
+use bytes::Bytes;
 use futures::StreamExt;
 use oci_client::client::BlobResponse;
 use oci_client::errors::OciDistributionError;
 use oci_client::manifest::{OciDescriptor, OciImageManifest};
 use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, Reference, RegistryOperation};
-use tokio::fs::File;
-use tokio::io::{AsyncSeekExt, AsyncWriteExt};
+use tokio::sync::mpsc::Sender;
 
 use super::PullOptions;
 use super::failure::{self, Interruption};
@@ -81,11 +80,14 @@ impl<'a> Session<'a> {
         Ok(Description { manifest, digest: list_digest.unwrap_or(digest), config })
     }
 
-    /// Downloads a layer into a new file, resuming interrupted transfers.
-    pub(super) async fn fetch(&self, layer: &OciDescriptor, path: &Path) -> Result<(), ImageError> {
-        let file = File::create(path).await.map_err(ImageError::io("failed to create", path))?;
-        let mut download =
-            Download { path, file, length: 0, length_max: u64::try_from(layer.size).unwrap_or(0) };
+    /// Sends the bytes of a layer to `chunks`, each exactly once, and resumes interrupted transfers. A closed
+    /// channel does not stop the download.
+    pub(super) async fn fetch(
+        &self,
+        layer: &OciDescriptor,
+        chunks: &Sender<Option<Bytes>>,
+    ) -> Result<(), ImageError> {
+        let mut download = Download { chunks, length: 0, length_max: u64::try_from(layer.size).unwrap_or(0) };
         let mut attempts = 0;
         loop {
             let length = download.length;
@@ -106,24 +108,23 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Downloads the remainder of a layer. The digest is verified during unpacking, when the whole content is
-    /// available.
+    /// Downloads the remainder of a layer. The client verifies the blob's digest at the end of a complete
+    /// response. A layer that is assembled from several responses is verified by its diff ID.
     async fn resume(&self, layer: &OciDescriptor, download: &mut Download<'_>) -> Result<(), Interruption> {
-        let mut stream = if download.length == 0 {
-            self.client.pull_blob_stream(self.image, layer).await?
+        let (mut stream, mut offset) = if download.length == 0 {
+            (self.client.pull_blob_stream(self.image, layer).await?, 0)
         } else {
             match self.client.pull_blob_stream_partial(self.image, layer, download.length, None).await? {
-                BlobResponse::Partial(stream) => stream,
-                BlobResponse::Full(stream) => {
-                    download.restart().await?;
-                    stream
-                }
+                BlobResponse::Partial(stream) => (stream, download.length),
+                BlobResponse::Full(stream) => (stream, 0),
             }
         };
         while let Some(bytes) = stream.next().await {
-            download.append(&bytes.map_err(OciDistributionError::from)?).await?;
+            let bytes = bytes.map_err(OciDistributionError::from)?;
+            offset += bytes.len() as u64;
+            download.advance(offset, bytes).await?;
         }
-        Ok(download.file.flush().await.map_err(ImageError::io("failed to write", download.path))?)
+        Ok(())
     }
 
     fn explain(&self, error: &OciDistributionError) -> ImageError {
@@ -133,31 +134,27 @@ impl<'a> Session<'a> {
 
 /// A partially downloaded layer.
 struct Download<'a> {
-    path: &'a Path,
-    file: File,
+    chunks: &'a Sender<Option<Bytes>>,
     length: u64,
     length_max: u64,
 }
 
 impl Download<'_> {
-    async fn append(&mut self, bytes: &[u8]) -> Result<(), ImageError> {
-        self.length += bytes.len() as u64;
-        if self.length > self.length_max {
+    /// Sends the new part of `bytes`, which end at the offset `end`. A registry that does not support ranges
+    /// repeats the start of the layer.
+    async fn advance(&mut self, end: u64, bytes: Bytes) -> Result<(), ImageError> {
+        if end > self.length_max {
             return Err(ImageError::malformed(
                 "layer",
                 "the registry sent more data than the manifest specifies",
             ));
         }
-        self.file.write_all(bytes).await.map_err(ImageError::io("failed to write", self.path))
-    }
-
-    async fn restart(&mut self) -> Result<(), ImageError> {
-        self.length = 0;
-        let truncate = async {
-            self.file.set_len(0).await?;
-            self.file.rewind().await.map(drop)
-        };
-        truncate.await.map_err(ImageError::io("failed to write", self.path))
+        if end > self.length {
+            let repeated = bytes.len() - (end - self.length) as usize;
+            self.length = end;
+            let _ = self.chunks.send(Some(bytes.slice(repeated..))).await;
+        }
+        Ok(())
     }
 }
 

@@ -3,8 +3,8 @@
 use super::*;
 use crate::config::{ImageConfig, RootFs};
 use std::collections::BTreeMap;
+use std::fs;
 use std::io::Write as _;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

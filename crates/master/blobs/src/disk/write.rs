@@ -112,6 +112,7 @@ impl Writer {
         self.file = None;
         let replaced = self.disk.files.lock().insert(self.id.clone(), Entry::new(self.stored_bytes));
         self.disk.used_bytes.fetch_sub(replaced.map_or(0, |entry| entry.stored_bytes), Ordering::Relaxed);
+        self.disk.file_added.notify_one();
         fs::File::open(&self.disk.config.directory)?.sync_all()
     }
 }

@@ -54,6 +54,8 @@ async fn master_that_missed_delete_does_not_bring_object_back() {
     cluster.masters.stop(3).await;
     cluster.masters.leader().await;
     cluster.blobs[&1].delete(&"a".into()).await.unwrap();
+    let unnamed = cluster.disks[&3].directory.join("0".repeat(32));
+    fs::write(&unnamed, "").unwrap();
     cluster.masters.start(3).await;
     let restarted =
         Blobs::open(cluster.masters.running[&3].clone(), Security::plain(), cluster.disks[&3].clone());
@@ -62,8 +64,8 @@ async fn master_that_missed_delete_does_not_bring_object_back() {
         assert!(is_not_found(cluster.get(id, "a").await));
         cluster.repair(id).await;
     }
-    // After a restart, the file looks like that of a write which is about to be committed.
-    assert_eq!([1, 2, 3].map(|id| cluster.files(id).len()), [0, 0, 1]);
+    // Only a file that the catalog has never named can belong to a write that is about to be committed.
+    assert_eq!([1, 2, 3].map(|id| cluster.files(id)), [vec![], vec![], vec![unnamed]]);
     cluster.blobs[&3].repair(Duration::ZERO).await.unwrap();
     assert!(cluster.files(3).is_empty());
 }

@@ -29,18 +29,23 @@ pub struct Identity {
     pub arn: String,
     /// The values of `aws:PrincipalTag/KEY`.
     pub tags: Vec<Tag>,
-    /// The JSON documents of all inline and attached policies, including those of a user's groups.
+}
+
+/// The JSON documents of the policies of a user or role. Only authorization needs them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Documents {
+    /// All inline and attached policies, including those of a user's groups.
     pub policies: Vec<String>,
-    /// The JSON document of the permissions boundary.
+    /// The permissions boundary.
     pub boundary: Option<String>,
 }
 
 /// An IAM user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// The user's ID, ARN and policies.
+    /// The user's ID, ARN and tags.
     pub identity: Identity,
-    /// Whether the policies also restrict the operator of the same name.
+    /// Whether the user's policies also restrict the operator of the same name.
     pub is_limited: bool,
 }
 
@@ -56,7 +61,7 @@ pub struct AccessKey {
 /// An IAM role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Role {
-    /// The role's ID, ARN and policies. The ID is empty only for the roles of [`TableDirectory`].
+    /// The role's ID, ARN and tags. The ID is empty only for the roles of [`TableDirectory`].
     pub identity: Identity,
     /// The JSON document of the trust policy.
     pub trust_policy: String,
@@ -81,6 +86,9 @@ pub trait Directory: Send + Sync {
     /// Returns a user by name.
     fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<User>;
 
+    /// Returns the policies of a user.
+    fn user_policies(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Documents>;
+
     /// Returns an access key by ID.
     fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey>;
 
@@ -89,6 +97,11 @@ pub trait Directory: Send + Sync {
 
     /// Returns a role by its name without the path.
     fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role>;
+
+    /// Returns the policies of a role, by its name without the path.
+    fn role_policies(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Documents> {
+        Ok(None)
+    }
 
     /// Returns the role in the instance profile with this name.
     fn instance_profile_role(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Role> {
@@ -119,15 +132,21 @@ const TASKS_TRUST_POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effec
 impl Directory for TableDirectory {
     fn user(&self, Snapshot { state, scope, .. }: Snapshot<'_>, name: &str) -> Lookup<User> {
         let Some(user) = UserName::new(name).ok().and_then(|name| state.user(&name)) else { return Ok(None) };
-        let policies = user.policies.iter().filter_map(|name| state.policy(name));
         let identity = Identity {
             id: user.id.clone(),
             arn: format!("arn:aws:iam::{}:user/{name}", scope.account),
             tags: user.tags.clone(),
-            policies: policies.map(|policy| policy.document.clone()).collect(),
-            boundary: None,
         };
         Ok(Some(User { identity, is_limited: user.is_limited }))
+    }
+
+    fn user_policies(&self, Snapshot { state, .. }: Snapshot<'_>, name: &str) -> Lookup<Documents> {
+        let Some(user) = UserName::new(name).ok().and_then(|name| state.user(&name)) else { return Ok(None) };
+        let policies = user.policies.iter().filter_map(|name| state.policy(name));
+        Ok(Some(Documents {
+            policies: policies.map(|policy| policy.document.clone()).collect(),
+            boundary: None,
+        }))
     }
 
     fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey> {

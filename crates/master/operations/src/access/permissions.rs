@@ -1,6 +1,6 @@
 //! Collects the policies of a principal from the directory, and caches parsed documents.
 
-use super::directory::Identity;
+use super::directory::{Documents, Identity};
 use super::{Principal, Requester};
 use crate::error::{ErrorKind, OperationError};
 use crate::role_session::{Certificate, RoleSession};
@@ -67,8 +67,14 @@ impl Operations {
             Principal::User(_) | Principal::Role(_) | Principal::Anonymous(_) => (PrincipalKind::User, true),
         };
         let unknown = || Identity { arn: principal.arn(self.scope()), ..Identity::default() };
-        let policies = self.identity_policies(kind, name, user.map_or_else(unknown, |user| user.identity));
-        Ok(if is_limited { policies } else { Policies { identity: None, boundary: None, ..policies } })
+        let documents = if is_limited && user.is_some() {
+            self.directory().user_policies(self.snapshot(state), name)?
+        } else {
+            None
+        };
+        let identity = user.map_or_else(unknown, |user| user.identity);
+        let policies = self.identity_policies(kind, name, identity, documents);
+        Ok(if is_limited { policies } else { Policies { identity: None, ..policies } })
     }
 
     /// Returns `None` if the session has ended.
@@ -82,13 +88,21 @@ impl Operations {
         if role.identity.id.is_empty()
             && let Some(user) = directory.user(snapshot, session.role_name())?
         {
-            return Ok(Some(self.identity_policies(PrincipalKind::User, session.role_name(), user.identity)));
+            let (name, identity) = (session.role_name(), user.identity);
+            let documents = directory.user_policies(snapshot, name)?;
+            return Ok(Some(self.identity_policies(PrincipalKind::User, name, identity, documents)));
         }
-        let mut policies = self.identity_policies(PrincipalKind::Role, &session.name, role.identity);
-        if let Some(repositories) = session.pull_repositories() {
-            let documents = repositories.iter().map(|repository| pull_policy(self.scope(), repository));
-            (policies.identity, policies.boundary) = (Some(documents.collect()), None);
-        }
+        let documents = match session.pull_repositories() {
+            Some(repositories) => {
+                let policies = repositories.iter().map(|repository| pull_policy(self.scope(), repository));
+                Some(Documents { policies: policies.collect(), boundary: None })
+            }
+            None => {
+                directory.role_policies(snapshot, role.identity.arn.rsplit('/').next().unwrap_or_default())?
+            }
+        };
+        let mut policies =
+            self.identity_policies(PrincipalKind::Role, &session.name, role.identity, documents);
         for (key, value) in &session.tags {
             policies.principal.tags.retain(|own, _| !own.eq_ignore_ascii_case(key));
             policies.principal.tags.insert(key.clone(), value.clone());
@@ -105,8 +119,15 @@ impl Operations {
         Ok(Some(policies))
     }
 
-    fn identity_policies(&self, kind: PrincipalKind, name: &str, identity: Identity) -> Policies {
-        let Identity { id, arn, tags, policies, boundary } = identity;
+    /// Without `documents`, the principal has no permissions.
+    fn identity_policies(
+        &self,
+        kind: PrincipalKind,
+        name: &str,
+        Identity { id, arn, tags }: Identity,
+        documents: Option<Documents>,
+    ) -> Policies {
+        let Documents { policies, boundary } = documents.unwrap_or_default();
         let (account, name) = (self.scope().account.clone(), name.to_owned());
         let tags = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
         let principal = barque_policy::Principal { kind, arn, account, name, id, tags };

@@ -3,6 +3,9 @@
 use crate::fixture::{Masters, define, spec};
 use crate::world::{World, service};
 use barque_model::{AuditRecord, Scope, Timestamp};
+use barque_operations::access::directory::{
+    AccessKey, Directory, Documents, Lookup, Role, Snapshot, TableDirectory, User,
+};
 use barque_operations::access::{
     Attempt, Conversion, Field, Principal, Requester, ResourceType, Rule, Vocabulary,
 };
@@ -11,6 +14,7 @@ use barque_operations::{Caller, Consistency, ErrorKind, Operations};
 use expect_test::expect;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 const VOCABULARY: Vocabulary = Vocabulary { clusters: &["cluster"], fields: &[], tags: &[], tag_keys: &[] };
 const CREATE_CLUSTER: Rule = Rule::changes("ecs:CreateCluster", &[(ResourceType::Cluster, "name")]);
@@ -110,6 +114,55 @@ async fn rejected_calls_do_not_evict_audit_records() {
     let (calls, head) = world.operations.audit_trail(0, 1000, Consistency::Linearizable).await.unwrap();
     assert_eq!(head.count, 101);
     assert_eq!(calls.iter().map(|call| call.record.count).sum::<u32>(), 5000, "every call is counted");
+}
+
+/// Counts how often policies are read.
+#[derive(Default)]
+struct CountingDirectory(AtomicUsize);
+
+impl Directory for CountingDirectory {
+    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<User> {
+        TableDirectory.user(snapshot, name)
+    }
+
+    fn user_policies(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Documents> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        TableDirectory.user_policies(snapshot, name)
+    }
+
+    fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey> {
+        TableDirectory.access_key(snapshot, id)
+    }
+
+    fn secret_access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<String> {
+        TableDirectory.secret_access_key(snapshot, id)
+    }
+
+    fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role> {
+        TableDirectory.role(snapshot, name)
+    }
+}
+
+#[tokio::test]
+async fn each_call_reads_current_policies_once() {
+    let world = World::new().await;
+    allow(&world.operations, &json!({"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"}))
+        .await;
+    let directory = Arc::new(CountingDirectory::default());
+    let operations = world.operations.clone().with_directory(Arc::<CountingDirectory>::clone(&directory));
+    let (ann, input) = (ann(), json!({}));
+    let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
+    let call = async || {
+        assert!(
+            operations.identify(&ann.principal).0.ends_with("/ann") && operations.is_limited(&ann.principal)
+        );
+        operations.begin(&attempts).admit(&attempts, Consistency::Linearizable).await.is_ok()
+    };
+    assert!(call().await && call().await);
+    let other = json!({"Statement": {"Effect": "Allow", "Action": "ecs:ListTasks", "Resource": "*"}});
+    world.operations.put_policy(&root(), "hers", &other.to_string()).await.unwrap();
+    assert!(!call().await, "the cached document no longer applies");
+    assert_eq!(directory.0.load(Ordering::Relaxed), 3);
 }
 
 /// The policy is detached on the leader, and the call is authorized on a follower that lags behind.

@@ -66,8 +66,8 @@ async fn archive_is_rebuilt_from_log() {
 #[tokio::test]
 async fn archive_survives_log_compaction() {
     let mut masters = Masters::bootstrap(1, |config| {
-        config.snapshot_interval_entries = 20;
-        config.log_entries_kept = 0;
+        config.snapshots.log_bytes_min = 10 << 10;
+        config.snapshots.log_entries_kept_max = Some(0);
     })
     .await;
     accept(masters.only(), create_cluster("default")).await;

@@ -53,8 +53,8 @@ async fn serves_stale_reads_without_quorum() {
 #[tokio::test]
 async fn snapshot_installation_expires_cursors_and_matches_leader() {
     let mut masters = Masters::bootstrap(3, |config| {
-        config.snapshot_interval_entries = 20;
-        config.log_entries_kept = 1;
+        config.snapshots.log_bytes_min = 10 << 10;
+        config.snapshots.log_entries_kept_max = Some(1);
     })
     .await;
     let lagging = masters.followers().await[0];

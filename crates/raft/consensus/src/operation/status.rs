@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::node::Consensus;
 use crate::state_machine::StateMachine;
-use barque_storage::{Halt, Node};
+use barque_storage::{Halt, Node, Usage};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +63,16 @@ impl<S: StateMachine> Consensus<S> {
     /// Returns this node's status from memory, without waiting.
     pub fn status(&self) -> Status {
         status(&self.core)
+    }
+
+    /// Returns the sizes of this node's log and state, and its snapshot work since it started.
+    pub fn usage(&self) -> Usage {
+        *self.core.usage.borrow()
+    }
+
+    /// Returns how many batches of reads this node has confirmed with its lease since it started.
+    pub fn lease_confirmations(&self) -> u64 {
+        self.core.peers.leases.confirmations()
     }
 
     /// Returns the other members to which this node's connections work.

@@ -2,6 +2,7 @@
 
 use super::routes::Routes;
 use super::{CLUSTER_ID, FROM_NODE, MESSAGE_BYTES_MAX, TO_DIRECTORY, TO_NODE};
+use crate::lease::Leases;
 use crate::timing::Timing;
 use barque_identity::Security;
 use barque_proto::raft::v1::raft_service_client::RaftServiceClient;
@@ -44,6 +45,7 @@ pub(crate) struct Peers {
     /// Whether replication and heartbeats are suspended; see `ticker`.
     is_muted: AtomicBool,
     pub(crate) routes: Routes,
+    pub(crate) leases: Leases,
     channels: Mutex<BTreeMap<(String, Lane), Channel>>,
 }
 
@@ -63,8 +65,14 @@ impl Peers {
             timing,
             is_muted: AtomicBool::new(false),
             routes: Routes::default(),
+            leases: Leases::default(),
             channels: Mutex::default(),
         }
+    }
+
+    /// Sets the leases of a node that takes part in elections.
+    pub(crate) fn with_leases(self, leases: Leases) -> Self {
+        Self { leases, ..self }
     }
 
     /// Suspends or resumes replication and heartbeats. Returns the previous setting.

@@ -1,5 +1,6 @@
 //! Conversions between openraft's requests and responses and those of `barque.raft.v1`.
 
+use crate::lease::GRANT_MS;
 use barque_proto::raft::v1 as proto;
 use barque_storage::types::TypeConfig;
 use barque_storage::wire::{self, Malformed};
@@ -30,6 +31,7 @@ pub(super) fn read_append_request(
 
 pub(super) fn append_response(result: StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result as Reply;
+    let lease_ms = if result.is_ok() { GRANT_MS } else { 0 };
     let outcome = match result {
         Ok(matching) => {
             Reply::Accepted(proto::AppendAccepted { matching: wire::log_id_option(matching.as_ref()) })
@@ -37,7 +39,7 @@ pub(super) fn append_response(result: StreamAppendResult<TypeConfig>) -> proto::
         Err(StreamAppendError::Conflict(log_id)) => Reply::Conflict(wire::log_id(&log_id)),
         Err(StreamAppendError::HigherVote(vote)) => Reply::HigherVote(wire::vote(&vote)),
     };
-    proto::AppendResponse { result: Some(outcome) }
+    proto::AppendResponse { result: Some(outcome), lease_ms }
 }
 
 pub(super) fn read_append_response(

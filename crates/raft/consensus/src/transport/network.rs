@@ -2,6 +2,7 @@
 
 use super::client::{Lane, PeerClient, Peers};
 use super::routes::RollbackCheck;
+use super::unanswered::Unanswered;
 use super::{CHUNK_BYTES, message};
 use barque_proto::raft::v1 as proto;
 use barque_storage::types::{TypeConfig, Vote};
@@ -110,6 +111,7 @@ impl Connection {
         &mut self,
         beat: AppendEntriesRequest<TypeConfig>,
     ) -> Result<StreamAppendResult<TypeConfig>, Error> {
+        let (leader, sent_at) = (beat.vote.leader_id, self.workers.uptime());
         let beat = message::append_request(&beat);
         // The cached stream may have ended with its connection.
         let cached = match self.heartbeats.take() {
@@ -134,8 +136,10 @@ impl Connection {
                 (HeartbeatStream { requests, responses }, response.map_err(|status| rpc_error(&status))?)
             }
         };
+        let granted = Duration::from_millis(response.lease_ms.into());
         let result = message::read_append_response(response).map_err(malformed)?;
         if result.is_ok() {
+            self.peers.leases.record(leader, self.target, sent_at, granted);
             self.heartbeats = Some(heartbeats);
         }
         Ok(result)
@@ -215,7 +219,12 @@ impl NetStreamAppend<TypeConfig> for Connection {
             let (peers, timeout) = (Arc::clone(&self.peers), self.peers.timing.call_timeout());
             let input = input.take_while(move |_| future::ready(!peers.is_muted()));
             let requests = stream::once(future::ready(first)).chain(input);
-            let requests = requests.map(|request| message::append_request(&request));
+            let unanswered = Arc::new(Unanswered::default());
+            let sent = Arc::clone(&unanswered);
+            let requests = requests.map(move |request| {
+                sent.push(request.entries.len());
+                message::append_request(&request)
+            });
             let mut client = self.client(self.lane)?;
             let responses = match tokio::time::timeout(timeout, client.append(requests)).await {
                 Ok(Ok(response)) => response.into_inner(),
@@ -229,6 +238,9 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 }
                 Err(status) => Err(rpc_error(&status)),
             });
+            let results = results.filter(move |result| {
+                future::ready(!(matches!(result, Ok(Ok(_))) && unanswered.pop_is_ambiguous()))
+            });
             Ok(results.boxed())
         })
     }
@@ -240,6 +252,7 @@ impl NetVote<TypeConfig> for Connection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Error> {
+        self.peers.leases.wait_before_vote(request.leadership_transfer).await;
         let mut client = self.client(Lane::Heartbeat)?;
         let call = client.vote(message::vote_request(&request, false));
         let response = self.call(RPCTypes::Vote, &option, call).await?;
@@ -251,6 +264,7 @@ impl NetVote<TypeConfig> for Connection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Error> {
+        self.peers.leases.wait_before_vote(request.leadership_transfer).await;
         let mut client = self.client(Lane::Heartbeat)?;
         let call = client.vote(message::vote_request(&request, true));
         let response = self.call(RPCTypes::Vote, &option, call).await?;
@@ -264,6 +278,7 @@ impl NetTransferLeader<TypeConfig> for Connection {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Error> {
+        self.peers.leases.revoke(request.from_leader().leader_id);
         let mut client = self.client(Lane::Heartbeat)?;
         let call = client.transfer_leader(message::transfer_request(&request));
         let response = self.call(RPCTypes::TransferLeader, &option, call).await?;

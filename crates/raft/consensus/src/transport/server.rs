@@ -134,6 +134,7 @@ impl RaftService for Service {
         let request = request.into_inner();
         let pre_vote = request.pre_vote;
         let request = message::read_vote_request(request).map_err(malformed)?;
+        self.core.peers.leases.wait_before_vote(request.leadership_transfer).await;
         let raft = &self.core.raft;
         let response = if pre_vote { raft.pre_vote(request).await } else { raft.vote(request).await };
         Ok(Response::new(message::vote_response(&response.map_err(stopped)?)))
@@ -205,10 +206,14 @@ impl RaftService for Service {
         request: Request<proto::ReadIndexRequest>,
     ) -> Result<Response<proto::ReadIndexResponse>, Status> {
         use proto::read_index_response::Result as Reply;
-        let proto::ReadIndexRequest { node_id, followed_leader: follows } = request.into_inner();
-        if let Ok(follows) = wire::read_leadership(follows)
-            && let Some(log_id) = self.core.read_index_for(FollowerRead { node_id, follows }).await
+        let proto::ReadIndexRequest { node_id, followed_leader, accepts_lease } = request.into_inner();
+        let mut confirmed = if accepts_lease { self.core.read_index_by_lease().await } else { None };
+        if confirmed.is_none()
+            && let Ok(follows) = wire::read_leadership(followed_leader)
         {
+            confirmed = self.core.read_index_for(FollowerRead { node_id, follows }).await;
+        }
+        if let Some(log_id) = confirmed {
             let result = Some(Reply::ReadLogId(wire::log_id(&log_id)));
             return Ok(Response::new(proto::ReadIndexResponse { result }));
         }

@@ -91,8 +91,8 @@ async fn follower_with_lost_log_rejoins_under_same_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_log_with_snapshots_fails_start_until_moved_aside() {
     let mut cluster = Cluster::bootstrap_with(3, |config| {
-        config.snapshot_interval_entries = 10;
-        config.log_entries_kept = 2;
+        config.snapshots.log_bytes_min = 5 << 10;
+        config.snapshots.log_entries_kept_max = Some(2);
     })
     .await;
     write(&cluster, 2, 30).await;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 fn small_log(config: &mut ConsensusConfig) {
-    config.snapshot_interval_entries = 50;
-    config.log_entries_kept = 10;
+    config.snapshots.log_bytes_min = 25 << 10;
+    config.snapshots.log_entries_kept_max = Some(10);
 }
 
 async fn write(cluster: &Cluster, via: u64, count: usize) {

@@ -146,7 +146,7 @@ pub(super) fn end(id: Option<&LogId>) -> u64 {
 }
 
 /// Returns the approximate memory size of an entry, in bytes.
-pub(super) fn payload_bytes(entry: &Entry) -> usize {
+pub(crate) fn payload_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Blank => 0,
         EntryPayload::Normal(payload) => payload.0.len(),

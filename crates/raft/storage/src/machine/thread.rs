@@ -1,5 +1,6 @@
 //! The worker that owns the state machine.
 
+use super::usage::Counted;
 use super::{Encode, Machine, Position};
 use crate::error::Halt;
 use crate::snapshot::SnapshotFile;
@@ -23,8 +24,8 @@ pub(super) enum Job {
     Apply(Vec<EntryResponder<TypeConfig>>, Done<Responders>),
     /// Captures the state.
     Capture(Done<(SnapshotMeta, Encode)>),
-    /// Replaces the state with a snapshot.
-    Restore(SnapshotFile, Done<()>),
+    /// Replaces the state with a snapshot, and returns its uncompressed size in bytes.
+    Restore(SnapshotFile, Done<u64>),
 }
 
 /// Starts a worker that takes ownership of `machine`.
@@ -99,17 +100,18 @@ impl<M: Machine> ApplyWorker<M> {
         (meta, self.machine.capture())
     }
 
-    fn restore(&mut self, snapshot: &SnapshotFile) -> Result<(), Halt> {
+    fn restore(&mut self, snapshot: &SnapshotFile) -> Result<u64, Halt> {
         let meta = snapshot.meta();
         let index = meta.last_log_id.map_or(0, |id| id.index);
         let unreadable =
             |error: io::Error| Halt::new(format!("failed to read the snapshot at entry {index}: {error}"));
-        self.machine.restore(index, &mut snapshot.body().map_err(unreadable)?)?;
+        let mut body = Counted::new(snapshot.body().map_err(unreadable)?);
+        self.machine.restore(index, &mut body)?;
         *self.position.write() =
             Position { last_applied: meta.last_log_id, membership: meta.last_membership.clone() };
         if let Some(last) = &meta.last_log_id {
             self.machine.batch_applied(last);
         }
-        Ok(())
+        Ok(body.bytes)
     }
 }

@@ -117,11 +117,16 @@ async fn creates_roles_that_task_definitions_name() {
             .with_state(|state| master.operations.check_service_trust(state, role, task));
         trusted.unwrap().identity
     };
+    let policies = |arn: &str| {
+        let (operations, name) = (&master.operations, arn.rsplit('/').next().unwrap());
+        let lookup = |state: &_| operations.directory().role_policies(operations.snapshot(state), name);
+        operations.replica().with_state(lookup).unwrap().unwrap().policies
+    };
     let web = identity("arn:aws:iam::123456789012:role/web");
-    assert_eq!((web.policies, web.tags.len()), (vec![allow("ecs:ListTasks")], 1));
+    assert_eq!((policies(&web.arn), web.tags.len()), (vec![allow("ecs:ListTasks")], 1));
     // A role with a path never had the permissions of a user.
     for name in ["execution", "arn:aws:iam::000000000000:role/jobs/batch"] {
-        assert_eq!(identity(name).policies, [""; 0]);
+        assert_eq!(policies(&identity(name).arn), [""; 0]);
     }
     master.ok("iam:GetUser", json!({"UserName": "web"})).await;
 }

@@ -20,6 +20,7 @@ mod iam_migration;
 mod iam_policies;
 mod iam_roles;
 mod iam_users;
+mod idle;
 mod lambda;
 mod log_shipping;
 mod logs;

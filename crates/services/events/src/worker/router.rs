@@ -37,16 +37,16 @@ pub(super) async fn trim_feed(operations: &Operations) -> Infallible {
 }
 
 pub(super) async fn run(operations: &Operations) -> Infallible {
-    let (mut router, mut changes) = (Router::default(), Changes::new(operations.replica()));
+    let (mut router, mut applied) = (Router::default(), operations.replica().applied());
     loop {
-        changes.applied.mark_unchanged();
+        applied.mark_unchanged();
         let pass = async {
             Ok::<_, StoreError>(route_pending(operations).await? | router.route_changes(operations).await?)
         };
         match pass.await {
             Ok(true) => tokio::task::yield_now().await,
             Ok(false) => tokio::select! {
-                () = changes.applied() => {}
+                Ok(()) = applied.changed() => {}
                 () = sleep_until(operations.replica(), router.store_at_ms) => {}
             },
             Err(error) => {

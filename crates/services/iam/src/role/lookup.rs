@@ -1,6 +1,6 @@
 //! The lookups of roles, managed policies and identity providers for authentication and authorization.
 
-use barque_operations::access::directory::{self, Identity};
+use barque_operations::access::directory::{self, Documents, Identity};
 use barque_service_kit::{Error, Stored, View};
 
 use crate::entity::{self, Entity};
@@ -8,12 +8,18 @@ use crate::holder::Holder;
 use crate::stored::{InstanceProfile, OidcProvider, Policy, Role};
 
 pub(crate) fn role(view: &View<'_>, name: &str) -> Result<Option<directory::Role>, Error> {
-    entity::get::<Role>(view, name)?.map(|role| resolve(view, role)).transpose()
+    Ok(entity::get::<Role>(view, name)?.map(|role| resolve(view, role)))
+}
+
+pub(crate) fn role_policies(view: &View<'_>, name: &str) -> Result<Option<Documents>, Error> {
+    let Some(role) = entity::get::<Role>(view, name)? else { return Ok(None) };
+    let policies = role.policies();
+    Ok(Some(Documents { policies: policies.documents(view)?, boundary: policies.boundary_document(view)? }))
 }
 
 pub(crate) fn instance_profile_role(view: &View<'_>, name: &str) -> Result<Option<directory::Role>, Error> {
     let Some(profile) = entity::get::<InstanceProfile>(view, name)? else { return Ok(None) };
-    profile.find_role(view)?.map(|role| resolve(view, role)).transpose()
+    Ok(profile.find_role(view)?.map(|role| resolve(view, role)))
 }
 
 pub(crate) fn managed_policy(view: &View<'_>, arn: &str) -> Result<Option<String>, Error> {
@@ -29,17 +35,8 @@ pub(crate) fn oidc_provider(view: &View<'_>, issuer: &str) -> Result<Option<dire
     }))
 }
 
-fn resolve(
-    view: &View<'_>,
-    Stored { value: role, tags, .. }: Stored<Role>,
-) -> Result<directory::Role, Error> {
-    let identity = Identity {
-        id: role.unique_id.clone(),
-        arn: role.arn(view.scope()),
-        tags,
-        policies: role.policies().documents(view)?,
-        boundary: role.policies().boundary_document(view)?,
-    };
+fn resolve(view: &View<'_>, Stored { value: role, tags, .. }: Stored<Role>) -> directory::Role {
+    let identity = Identity { id: role.unique_id.clone(), arn: role.arn(view.scope()), tags };
     let Role { trust_policy, trusted_ids, max_session_duration_s, .. } = role;
-    Ok(directory::Role { identity, trust_policy, trusted_ids, max_session_duration_s })
+    directory::Role { identity, trust_policy, trusted_ids, max_session_duration_s }
 }

@@ -20,13 +20,9 @@ const PAGE_SIZE: usize = 2000;
 const DELETES_PER_COMMIT: usize = 200;
 
 pub(crate) async fn run(operations: Operations) -> Infallible {
-    let (mut applied, replica) = (operations.replica().applied(), operations.replica());
+    let replica = operations.replica();
     loop {
-        while replica.with_state(|state| state.store().count(Stream::KIND)) == 0 {
-            if applied.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
+        replica.wait_for_rows(&[Stream::KIND]).await;
         sleep(PASS_INTERVAL).await;
         let is_leader = replica.consensus().watch_leader().borrow().is_local;
         if is_leader && let Err(error) = remove_streams(&operations, replica.now().0).await {

@@ -62,7 +62,7 @@ pub fn find_instance<'a>(state: &'a State, id: &str) -> Option<&'a Arc<Container
     if let Ok(id) = id.parse() {
         return state.instance(id);
     }
-    let mut named = state.instances().filter(|instance| instance.name == id);
+    let mut named = state.instances_named(id);
     named.next().filter(|_| named.next().is_none())
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_operations::Operations;
-use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View, transact};
+use barque_service_kit::{Access, Caller, Error, Mutation, Resource, Transaction, View, transact};
 
 use super::{DELETED_INDEX, access, find, find_active, lookup, with_key};
 use crate::shapes::{
@@ -107,6 +107,7 @@ pub fn purge_expired(tx: &mut Transaction<'_>) -> Result<bool, Error> {
 pub(crate) async fn run_purge(operations: Operations) -> Infallible {
     let caller = barque_operations::Caller { principal: "secretsmanager.amazonaws.com".to_owned() };
     loop {
+        operations.replica().wait_for_rows(&[Secret::KIND]).await;
         tokio::time::sleep(PURGE_INTERVAL).await;
         while operations.replica().consensus().leader_token().is_some() {
             match transact(&operations, &caller, purge_expired).await {

@@ -42,6 +42,7 @@ fn plan(model: &Model) -> Vec<Change<'_>> {
     let unused = model.interfaces.iter().filter(|(id, _)| !interfaces_in_use.contains(id));
     let mut changes: Vec<_> =
         unused.map(|(_, it)| Change::Network(NetworkChange::DeleteInterface(it.id))).collect();
+    let available = Available::of(model);
     for (id, balancer) in &model.balancers {
         let mut hosts = BTreeMap::new();
         for (instance, node) in &balancer.nodes {
@@ -52,7 +53,7 @@ fn plan(model: &Model) -> Vec<Change<'_>> {
                 changes.push(Change::RemoveNode(node));
             }
         }
-        while let Some((instance, ingress, zone)) = next_host(model, balancer, &hosts, &load) {
+        while let Some((instance, ingress, zone)) = next_host(model, &available, balancer, &hosts, &load) {
             hosts.insert(instance, zone);
             *load.entry(instance).or_default() += 1;
             changes.push(Change::AddNode { balancer: id, instance, ingress, zone });
@@ -91,32 +92,72 @@ fn groups_of(balancer: &LoadBalancer) -> Vec<SecurityGroupId> {
     balancer.security_groups.iter().filter_map(|id| id.parse().ok()).collect()
 }
 
+/// The instances that can take a node, grouped so that a load balancer examines only those that it may need.
+#[derive(Default)]
+struct Available<'a> {
+    by_zone: BTreeMap<&'a str, Vec<(&'a InstanceId, &'a Ingress)>>,
+    on_localhost: Vec<(&'a InstanceId, &'a Ingress)>,
+}
+
+impl<'a> Available<'a> {
+    fn of(model: &'a Model) -> Self {
+        let mut available = Self::default();
+        for (id, ingress) in model.ingress.iter().filter(|(_, ingress)| ingress.is_available()) {
+            available.by_zone.entry(&ingress.zone).or_default().push((id, ingress));
+            available.on_localhost.extend((ingress.address == Ipv4Addr::LOCALHOST).then_some((id, ingress)));
+        }
+        available
+    }
+
+    /// Returns the instances that may add to the `serving` nodes, some of them twice.
+    fn wanted_by(
+        &self,
+        balancer: &LoadBalancer,
+        serving: &[(&Ingress, &str)],
+    ) -> impl Iterator<Item = (&'a InstanceId, &'a Ingress)> {
+        let zones = self
+            .by_zone
+            .iter()
+            .filter(move |(zone, _)| serving.len() < NODES_MIN || fills_zone(balancer, serving, zone));
+        let on_localhost = self.on_localhost.iter().take_while(move |_| needs_localhost(balancer, serving));
+        zones.flat_map(|(_, instances)| instances).chain(on_localhost).copied()
+    }
+}
+
+/// Returns whether the zone is enabled for the load balancer and has no serving node.
+fn fills_zone(balancer: &LoadBalancer, serving: &[(&Ingress, &str)], zone: &str) -> bool {
+    balancer.zones.iter().any(|it| it.name == zone) && serving.iter().all(|(other, _)| other.zone != zone)
+}
+
+/// Names below `localhost` resolve to its address, whatever the nodes are.
+fn needs_localhost(balancer: &LoadBalancer, serving: &[(&Ingress, &str)]) -> bool {
+    balancer.dns_name.ends_with(".localhost")
+        && serving.iter().all(|(other, _)| other.address != Ipv4Addr::LOCALHOST)
+}
+
 /// Returns the instance and zone of a further node, if the load balancer needs one. `hosts` has the zone of each
 /// existing node.
 fn next_host<'a>(
     model: &'a Model,
+    available: &Available<'a>,
     balancer: &'a Balancer,
     hosts: &BTreeMap<InstanceId, &str>,
     load: &BTreeMap<InstanceId, usize>,
 ) -> Option<(InstanceId, &'a Ingress, &'a str)> {
-    let available = || model.ingress.iter().filter(|(_, ingress)| ingress.is_available());
-    let serving: Vec<_> = available().filter_map(|(id, ingress)| Some((ingress, *hosts.get(id)?))).collect();
+    let serving = hosts.iter().filter_map(|(id, zone)| Some((model.ingress.get(id)?, *zone)));
+    let serving: Vec<_> = serving.filter(|(ingress, _)| ingress.is_available()).collect();
     let own_zone = |ingress: &Ingress| balancer.row.zones.iter().find(|zone| zone.name == ingress.zone);
-    let fills_zone = |ingress: &Ingress| {
-        own_zone(ingress).is_some() && serving.iter().all(|(other, _)| other.zone != ingress.zone)
-    };
-    // Names below `localhost` resolve to this address, whatever the nodes are.
-    let is_localhost = |ingress: &Ingress| {
-        balancer.row.dns_name.ends_with(".localhost")
-            && ingress.address == Ipv4Addr::LOCALHOST
-            && serving.iter().all(|(other, _)| other.address != ingress.address)
-    };
+    let is_localhost =
+        |it: &Ingress| it.address == Ipv4Addr::LOCALHOST && needs_localhost(&balancer.row, &serving);
     let needs_interfaces = needs_interfaces(model, balancer);
-    let (id, ingress) = available()
+    let (id, ingress) = available
+        .wanted_by(&balancer.row, &serving)
         .filter(|(id, _)| !hosts.contains_key(id))
         .filter(|(_, it)| it.has_interfaces || it.address.is_loopback() || !needs_interfaces)
-        .filter(|(_, ingress)| is_localhost(ingress) || fills_zone(ingress) || serving.len() < NODES_MIN)
-        .min_by_key(|(id, it)| (!is_localhost(it), !fills_zone(it), own_zone(it).is_none(), load.get(id)))?;
+        .min_by_key(|(id, it)| {
+            let fills_zone = fills_zone(&balancer.row, &serving, &it.zone);
+            (!is_localhost(it), !fills_zone, own_zone(it).is_none(), load.get(id), **id)
+        })?;
     let nodes_in = |name: &str| serving.iter().filter(|(_, zone)| *zone == name).count();
     let zone =
         own_zone(ingress).or_else(|| balancer.row.zones.iter().min_by_key(|zone| nodes_in(&zone.name)))?;
@@ -165,4 +206,30 @@ fn add_node(
         node.interface = id.to_string();
     }
     tx.put(&node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn load_balancer_examines_only_zones_that_lack_a_node() {
+        let ingress = |number: u8| Ingress {
+            address: Ipv4Addr::new(192, 0, 2, number).into(),
+            zone: (number % 3).to_string(),
+            is_connected: true,
+            is_active: true,
+            has_interfaces: true,
+        };
+        let fleet: BTreeMap<_, _> =
+            (0..30).map(|number: u8| (InstanceId(number.into()), ingress(number))).collect();
+        let model = Model { ingress: fleet.into(), ..Model::default() };
+        let mut balancer = LoadBalancer::default();
+        balancer.zones.resize_with(3, Default::default);
+        balancer.zones.iter_mut().zip(0_u8..).for_each(|(zone, number)| zone.name = number.to_string());
+        let (available, hosts) = (Available::of(&model), [0, 1, 2].map(ingress));
+        let serving: Vec<_> = hosts.iter().map(|host| (host, host.zone.as_str())).collect();
+        let examined = [1, 2, 3].map(|nodes| available.wanted_by(&balancer, &serving[..nodes]).count());
+        assert_eq!(examined, [30, 10, 0]);
+    }
 }

@@ -151,7 +151,7 @@ impl Probe {
         let expected = self.history.borrow().acknowledged.last().cloned().unwrap_or_default();
         // The page token is a name, and a prefix of the expected name sorts just before it.
         let page_token = expected.get(..expected.len().saturating_sub(1)).unwrap_or_default().to_owned();
-        let request = ListAlarmsRequest { stale: false, page_token };
+        let request = ListAlarmsRequest { page_token, ..Default::default() };
         let page = AlarmsClient::new(channel.clone()).list_alarms(request).await?.into_inner();
         if !page.alarms.iter().any(|alarm| alarm.name == expected) {
             self.history.borrow_mut().stale_reads += 1;
@@ -214,7 +214,8 @@ async fn list(channel: &Channel, prefix: &str) -> Result<BTreeSet<String>, Statu
     let mut client = AlarmsClient::new(channel.clone());
     let (mut names, mut page_token) = (BTreeSet::new(), prefix.to_owned());
     loop {
-        let page = bounded(client.list_alarms(ListAlarmsRequest { stale: false, page_token })).await?;
+        let page =
+            bounded(client.list_alarms(ListAlarmsRequest { page_token, ..Default::default() })).await?;
         names.extend(page.alarms.into_iter().map(|alarm| alarm.name).filter(|name| name.starts_with(prefix)));
         page_token = page.next_page_token;
         if page_token.is_empty() {
@@ -225,7 +226,7 @@ async fn list(channel: &Channel, prefix: &str) -> Result<BTreeSet<String>, Statu
 
 /// Performs a linearizable read.
 pub(super) async fn read_barrier(channel: &Channel) -> Result<(), Status> {
-    let request = ListAlarmsRequest { stale: false, page_token: char::MAX.to_string() };
+    let request = ListAlarmsRequest { page_token: char::MAX.to_string(), ..Default::default() };
     bounded(AlarmsClient::new(channel.clone()).list_alarms(request)).await.map(drop)
 }
 

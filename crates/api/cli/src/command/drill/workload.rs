@@ -90,7 +90,18 @@ impl Workload {
     }
 }
 
-/// Returns the tasks of all clusters that have this desired status.
+/// The fields of a task that a drill reads.
+const TASK_FIELDS: [&str; 7] = [
+    "instance_name",
+    "task.id",
+    "task.cluster",
+    "task.service",
+    "task.last_status",
+    "task.created_at_ms",
+    "task.stopped_reason",
+];
+
+/// Returns the [`TASK_FIELDS`] of the tasks of all clusters that have this desired status.
 async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Result<Vec<TaskView>, Status> {
     let mut client = TasksClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut tasks = Vec::new();
@@ -102,6 +113,7 @@ async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Re
                 desired_status,
                 page_token,
                 page_size: 1000,
+                read_mask: Some(barque_proto::read_mask(&TASK_FIELDS)),
                 ..Default::default()
             };
             let page = bounded(client.list_tasks(request)).await?;

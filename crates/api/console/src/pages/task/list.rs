@@ -47,8 +47,15 @@ async fn fetch(
         (PAGE_ROWS as u32, context.stale, context.query("status").eq_ignore_ascii_case("stopped"));
     // The archive of stopped tasks cannot be filtered by instance.
     if is_stopped && instance.is_empty() {
-        let request =
-            ListStoppedTasksRequest { cluster, service, family, page_size, page_token, stale, since_ms: 0 };
+        let request = ListStoppedTasksRequest {
+            cluster,
+            service,
+            family,
+            page_size,
+            page_token,
+            stale,
+            ..Default::default()
+        };
         let page = context.api.tasks().list_stopped_tasks(request).await?.into_inner();
         return Ok((page.tasks, page.next_page_token));
     }

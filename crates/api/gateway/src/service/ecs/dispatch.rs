@@ -7,7 +7,7 @@ use crate::credentials::Signer;
 use crate::error::{ApiError, Code};
 use crate::protocol::shorten;
 use crate::schema::{OperationSchema, Schema};
-use crate::service::Service;
+use crate::service::{Reply, Service};
 use crate::validate;
 use async_trait::async_trait;
 use barque_operations::Consistency;
@@ -16,46 +16,13 @@ use serde_json::Value;
 use std::net::IpAddr;
 
 impl Ecs {
-    /// Validates and executes an operation for an authorized caller.
-    async fn serve(
+    /// Executes a call and returns its output as JSON text.
+    pub(super) async fn dispatch(
         &self,
-        schema: &OperationSchema,
-        operation: &Operation,
+        name: &str,
         input: Value,
         signer: Signer,
-    ) -> Result<Value, ApiError> {
-        validate_input(self.schema, schema, operation.supported, &input)?;
-        let result = (operation.run)(self, input, signer).await;
-        let output = result.map_err(|error| declared(schema, error))?;
-        validate::output(self.schema, schema, always_sent::is_always_sent, &output)?;
-        Ok(output)
-    }
-
-    /// Applies the rate limit and authorizes the call. `attempt` is `None` if the operation has no rule.
-    async fn admit(
-        &self,
-        call: &barque_operations::call::Call,
-        operation: &str,
-        requester: &Requester,
-        attempt: Option<Attempt<'_>>,
-    ) -> Result<(), ApiError> {
-        let action = attempt.map_or(operation, |attempt| attempt.rule.action);
-        self.operations.check_rate_limit(&requester.principal, action)?;
-        if attempt.is_none() && self.operations.is_limited(&requester.principal) {
-            let message = format!("{operation} is for administrators only.");
-            return Err(ApiError::new(Code::AccessDenied, message));
-        }
-        Ok(call.admit(attempt.as_slice(), Consistency::Linearizable).await?)
-    }
-}
-
-#[async_trait]
-impl Service for Ecs {
-    fn schema(&self) -> &Schema {
-        self.schema
-    }
-
-    async fn call(&self, name: &str, input: Value, signer: Signer) -> Result<Value, ApiError> {
+    ) -> Result<Vec<u8>, ApiError> {
         let Some(schema) = self.schema.operation(name) else {
             return Err(ApiError::new(
                 Code::UnknownOperation,
@@ -84,12 +51,62 @@ impl Service for Ecs {
         }
     }
 
+    /// Validates and executes an operation for an authorized caller.
+    async fn serve(
+        &self,
+        schema: &OperationSchema,
+        operation: &Operation,
+        input: Value,
+        signer: Signer,
+    ) -> Result<Vec<u8>, ApiError> {
+        validate_input(self.schema, schema, operation.supported, &input)?;
+        let result = (operation.run)(self, input, signer).await;
+        let output = result.map_err(|error| declared(schema, error))?;
+        if cfg!(debug_assertions) {
+            validate::output(self.schema, schema, always_sent::is_always_sent, &to_document(&output)?)?;
+        }
+        Ok(output)
+    }
+
+    /// Applies the rate limit and authorizes the call. `attempt` is `None` if the operation has no rule.
+    async fn admit(
+        &self,
+        call: &barque_operations::call::Call,
+        operation: &str,
+        requester: &Requester,
+        attempt: Option<Attempt<'_>>,
+    ) -> Result<(), ApiError> {
+        let action = attempt.map_or(operation, |attempt| attempt.rule.action);
+        self.operations.check_rate_limit(&requester.principal, action)?;
+        if attempt.is_none() && self.operations.is_limited(&requester.principal) {
+            let message = format!("{operation} is for administrators only.");
+            return Err(ApiError::new(Code::AccessDenied, message));
+        }
+        Ok(call.admit(attempt.as_slice(), Consistency::Linearizable).await?)
+    }
+}
+
+#[async_trait]
+impl Service for Ecs {
+    fn schema(&self) -> &Schema {
+        self.schema
+    }
+
+    async fn call(&self, name: &str, input: Value, signer: Signer) -> Result<Reply, ApiError> {
+        self.dispatch(name, input, signer).await.map(Reply::Json)
+    }
+
     fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &ApiError) {
         let rule = access::rule(operation).filter(|rule| rule.effect == Effect::Changes);
         if let Some(rule) = rule {
             self.operations.audit_non_principal_call("", source, rule.action, error.code.json_name());
         }
     }
+}
+
+/// Parses the output of an operation.
+pub(super) fn to_document(output: &[u8]) -> Result<Value, ApiError> {
+    serde_json::from_slice(output).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
 /// Validates an input before it is deserialized. See [`crate::validate`].

@@ -9,12 +9,11 @@ use barque_operations::ecs_api::{EcsApi, EcsError};
 use futures::future::BoxFuture;
 use serde_json::Value;
 
-use super::dispatch::validate_input;
+use super::dispatch::{to_document, validate_input};
 use super::operation::table;
 use super::{Ecs, encode};
 use crate::credentials::{Caller, Signer};
 use crate::error::{ApiError, Code};
-use crate::service::Service;
 
 /// Makes ECS's JSON API available as [`Operations::ecs_api`].
 #[must_use]
@@ -38,7 +37,10 @@ impl EcsApi for Ecs {
             source: requester.source,
             is_encrypted: requester.is_tls,
         };
-        Box::pin(async move { Service::call(self, operation, input, signer).await.map_err(to_ecs_error) })
+        Box::pin(async move {
+            let output = self.dispatch(operation, input, signer).await;
+            output.and_then(|output| to_document(&output)).map_err(to_ecs_error)
+        })
     }
 
     fn validate(&self, operation: &str, input: &Value) -> Result<(), EcsError> {

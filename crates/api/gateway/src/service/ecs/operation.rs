@@ -83,7 +83,8 @@ pub(super) struct Operation {
     pub(super) run: Run,
 }
 
-type Run = for<'a> fn(&'a Ecs, Value, Signer) -> BoxFuture<'a, Result<Value, ApiError>>;
+/// Returns the output as JSON text, which avoids building a document.
+type Run = for<'a> fn(&'a Ecs, Value, Signer) -> BoxFuture<'a, Result<Vec<u8>, ApiError>>;
 
 /// Defines `OPERATION` from a name, the supported fields and the module's `async fn run(ecs: &Ecs, input:
 /// Shape, caller: Caller) -> Result<Shape, ApiError>`. `run` may take a [`Signer`] instead of the caller.
@@ -108,8 +109,8 @@ fn decode<T: DeserializeOwned>(input: Value) -> Result<T, ApiError> {
     serde_json::from_value(input).map_err(|error| ApiError::new(Code::Serialization, error.to_string()))
 }
 
-fn encode<T: Serialize>(output: &T) -> Result<Value, ApiError> {
-    serde_json::to_value(output).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+fn encode<T: Serialize>(output: &T) -> Result<Vec<u8>, ApiError> {
+    serde_json::to_vec(output).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
 /// Converts the authenticated caller to the identity recorded in the log.

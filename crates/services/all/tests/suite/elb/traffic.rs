@@ -158,6 +158,23 @@ async fn private_keys_reach_only_the_machines_that_host_the_load_balancer() {
     assert_eq!(denied.code(), Code::PermissionDenied);
 }
 
+/// The state's index does not advance with a membership change or a new leader's first entry.
+#[tokio::test]
+async fn agent_connects_when_last_entry_is_not_a_command() {
+    let elb = Elb::start().await;
+    let traffic = elb.start_traffic().await;
+    let replica = elb.operations.replica();
+    let learner = barque_consensus::Node { raft_addr: "127.0.0.1:1".to_owned(), ..Default::default() };
+    let (mut applied, last_command) =
+        (replica.applied(), replica.with_state(barque_state::State::last_applied));
+    tokio::select! {
+        result = replica.consensus().add_learner(2, &learner) => panic!("the learner is unreachable: {result:?}"),
+        result = applied.wait_for(|index| *index > last_command) => drop(result.unwrap()),
+    }
+    let connect = Agent::connect(&traffic, InstanceId(1), InstanceId(1));
+    tokio::time::timeout(TIMEOUT, connect).await.expect("the model should catch up").unwrap();
+}
+
 #[tokio::test]
 async fn health_follows_the_majority_and_deregistered_targets_drain() {
     let elb = Elb::start().await;

@@ -1,0 +1,104 @@
+//! Tracks which services a new or changed instance can affect, so that a registration does not plan every
+//! service of its cluster.
+
+use crate::plan::Plan;
+use crate::view::Placer;
+use crate::{idle, plan_full, wake};
+use alloc::collections::{BTreeMap, BTreeSet};
+use barque_model::id::{ClusterName, InstanceId, ServiceKey, ServiceName};
+use barque_model::{ServiceStatus, Timestamp};
+use barque_state::{Event, State};
+
+/// The services whose last plan may change when another instance accepts tasks. The others are idle and have
+/// no tasks to move to such an instance, unless it opens a zone.
+///
+/// A new leader starts with an empty list, because it plans every service.
+#[derive(Debug, Default)]
+pub struct Watchlist {
+    services: BTreeMap<ClusterName, BTreeSet<ServiceName>>,
+}
+
+impl Watchlist {
+    /// Like [`plan_with`](crate::plan_with), and records whether other instances can affect the service.
+    #[must_use]
+    pub fn plan(
+        &mut self,
+        placer: &dyn Placer,
+        state: &State,
+        key: &ServiceKey,
+        now: Timestamp,
+        seed: u64,
+    ) -> Plan {
+        let Some(service) = state.service(key).filter(|service| service.status != ServiceStatus::Inactive)
+        else {
+            self.remove(key);
+            return Plan::default();
+        };
+        let idle = idle::check(state, service, now);
+        if idle.is_some_and(|idle| !idle.may_spread) {
+            self.remove(key);
+        } else {
+            self.services.entry(key.cluster.clone()).or_default().insert(key.name.clone());
+        }
+        if idle.is_some() { Plan::default() } else { plan_full(placer, state, service, now, seed) }
+    }
+
+    /// Returns the services to plan after `events`, which must be all events since the previous call up to
+    /// `state`.
+    ///
+    /// Capacity freed by standalone tasks or by other services is not covered here. A service that is waiting for
+    /// capacity schedules its own retry ([`Plan::wake_at`]).
+    #[must_use]
+    pub fn affected<'e>(
+        &mut self,
+        events: impl IntoIterator<Item = &'e Event>,
+        state: &State,
+    ) -> BTreeSet<ServiceKey> {
+        let (mut services, mut instances) = (BTreeSet::new(), BTreeSet::<InstanceId>::new());
+        let mut has_network_changed = false;
+        for event in events {
+            if let Event::InstanceRegistered(id)
+            | Event::InstanceUpdated(id)
+            | Event::InstanceDeregistered(id) = event
+                && !instances.insert(*id)
+            {
+                continue;
+            }
+            if let Event::ServiceDeleted(key) = event {
+                self.remove(key);
+            }
+            has_network_changed |= *event == Event::NetworkChanged;
+            services.extend(wake::affected(event, state));
+        }
+        // The changed instances that accept tasks, counted like `State::available_zones`.
+        let mut changed: BTreeMap<&ClusterName, BTreeMap<&str, u32>> = BTreeMap::new();
+        for instance in instances.iter().filter_map(|id| state.instance(*id)).filter(|it| it.accepts_tasks())
+        {
+            let zones = changed.entry(&instance.cluster).or_default();
+            *zones.entry(instance.zone()).or_default() += u32::from(!instance.is_fargate());
+        }
+        for (cluster, zones) in changed {
+            // A zone can be new only if all of its instances have changed.
+            let mut available = state.available_zones(cluster);
+            if has_network_changed || available.any(|(zone, open)| zones.get(zone) == Some(&open)) {
+                let live =
+                    state.services_of(cluster).filter(|service| service.status != ServiceStatus::Inactive);
+                services.extend(live.map(|service| service.key.clone()));
+            } else {
+                let names = self.services.get(cluster).into_iter().flatten();
+                services
+                    .extend(names.map(|name| ServiceKey { cluster: cluster.clone(), name: name.clone() }));
+            }
+        }
+        services
+    }
+
+    fn remove(&mut self, key: &ServiceKey) {
+        if let Some(names) = self.services.get_mut(&key.cluster)
+            && names.remove(&key.name)
+            && names.is_empty()
+        {
+            self.services.remove(&key.cluster);
+        }
+    }
+}

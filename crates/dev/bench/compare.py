@@ -1,0 +1,202 @@
+#!/usr/bin/env python3
+"""Compares two builds of Barque in turns, each with its own benchmark code.
+
+    compare.py BASELINE CURRENT [CASE..] [--rounds 2] [--results DIRECTORY]
+
+BASELINE and CURRENT are directories with `barque` and `barque-bench`, built with the same profile. It requires root
+and `etcd`. A run adds its rounds to those in `--results`, and `--rounds 0` only prints them.
+"""
+
+import argparse
+import collections
+import json
+import os
+import pathlib
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+SIDES = ("baseline", "current")
+# The arguments of `barque-bench`, which every version understands. This script measures `idle` itself.
+CASES = {
+    "idle": None,
+    "core": "placement state reconcile --quick",
+    "writes": "writes --quick --sizes 1,64",
+    "failover": "failover --quick",
+    "start": "start",
+    "fleet": "fleet --quick --sizes 1000",
+    "api": "api --quick --calls describe-tasks,list-tasks,run-task",
+}
+# Patterns for parts of the names of rows in `c701160`, and their current wording.
+RENAMED = {
+    "reports of RUNNING": "RUNNING reports",
+    "reports of STOPPED": "STOPPED reports",
+    "all of these": "total",
+    "held up by": "blocked by",
+    "with a memberOf,": "with a memberOf constraint,",
+    "health checks, which ask no other master": "health checks (no replication)",
+    "processor time for one": "CPU time per call",
+    "processor time": "CPU time",
+    "written to disks for one write": "disk writes per write",
+    "leader t.+ stop, time without a write": "leader stopped gracefully, write downtime",
+    "a container started": "container start latency",
+    "for one that joins": "per instance joined",
+    "for a task that starts": "per task started",
+    "for a task that is replaced": "per task replaced",
+    "master at rest, share of a core: a heartbeat a second": "idle master, CPU: 1 s heartbeat",
+    "called lost": "marked lost",
+    "started in vain": "started unnecessarily",
+    "the same with the leader killed in its middle": "rolling update with the leader killed midway",
+    "until all tasks run elsewhere": "time until all tasks are replaced",
+}
+DIMENSIONS = ("clients", "instances", "tasks", "services")
+# `c701160` unmaps its code pages after 15 seconds, which would lower its PSS.
+SETTLE_S, IDLE_S = 3, 10
+TOLERANCE = 1.1
+
+
+def field(path, name):
+    """Returns the number after `name` in a file of /proc."""
+    lines = pathlib.Path(path).read_text().splitlines()
+    return next((float(line.split()[1]) for line in lines if line.startswith(name)), 0)
+
+
+def threads(pid):
+    return list(pathlib.Path(f"/proc/{pid}/task").iterdir())
+
+
+def descendants(pid):
+    children = [child for thread in threads(pid) for child in (thread / "children").read_text().split()]
+    return children + [each for child in children for each in descendants(child)]
+
+
+def masters_anonymous_mib(pid):
+    """Returns the anonymous memory of the largest master below a process."""
+    try:
+        commands = {each: pathlib.Path(f"/proc/{each}/cmdline").read_bytes() for each in descendants(pid)}
+        masters = [each for each, command in commands.items() if b"\0server\0" in command]
+        return max((field(f"/proc/{each}/status", "RssAnon:") / 1024 for each in masters), default=0)
+    except OSError:
+        # A process has just exited.
+        return 0
+
+
+def wakeups(pid):
+    """Returns how often each thread of a process has been woken."""
+    counts = {thread: field(thread / "status", "voluntary_ctxt_switches:") for thread in threads(pid)}
+    return collections.Counter(counts)
+
+
+def cpu_time_s(pid):
+    """Reads the clock of `clock_getcpuclockid`, which is finer than /proc and includes threads that have exited."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def measure_idle(build, scratch):
+    """Measures three masters and an agent without any load."""
+    command = [build / "barque", "dev", "--agents", "1", "--runtime", "oci", "--ports-from", "27100", "--data-dir"]
+    dev = subprocess.Popen([*command, scratch / "dev"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    try:
+        while not (scratch / "dev/dev.json").exists():
+            if dev.poll() is not None:
+                sys.exit(f"`{build}/barque dev` exited with status {dev.returncode}")
+            time.sleep(0.05)
+        time.sleep(SETTLE_S)
+        processes = json.loads((scratch / "dev/dev.json").read_text())
+        roles = {role: [each["pid"] for each in processes[f"{role}s"]] for role in ("master", "agent")}
+        before = {pid: (wakeups(pid), cpu_time_s(pid)) for pids in roles.values() for pid in pids}
+        time.sleep(IDLE_S)
+        figures = {
+            ("PSS", "MiB"): lambda pid: field(f"/proc/{pid}/smaps_rollup", "Pss:") / 1024,
+            ("anonymous memory", "MiB"): lambda pid: field(f"/proc/{pid}/status", "RssAnon:") / 1024,
+            ("threads", ""): lambda pid: len(threads(pid)),
+            ("wakeups per second", ""): lambda pid: (wakeups(pid) - before[pid][0]).total() / IDLE_S,
+            ("CPU", "%"): lambda pid: (cpu_time_s(pid) - before[pid][1]) / IDLE_S * 100,
+        }
+        return [
+            {"name": f"idle {role}: {name}", "unit": unit, "value": statistics.mean(map(read, pids))}
+            for role, pids in roles.items()
+            for (name, unit), read in figures.items()
+        ]
+    finally:
+        dev.terminate()
+        dev.wait()
+
+
+def measure_suites(build, scratch, case):
+    # Without Docker and runc, the suites skip their slow comparisons with those.
+    (scratch / "etcd").symlink_to(shutil.which("etcd") or sys.exit("etcd is not installed"))
+    environment = {**os.environ, "PATH": str(scratch), "DOCKER_HOST": f"unix://{scratch}/none"}
+    output = ["--json", scratch / "out.json", "--plot", scratch / "out.svg"]
+    command = [build / "barque-bench", *CASES[case].split(), *output]
+    bench = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL)
+    peak_mib = 0
+    while bench.poll() is None:
+        peak_mib = max(peak_mib, masters_anonymous_mib(bench.pid))
+        time.sleep(0.5)
+    measures = json.loads((scratch / "out.json").read_text())["measures"]
+    if not measures:
+        sys.exit(f"{build}: {case} measured nothing")
+    peak = {"name": f"{case}: peak anonymous memory of a master", "unit": "MiB", "value": peak_mib}
+    return measures + ([peak] if peak_mib else [])
+
+
+def label(measure):
+    name = measure["name"] + ","
+    for old, new in RENAMED.items():
+        name = re.sub(old, new, name)
+    return ", ".join([name[:-1], *(f"{measure[each]:.0f} {each}" for each in DIMENSIONS if each in measure)])
+
+
+def print_table(results, cases):
+    """Prints the medians of the rows that both builds have. The cost is above 1 if the current build is worse."""
+    print("| Measure | Baseline | Current | Cost | |\n|---|---|---|---|---|")
+    rows = collections.defaultdict(lambda: ([], []))
+    for case in cases:
+        for index, side in enumerate(SIDES):
+            for path in sorted(results.glob(f"{case}-{side}-*.json")):
+                for measure in json.loads(path.read_text()):
+                    rows[label(measure), measure["unit"]][index].append(measure["value"])
+    for (name, unit), values in rows.items():
+        if not all(values) or "etcd" in name:
+            continue
+        # For a rate, the roles in the ratio are swapped.
+        low, high = values[::-1] if unit.endswith("/s") else values
+        low_median, high_median = statistics.median(low), statistics.median(high)
+        cost = high_median / low_median if low_median else float("inf") if high_median else 1
+        verdict = "" if cost <= TOLERANCE else "worse" if min(high) > max(low) else "worse, but rounds overlap"
+        baseline, current = (f"{float(f'{statistics.median(each):.3g}'):g} {unit}".strip() for each in values)
+        print(f"| {name} | {baseline} | {current} | {cost:.2f} | {verdict} |")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for side in SIDES:
+        parser.add_argument(side, type=lambda path: pathlib.Path(path).resolve())
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=f"default: {' '.join(CASES)}")
+    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--results", type=pathlib.Path, help="directory that keeps the figures of each round")
+    options = parser.parse_args()
+    cases = options.cases or list(CASES)
+    if unknown := set(cases) - set(CASES):
+        parser.error(f"unknown cases: {', '.join(unknown)}")
+    with tempfile.TemporaryDirectory() as temporary:
+        results = options.results or pathlib.Path(temporary)
+        results.mkdir(parents=True, exist_ok=True)
+        for case in cases * options.rounds:
+            number = min(len(list(results.glob(f"{case}-{side}-*.json"))) for side in SIDES)
+            for side in SIDES[:: -1 if number % 2 else 1]:
+                print(f"{case}, round {number + 1}: {side}", file=sys.stderr)
+                with tempfile.TemporaryDirectory() as scratch:
+                    arguments = (getattr(options, side), pathlib.Path(scratch))
+                    measures = measure_suites(*arguments, case) if CASES[case] else measure_idle(*arguments)
+                (results / f"{case}-{side}-{number}.json").write_text(json.dumps(measures))
+        print_table(results, cases)
+
+
+if __name__ == "__main__":
+    main()
