@@ -5,7 +5,7 @@ use crate::ports::PortBlock;
 use crate::processes::{self, Process};
 use crate::slots::Slot;
 use crate::switch::{self, Switch};
-use crate::{binary, wait};
+use crate::{binary, need, wait};
 use nix::sys::signal::Signal;
 use nix::unistd::geteuid;
 use serde::Deserialize;
@@ -140,6 +140,7 @@ impl Installation {
             .prefix("barque-chaos-")
             .tempdir()
             .expect("a temporary directory should be created");
+        need::free_space(dir.path());
         let ports = PortBlock::reserve(dir.path());
         if options.runtime == Runtime::Docker {
             // This marker makes the cleanup code query the Docker daemon.

@@ -5,7 +5,7 @@
 use crate::options::{Runtime, UNPRIVILEGED_ID};
 use crate::report;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Checks the `oci` runtime's prerequisite: root, or unprivileged user namespaces.
@@ -18,6 +18,24 @@ pub fn oci() -> bool {
         std::env::var("BARQUE_REQUIRE").is_ok_and(|names| names.split(',').any(|name| name == "root"));
     assert!(!is_required, "BARQUE_REQUIRE names root, but this user is not root");
     user_namespaces()
+}
+
+/// Checks that masters with a data directory below `dir` would accept new data. Otherwise every scenario would
+/// wait for its timeout.
+///
+/// # Panics
+///
+/// Panics if the disk is nearly full.
+pub(crate) fn free_space(dir: &Path) {
+    let disk = rustix::fs::statvfs(dir).expect("the temporary directory should exist");
+    let mib = |blocks: u64| blocks.saturating_mul(disk.f_frsize) >> 20;
+    // The blob store has the largest reserve: 1.5 times the default `disk_free_percent_min`, and at most 6 GiB.
+    let (free_mib, required_mib) = (mib(disk.f_bavail), (mib(disk.f_blocks) * 15 / 100).min(6 << 10));
+    assert!(
+        free_mib >= required_mib,
+        "{} has {free_mib} MiB free, but masters reject new data below {required_mib} MiB: free space or set TMPDIR",
+        dir.display()
+    );
 }
 
 /// Checks that the test runs as root.
