@@ -55,6 +55,12 @@ fn metrics_reference_is_up_to_date() {
 }
 
 #[test]
+fn counter_suffix_is_not_repeated() {
+    let mut names = sections().into_iter().flat_map(|(_, section)| section).map(|metric| metric.name);
+    assert_eq!(names.find(|name| name.ends_with("_total_total")), None);
+}
+
+#[test]
 fn rules_and_dashboard_use_only_known_metrics() {
     let descriptions: Vec<Description> = sections().into_iter().flat_map(|(_, section)| section).collect();
     let is_known = |word: &str| {

@@ -133,7 +133,7 @@ impl Sample<'_> {
             members,
         );
         catalog.counter(
-            "barque_raft_lease_confirmations_total",
+            "barque_raft_lease_confirmations",
             "Batches of reads that this master confirmed with its lease while it was the leader",
             self.lease_confirmations.map(|count| count as f64),
         );
@@ -152,12 +152,12 @@ impl Sample<'_> {
             usage.map(|usage| usage.state_bytes as f64),
         );
         catalog.counter(
-            "barque_raft_snapshots_total",
+            "barque_raft_snapshots",
             "Snapshots that this master has built",
             usage.map(|usage| usage.built_snapshots as f64),
         );
         catalog.counter(
-            "barque_raft_snapshot_bytes_total",
+            "barque_raft_snapshot_bytes",
             "Uncompressed size of the snapshots that this master has built",
             usage.map(|usage| usage.built_bytes as f64),
         );
