@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{InstanceId, ServiceKey};
 use barque_model::security_group::groups_of;
-use barque_model::{SecurityGroupId, Service, ServiceStatus, TaggedResource, Task};
+use barque_model::{LaunchType, SecurityGroupId, Service, ServiceStatus, TaggedResource, Task};
 use barque_state::{Event, State};
 
 /// Returns the services that an event affects directly, without duplicates. `state` is the state after the event.
@@ -38,6 +38,7 @@ pub(crate) fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
         | Event::TagsChanged(TaggedResource::Service(key)) => Vec::from([key.clone()]),
         Event::AlarmChanged(name) => affected_by_alarm(name, state),
         Event::SecurityGroupChanged(id) => affected_by_security_group(*id, state),
+        Event::NetworkChanged => affected_by_network(state),
         Event::ServiceDeleted(_)
         | Event::TagsChanged(_)
         | Event::TaskPurged(_)
@@ -49,7 +50,6 @@ pub(crate) fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
         | Event::TaskDefinitionDeregistered(_)
         | Event::TaskDefinitionDeleted(_)
         | Event::AccountSettingChanged(_)
-        | Event::NetworkChanged
         | Event::AccessChanged(_)
         | Event::ResourceChanged(_)
         | Event::MasterChanged(_)
@@ -80,6 +80,16 @@ fn affected_by_security_group(group: SecurityGroupId, state: &State) -> Vec<Serv
             && groups_of(state.network().vpc_of(network), network).contains(&group)
     };
     state.services().filter(uses_group).map(|service| service.key.clone()).collect()
+}
+
+/// Returns the services whose zones depend on the subnets ([`State::available_zones_of`]). All clusters share the
+/// subnets, so an instance of one cluster can open a zone for the `FARGATE` services of another.
+fn affected_by_network(state: &State) -> Vec<ServiceKey> {
+    let uses_subnets = |service: &&Arc<Service>| {
+        service.status == ServiceStatus::Active
+            && (service.launch_type == LaunchType::Fargate || service.network.is_some())
+    };
+    state.services().filter(uses_subnets).map(|service| service.key.clone()).collect()
 }
 
 fn service_of(task: &Task) -> Option<ServiceKey> {

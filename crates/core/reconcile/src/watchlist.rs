@@ -55,7 +55,6 @@ impl Watchlist {
         state: &State,
     ) -> BTreeSet<ServiceKey> {
         let (mut services, mut instances) = (BTreeSet::new(), BTreeSet::<InstanceId>::new());
-        let mut has_network_changed = false;
         for event in events {
             if let Event::InstanceRegistered(id)
             | Event::InstanceUpdated(id)
@@ -67,7 +66,6 @@ impl Watchlist {
             if let Event::ServiceDeleted(key) = event {
                 self.remove(key);
             }
-            has_network_changed |= *event == Event::NetworkChanged;
             services.extend(wake::affected(event, state));
         }
         // The changed instances that accept tasks, counted like `State::available_zones`.
@@ -79,8 +77,7 @@ impl Watchlist {
         }
         for (cluster, zones) in changed {
             // A zone can be new only if all of its instances have changed.
-            let mut available = state.available_zones(cluster);
-            if has_network_changed || available.any(|(zone, open)| zones.get(zone) == Some(&open)) {
+            if state.available_zones(cluster).any(|(zone, open)| zones.get(zone) == Some(&open)) {
                 let live =
                     state.services_of(cluster).filter(|service| service.status != ServiceStatus::Inactive);
                 services.extend(live.map(|service| service.key.clone()));

@@ -9,9 +9,9 @@ use barque_model::{
 use barque_placement::Request;
 use barque_reconcile::capacity::{ProviderShares, assign, plan_capacity};
 use barque_reconcile::view::UncachedPlacer;
-use barque_reconcile::{moves, plan};
+use barque_reconcile::{Watchlist, moves, plan};
 use barque_state::builder::{Builder, new_task};
-use barque_state::command::{CreateService, NewTask, RegisterInstance};
+use barque_state::command::{CreateCluster, CreateService, NewTask, RegisterInstance};
 use barque_state::{Command, Output};
 use expect_test::expect;
 use std::collections::BTreeMap;
@@ -254,6 +254,42 @@ fn service_rebalances_when_zone_has_capacity_again() {
     assert_eq!(targets, ["FARGATE-default-256x512-b"; 2]);
     world.unavailable_zone = None;
     assert_eq!(simulate(&mut world, &key), "aabb");
+}
+
+#[test]
+fn zone_opened_by_another_cluster_wakes_idle_service() {
+    let mut world = world();
+    let web = world.definition("web", 256, 512);
+    let key = world.builder.create(CreateService {
+        launch_type: LaunchType::Fargate,
+        network: network_in_zones(&["a", "b", "c"]),
+        settings: ServiceSettings { availability_zone_rebalancing: true, ..ServiceSettings::default() },
+        ..world.builder.new_service("web", &web, 4)
+    });
+    let bridged = world.builder.definition("bridged", 128, 256, &[]);
+    world.builder.service("bridged", &bridged, 0);
+    assert_eq!(simulate(&mut world, &key), "aabb");
+    let mut watchlist = Watchlist::default();
+    let idle = watchlist.plan(&UncachedPlacer, world.builder.state(), &key, world.builder.now(), 0);
+    assert!(idle.is_empty() && idle.wake_at.is_none());
+
+    let cluster = barque_model::ClusterName::new("other").unwrap();
+    world.builder.accept(Command::CreateCluster(CreateCluster { name: cluster.clone(), tags: Vec::new() }));
+    let joined = world.builder.apply(Command::RegisterInstance(RegisterInstance {
+        id: InstanceId(3),
+        cluster,
+        name: "i-3".into(),
+        registered: Resources { cpu_units: 1024, memory_mib: 1024 },
+        reserved_ports: Vec::new(),
+        attributes: vec![Attribute { name: attribute::AVAILABILITY_ZONE.into(), value: Some("c".into()) }],
+        devices: Vec::new(),
+        agent_version: "1.0.0".into(),
+        runtime_version: "sim".into(),
+        verbatim: Verbatim::default(),
+    }));
+    let woken = watchlist.affected(&joined.events, world.builder.state());
+    assert!(simulate(&mut world, &key).contains('c'), "the service should use the new zone");
+    assert_eq!(woken, [key].into());
 }
 
 /// Creates a `FARGATE` service whose tasks need a capability that the provisioned machines lack.
