@@ -26,6 +26,7 @@ mod catalog;
 mod disk;
 mod format;
 mod master;
+mod pool;
 mod read;
 mod removal;
 mod repair;
@@ -46,6 +47,7 @@ use bytes::Bytes;
 use catalog::Catalog;
 use disk::Disk;
 use futures::stream::BoxStream;
+use pool::Pool;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -61,6 +63,7 @@ type Content = BoxStream<'static, io::Result<Bytes>>;
 pub struct Blobs {
     replica: Replica,
     security: Security,
+    pool: Arc<Pool>,
     disk: Arc<Disk>,
     repair_requested: Arc<Notify>,
     missing: Arc<AtomicU64>,
@@ -88,7 +91,8 @@ impl Blobs {
     /// Returns an error if the directory cannot be created or read, or the sealer has no key.
     pub async fn open(replica: Replica, security: Security, disk: DiskConfig) -> io::Result<Self> {
         let disk = Disk::open(disk).await?;
-        Ok(Self { replica, security, disk, repair_requested: Arc::default(), missing: Arc::default() })
+        let (pool, repair_requested, missing) = Default::default();
+        Ok(Self { replica, security, pool, disk, repair_requested, missing })
     }
 
     /// Returns the state of the store, without contacting other masters.

@@ -1,6 +1,7 @@
 //! Access to the files of any master: directly for this one, and through `BlobService` for the others.
 
 use crate::disk::Disk;
+use crate::pool::{Connection, Pool};
 use crate::{Blobs, Content};
 use barque_identity::Security;
 use barque_proto::blobs::v1::blob_service_client::BlobServiceClient;
@@ -35,24 +36,35 @@ pub(crate) struct Master {
 #[derive(Debug)]
 enum Access {
     Local(Arc<Disk>, Arc<Notify>),
-    /// Each value has its own connection, because a stream that is read slowly would block the others.
-    Remote {
-        security: Security,
-        address: String,
-        channel: OnceLock<Channel>,
-    },
+    Remote(Remote),
+}
+
+#[derive(Debug)]
+struct Remote {
+    security: Security,
+    address: String,
+    /// The connections for writes.
+    pool: Arc<Pool>,
+    /// The connection for reads. Each value has its own, because a stream that is read slowly would block the others.
+    channel: OnceLock<Channel>,
 }
 
 impl Blobs {
     /// Returns the members in the order in which reads try them: this master, then the reachable ones.
     pub(crate) fn masters(&self) -> Vec<Arc<Master>> {
         let (status, health) = (self.replica.consensus().status(), self.replica.consensus().member_health());
+        self.pool.prune(|(id, address)| status.members.get(id).is_some_and(|it| it.control_addr == *address));
         let masters = status.members.into_iter().map(|(id, node)| {
             let access = if id == status.node_id {
                 Access::Local(Arc::clone(&self.disk), Arc::clone(&self.repair_requested))
             } else {
                 let (security, address) = (self.security.clone(), node.control_addr);
-                Access::Remote { security, address, channel: OnceLock::new() }
+                Access::Remote(Remote {
+                    security,
+                    address,
+                    pool: Arc::clone(&self.pool),
+                    channel: OnceLock::new(),
+                })
             };
             let is_voter = status.voters.contains(&id);
             Arc::new(Master { id, name: node.name, is_voter, keeps_copies: !node.non_voter, access })
@@ -74,8 +86,16 @@ impl Master {
         let messages = ReceiverStream::new(messages);
         match &self.access {
             Access::Local(disk, _) => disk.receive(messages.map(Ok)).await,
-            Access::Remote { security, address, channel } => {
-                client(security, address, channel)?.write_file(messages).await.map(drop).map_err(from_status)
+            Access::Remote(remote) => {
+                let target = (self.id, remote.address.clone());
+                let connection = match remote.pool.take(&target) {
+                    Some(connection) => connection,
+                    None => Connection::new(target, remote.connect()?),
+                };
+                let mut client = BlobServiceClient::new(connection.channel.clone());
+                client.write_file(messages).await.map_err(from_status)?;
+                remote.pool.put(connection);
+                Ok(())
             }
         }
     }
@@ -83,10 +103,10 @@ impl Master {
     pub(crate) async fn read(&self, file: &File, range: Range<u64>) -> io::Result<Content> {
         match &self.access {
             Access::Local(disk, _) => disk.read(file, range).await,
-            Access::Remote { security, address, channel } => {
+            Access::Remote(remote) => {
                 let request =
                     ReadFileRequest { file: Some(file.clone()), start: range.start, end: range.end };
-                let responses = responses(client(security, address, channel)?.read_file(request)).await?;
+                let responses = responses(remote.reader()?.read_file(request)).await?;
                 Ok(responses.map_ok(|response| response.data).boxed())
             }
         }
@@ -101,9 +121,9 @@ impl Master {
                 }
                 Ok(disk.intact_ids())
             }
-            Access::Remote { security, address, channel } => {
+            Access::Remote(remote) => {
                 let request = ListFilesRequest { start_repair };
-                let responses = responses(client(security, address, channel)?.list_files(request)).await?;
+                let responses = responses(remote.reader()?.list_files(request)).await?;
                 Ok(responses.map_ok(|response| response.ids).try_concat().await?.into_iter().collect())
             }
         }
@@ -115,13 +135,16 @@ impl Master {
     }
 }
 
-fn client(
-    security: &Security,
-    address: &str,
-    channel: &OnceLock<Channel>,
-) -> io::Result<BlobServiceClient<Channel>> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
-    Ok(BlobServiceClient::new(channel.get_or_init(|| security.connect_lazy(&endpoint)).clone()))
+impl Remote {
+    fn connect(&self) -> io::Result<Channel> {
+        let endpoint = Endpoint::from_shared(format!("http://{}", self.address)).map_err(io::Error::other)?;
+        Ok(self.security.connect_lazy(&endpoint))
+    }
+
+    fn reader(&self) -> io::Result<BlobServiceClient<Channel>> {
+        let channel = self.channel.get().cloned().map_or_else(|| self.connect(), Ok)?;
+        Ok(BlobServiceClient::new(self.channel.get_or_init(|| channel).clone()))
+    }
 }
 
 /// Starts a call with a streaming response, and applies the timeouts.

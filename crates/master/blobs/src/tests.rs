@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{fs, io};
 use tokio::net::TcpListener;
@@ -43,6 +44,8 @@ struct Cluster {
     blobs: BTreeMap<u64, Blobs>,
     disks: BTreeMap<u64, DiskConfig>,
     ports: Arc<Mutex<BTreeMap<u64, Port>>>,
+    /// Number of connections that the gRPC ports have accepted.
+    accepted: Arc<AtomicUsize>,
     _servers: JoinSet<Result<(), tonic::transport::Error>>,
 }
 
@@ -61,12 +64,14 @@ impl Cluster {
         fixture::accept(masters.only(), Command::RaiseFeatureLevel(IAM_LEVEL)).await;
         let (mut blobs, mut disks, mut servers) = (BTreeMap::new(), BTreeMap::new(), JoinSet::new());
         let ports: Arc<Mutex<BTreeMap<u64, Port>>> = Arc::default();
+        let accepted: Arc<AtomicUsize> = Arc::default();
         for ((id, listener), quota_bytes) in (1..).zip(listeners).zip(quotas) {
             let disk = DiskConfig { quota_bytes: *quota_bytes, ..disk_config(&masters.data_dir(id)) };
             let store =
                 Blobs::open(masters.running[&id].clone(), Security::plain(), disk.clone()).await.unwrap();
-            let (ports, mut held) = (Arc::clone(&ports), Vec::new());
+            let (ports, accepted, mut held) = (Arc::clone(&ports), Arc::clone(&accepted), Vec::new());
             let incoming = TcpListenerStream::new(listener).filter_map(move |socket| {
+                accepted.fetch_add(1, Ordering::Relaxed);
                 std::future::ready(match ports.lock().get(&id).unwrap_or(&Port::Serves) {
                     Port::Serves => Some(socket),
                     Port::Closes => None,
@@ -80,7 +85,7 @@ impl Cluster {
             blobs.insert(id, store);
             disks.insert(id, disk);
         }
-        Self { masters, blobs, disks, ports, _servers: servers }
+        Self { masters, blobs, disks, ports, accepted, _servers: servers }
     }
 
     fn set_port(&self, id: u64, port: Port) {

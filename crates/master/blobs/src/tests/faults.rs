@@ -17,6 +17,20 @@ async fn hung_master_does_not_block_writes_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn writes_reuse_connections_unless_they_fail() {
+    // Both of two voters are required, so no write leaves one behind.
+    let cluster = Cluster::with_quotas(&[None, Some(BLOCK_BYTES)]).await;
+    let put = async |size_bytes| cluster.blobs[&1].put(&"a".into(), random(size_bytes).into()).await;
+    for _ in 0..3 {
+        put(10).await.unwrap();
+    }
+    assert_eq!(cluster.accepted.load(Ordering::Relaxed), 1);
+    put(2 * BLOCK).await.unwrap_err();
+    put(10).await.unwrap();
+    assert_eq!(cluster.accepted.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn write_fails_without_majority() {
     let cluster = Cluster::of(3).await;
     cluster.set_port(2, Port::Closes);
