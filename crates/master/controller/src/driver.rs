@@ -66,16 +66,7 @@ impl Controller {
         alarms: Arc<dyn AlarmSource>,
     ) -> Self {
         let controller = Self { stop: CancellationToken::new(), tasks: TaskTracker::new() };
-        let driver = Driver {
-            replica: replica.clone(),
-            retention,
-            traffic,
-            queue: WakeQueue::default(),
-            watchlist: Watchlist::default(),
-            in_progress: BTreeSet::new(),
-            failures: BTreeMap::new(),
-            plans: JoinSet::new(),
-        };
+        let driver = Driver::new(replica.clone(), retention, traffic);
         let driving = driver.run(controller.stop.clone());
         let watching = watch(replica.clone(), alarms, controller.stop.clone());
         let watched = replica.clone();
@@ -126,6 +117,19 @@ struct PlanResult {
 }
 
 impl Driver {
+    fn new(replica: Replica, retention: Retention, traffic: Arc<dyn Traffic>) -> Self {
+        Self {
+            replica,
+            retention,
+            traffic,
+            queue: WakeQueue::default(),
+            watchlist: Watchlist::default(),
+            in_progress: BTreeSet::new(),
+            failures: BTreeMap::new(),
+            plans: JoinSet::new(),
+        }
+    }
+
     async fn run(mut self, stop: CancellationToken) {
         let mut leadership = self.replica.consensus().watch_leader();
         while !stop.is_cancelled() {
@@ -352,14 +356,4 @@ fn retry_ms(failures: u32, entropy: u64) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backoff_grows_to_limit_with_jitter() {
-        let shortest: Vec<u64> = (1..=8).map(|failures| retry_ms(failures, 0)).collect();
-        assert_eq!(shortest, [100, 200, 400, 800, 1600, 3200, 5000, 5000]);
-        assert_eq!(retry_ms(1, 99), 199);
-        assert_eq!(retry_ms(u32::MAX, u64::MAX) / RETRY_MS_MAX, 0);
-    }
-}
+mod tests;

@@ -49,6 +49,7 @@ pub use ipnet::IpNet;
 pub use pattern::{Pattern, PatternError};
 pub use scheduler::service as scheduler_service;
 pub use transformer::{TransformError, Transformer};
+pub use worker::Changes;
 
 use barque_service_kit::{Code, Kind, Service, Services, code as generic};
 use shapes::{code, op};

@@ -82,20 +82,23 @@ async fn sleep_until(replica: &Replica, time_ms: Option<u64>) {
 }
 
 /// Follows the changes of this service's rows.
-struct Changes<'a> {
+#[derive(Debug)]
+pub struct Changes<'a> {
     replica: &'a Replica,
     applied: watch::Receiver<u64>,
     after: u64,
 }
 
 impl<'a> Changes<'a> {
-    fn new(replica: &'a Replica) -> Self {
+    /// Starts after the last applied command.
+    #[must_use]
+    pub fn new(replica: &'a Replica) -> Self {
         let applied = replica.subscribe_rows(&[Cursor::KIND, Timer::KIND, Delivery::KIND]);
         Self { replica, applied, after: replica.with_state(State::last_applied) }
     }
 
     /// Returns the IDs of the rows of `kinds` that changed since the last call, or `None` if any may have.
-    fn take(&mut self, kinds: &[&str]) -> Option<Vec<String>> {
+    pub fn take(&mut self, kinds: &[&str]) -> Option<Vec<String>> {
         self.applied.mark_unchanged();
         let applied = self.replica.with_state(State::last_applied);
         let changes = self.replica.changes_after(self.after, usize::MAX);

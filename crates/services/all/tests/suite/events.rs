@@ -1,5 +1,6 @@
 //! EventBridge and Scheduler, with their loops running.
 
+mod changes;
 mod functions;
 mod patterns;
 mod schedules;
