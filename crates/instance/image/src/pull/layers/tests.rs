@@ -3,11 +3,13 @@
 mod registry;
 
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use barque_runtime::{ImageInfo, PullBehavior};
+use tar::EntryType;
 use tempfile::TempDir;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -159,6 +161,58 @@ async fn rejects_corrupt_and_truncated_layers() {
         assert!(error.contains(expected), "expected \"{expected}\": {error}");
         fixture.assert_empty();
     }
+}
+
+#[tokio::test]
+async fn rejects_escaping_layers_whose_digests_match() {
+    let outside = tempfile::tempdir().unwrap();
+    let victim = outside.path().join("victim");
+    fs::write(&victim, "original").unwrap();
+    let (directory, victim_path) = (outside.path().to_str().unwrap(), victim.to_str().unwrap());
+    let cases: [&[_]; 3] = [
+        &[(EntryType::Regular, "../../victim", "")],
+        &[(EntryType::Symlink, "link", directory), (EntryType::Regular, "link/victim", "")],
+        &[(EntryType::Link, "link", victim_path)],
+    ];
+    for entries in cases {
+        let mut archive = tar::Builder::new(Vec::new());
+        for (kind, name, target) in entries {
+            let mut header = tar::Header::new_gnu();
+            header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+            header.set_link_name_literal(target).unwrap();
+            header.set_entry_type(*kind);
+            header.set_size(0);
+            header.set_cksum();
+            archive.append(&header, std::io::empty()).unwrap();
+        }
+        let layers = [Layer::of(&archive.into_inner().unwrap())];
+        let mut fixture = Fixture::new(&layers).await;
+        let pull = fixture.pull();
+        fixture.request().await.respond("200 OK", &layers[0].blob).await;
+        let error = pull.await.unwrap().unwrap_err().to_string();
+        assert!(error.contains(entries.last().unwrap().1), "{error}");
+        fixture.assert_empty();
+        assert_eq!(fs::read_to_string(&victim).unwrap(), "original");
+    }
+}
+
+#[tokio::test]
+async fn rejects_resumed_layer_with_other_content() {
+    // Without compression, only the diff ID can reveal the change.
+    let random = Layer::random();
+    let mut blob = Vec::new();
+    crate::layer::decompress(random.blob.as_slice()).unwrap().read_to_end(&mut blob).unwrap();
+    let layers = [Layer { digest: digest::sha256(&blob), blob, ..random }];
+    let mut fixture = Fixture::new(&layers).await;
+    let pull = fixture.pull();
+    let (interrupted, layer) = fixture.send_half(&layers, 1).await;
+    drop(interrupted);
+    let mut rest = layer.halves().1.to_vec();
+    rest[0] ^= 1;
+    fixture.request().await.respond("206 Partial Content", &rest).await;
+    let error = pull.await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("content digest is"), "{error}");
+    fixture.assert_empty();
 }
 
 #[tokio::test]

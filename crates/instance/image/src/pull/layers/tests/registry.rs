@@ -34,11 +34,15 @@ impl Layer {
             header.set_gid(rustix::process::getgid().as_raw().into());
             archive.append_data(&mut header, name, contents).unwrap();
         }
-        let archive = archive.into_inner().unwrap();
+        Self { last, ..Self::of(&archive.into_inner().unwrap()) }
+    }
+
+    /// Compresses an archive.
+    pub(super) fn of(archive: &[u8]) -> Self {
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-        gzip.write_all(&archive).unwrap();
+        gzip.write_all(archive).unwrap();
         let blob = gzip.finish().unwrap();
-        Self { digest: digest::sha256(&blob), diff_id: digest::sha256(&archive), blob, last }
+        Self { digest: digest::sha256(&blob), diff_id: digest::sha256(archive), blob, last: Vec::new() }
     }
 
     pub(super) fn halves(&self) -> (&[u8], &[u8]) {
