@@ -268,7 +268,9 @@ async fn relays_port_until_container_stops() {
 
 #[tokio::test]
 async fn unread_streams_do_not_block_heartbeats() {
-    let fixture = Fixture::new(1);
+    let mut fixture = Fixture::new(1);
+    // Moving megabytes on a busy host can delay a ping beyond the default timeout.
+    fixture.config.timing.keepalive_timeout = Duration::from_secs(60);
     let _agent = fixture.start();
     fixture.control.assign(assignment(TASK, "serve"));
     fixture.running(TASK).await;

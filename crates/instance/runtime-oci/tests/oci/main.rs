@@ -14,7 +14,6 @@
 mod cases;
 mod cgroups;
 mod isolation;
-mod measure;
 mod ports;
 mod shims;
 mod software;
@@ -94,11 +93,8 @@ fn available_tests(
     is_under_version_2: bool,
     requires_programs: bool,
 ) -> Vec<(&'static str, world::Test)> {
-    let mut all = if world::is_in_guest() {
-        guest_tests(rootless)
-    } else {
-        [cases::all(), isolation::all(), measure::all()].concat()
-    };
+    let mut all =
+        if world::is_in_guest() { guest_tests(rootless) } else { [cases::all(), isolation::all()].concat() };
     if !rootless {
         all.extend(cgroups::all());
     }

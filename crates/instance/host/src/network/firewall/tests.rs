@@ -26,6 +26,9 @@ const NETWORK: Ipv4Addr = Ipv4Addr::new(10, 190, 0, 0);
 const TASK: Ipv4Addr = Ipv4Addr::new(10, 190, 0, 4);
 const CONTAINER: Ipv4Addr = Ipv4Addr::new(10, 177, 0, 4);
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The kernel activates new links asynchronously and drops packets until then. The delay exceeds the 3 s for which
+/// a packet can wait for ARP, so that a retransmission does not create a duplicate.
+const RETRANSMIT_AFTER: Duration = Duration::from_secs(5);
 
 fn is_supported() -> bool {
     has_root() && has_iptables() && has_nft_and_ip()
@@ -46,6 +49,31 @@ async fn bind(netns: &Netns, address: Ipv4Addr) -> UdpSocket {
     let socket = run_in_netns_of(netns.pid(), bind).await.unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
+}
+
+/// Asserts that the next packet that `server` receives is one that `client` sends now, and that the reply
+/// arrives. Returns the source address that the server saw.
+#[track_caller]
+fn exchange(client: &UdpSocket, server: &UdpSocket, address: Ipv4Addr) -> String {
+    let (payload, mut buffer) = (rand::random::<[u8; 8]>(), [0; 8]);
+    for socket in [client, server] {
+        socket.set_read_timeout(Some(RETRANSMIT_AFTER)).unwrap();
+    }
+    let deadline = Instant::now() + TIMEOUT;
+    while Instant::now() < deadline {
+        client.send_to(&payload, (address, server.local_addr().unwrap().port())).unwrap();
+        let Ok((_, source)) = server.recv_from(&mut buffer) else {
+            println!("a request to {address} was lost");
+            continue;
+        };
+        assert_eq!(buffer, payload, "an earlier packet from {source} was delivered");
+        server.send_to(&payload, source).unwrap();
+        if client.recv_from(&mut buffer).is_ok() {
+            return source.ip().to_string();
+        }
+        println!("a reply to {source} was lost");
+    }
+    panic!("timed out waiting for a reply from {address}");
 }
 
 async fn wait_until(description: &str, condition: impl AsyncFn() -> bool) {

@@ -1,7 +1,5 @@
 //! Tests that the rules are restored after the host's firewall is changed.
 
-use std::net::IpAddr;
-
 use super::*;
 use crate::metadata_listener::HostMetadataListener;
 
@@ -39,11 +37,7 @@ impl Fixture {
         let server = bind(&self.peer.netns, PEER).await;
         for container in &self.containers {
             let client = bind(container, Ipv4Addr::UNSPECIFIED).await;
-            client.send_to(b"request", server.local_addr().unwrap()).unwrap();
-            let (_, source) = server.recv_from(&mut [0; 16]).unwrap();
-            assert_eq!(source.ip(), IpAddr::V4(HOST));
-            server.send_to(b"reply", source).unwrap();
-            client.recv(&mut [0; 16]).unwrap();
+            assert_eq!(exchange(&client, &server, PEER), HOST.to_string());
         }
     }
 

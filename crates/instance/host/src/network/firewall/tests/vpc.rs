@@ -67,19 +67,6 @@ async fn listen(namespace: File) -> UdpSocket {
     socket
 }
 
-/// Asserts that the next packet that `server` receives is one that `client` sends now, and that the reply
-/// arrives. Returns the source address that the server saw.
-#[track_caller]
-fn exchange(client: &UdpSocket, server: &UdpSocket, address: Ipv4Addr) -> String {
-    let (payload, mut buffer) = (rand::random::<[u8; 8]>(), [0; 8]);
-    client.send_to(&payload, (address, server.local_addr().unwrap().port())).unwrap();
-    let (_, source) = server.recv_from(&mut buffer).unwrap();
-    assert_eq!(buffer, payload, "an earlier packet from {source} was delivered");
-    server.send_to(&payload, source).unwrap();
-    client.recv_from(&mut buffer).unwrap();
-    source.ip().to_string()
-}
-
 #[track_caller]
 fn assert_nothing_received(socket: &UdpSocket) {
     socket.set_nonblocking(true).unwrap();
