@@ -1,6 +1,7 @@
 //! In-memory state of the log: its bounds, the vote, and its newest entries.
 
 use crate::types::{DirectoryIdentity, Entry, LogId, Vote};
+use bytes::Bytes;
 use openraft::EntryPayload;
 use std::collections::VecDeque;
 use std::io;
@@ -92,7 +93,7 @@ impl Tail {
             }
             self.payload_bytes += payload_bytes(entry);
             self.last = Some(entry.log_id);
-            self.entries.push_back(entry.clone());
+            self.entries.push_back(detached(entry));
         }
         Ok(())
     }
@@ -145,11 +146,40 @@ pub(super) fn end(id: Option<&LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }
 
+/// Copies an entry with its payload. A received payload is a slice of a larger network buffer, which the cache would
+/// keep alive without counting it.
+fn detached(entry: &Entry) -> Entry {
+    let mut entry = entry.clone();
+    if let EntryPayload::Normal(payload) = &mut entry.payload {
+        payload.0 = Bytes::copy_from_slice(&payload.0);
+    }
+    entry
+}
+
 /// Returns the approximate memory size of an entry, in bytes.
 pub(crate) fn payload_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Blank => 0,
         EntryPayload::Normal(payload) => payload.0.len(),
         EntryPayload::Membership(members) => 256 * members.nodes().count(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{LeaderId, Payload};
+
+    #[test]
+    fn cached_entry_does_not_retain_its_source_buffer() {
+        let buffer = Bytes::from(vec![7; 8192]);
+        let log_id = LogId::new(LeaderId { term: 1, node_id: 1 }, 1);
+        let mut tail = Tail::default();
+        tail.append(&[Entry { log_id, payload: EntryPayload::Normal(Payload(buffer.slice(..100))) }])
+            .unwrap();
+        assert!(buffer.is_unique());
+        let mut cached = Vec::new();
+        tail.read(1..2, usize::MAX, &mut cached);
+        assert!(matches!(&cached[0].payload, EntryPayload::Normal(payload) if payload.0 == buffer[..100]));
     }
 }
