@@ -4,16 +4,19 @@
     compare.py BASELINE CURRENT [CASE..] [--rounds 2] [--results DIRECTORY]
 
 BASELINE and CURRENT are directories with `barque` and `barque-bench`, built with the same profile. It requires root
-and `etcd`. A run adds its rounds to those in `--results`, and `--rounds 0` only prints them.
+and `etcd`. A run adds its rounds to those in `--results`, and `--rounds 0` only prints them. A round of all cases takes
+about six minutes on two cores. If a case fails, the others still run, and the exit status is 1.
 """
 
 import argparse
 import collections
+import contextlib
 import json
 import os
 import pathlib
 import re
 import shutil
+import signal
 import statistics
 import subprocess
 import sys
@@ -39,6 +42,7 @@ RENAMED = {
     "held up by": "blocked by",
     "with a memberOf,": "with a memberOf constraint,",
     "health checks, which ask no other master": "health checks (no replication)",
+    "half of its highest rate": "half of peak rate",
     "processor time for one": "CPU time per call",
     "processor time": "CPU time",
     "written to disks for one write": "disk writes per write",
@@ -57,6 +61,11 @@ DIMENSIONS = ("clients", "instances", "tasks", "services")
 # `c701160` unmaps its code pages after 15 seconds, which would lower its PSS.
 SETTLE_S, IDLE_S = 3, 10
 TOLERANCE = 1.1
+CASE_TIMEOUT_S = 300
+
+
+class Failure(Exception):
+    """A build did not complete a case."""
 
 
 def field(path, name):
@@ -70,7 +79,12 @@ def threads(pid):
 
 
 def descendants(pid):
-    children = [child for thread in threads(pid) for child in (thread / "children").read_text().split()]
+    children = []
+    # The process or one of its threads may exit at any time.
+    with contextlib.suppress(OSError):
+        for thread in threads(pid):
+            with contextlib.suppress(OSError):
+                children += (thread / "children").read_text().split()
     return children + [each for child in children for each in descendants(child)]
 
 
@@ -103,7 +117,7 @@ def measure_idle(build, scratch):
     try:
         while not (scratch / "dev/dev.json").exists():
             if dev.poll() is not None:
-                sys.exit(f"`{build}/barque dev` exited with status {dev.returncode}")
+                raise Failure(f"`barque dev` exited with status {dev.returncode}")
             time.sleep(0.05)
         time.sleep(SETTLE_S)
         processes = json.loads((scratch / "dev/dev.json").read_text())
@@ -134,13 +148,23 @@ def measure_suites(build, scratch, case):
     output = ["--json", scratch / "out.json", "--plot", scratch / "out.svg"]
     command = [build / "barque-bench", *CASES[case].split(), *output]
     bench = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL)
-    peak_mib = 0
-    while bench.poll() is None:
-        peak_mib = max(peak_mib, masters_anonymous_mib(bench.pid))
-        time.sleep(0.5)
+    peak_mib, deadline = 0, time.monotonic() + CASE_TIMEOUT_S
+    try:
+        while bench.poll() is None:
+            if time.monotonic() > deadline:
+                raise Failure(f"timed out after {CASE_TIMEOUT_S} s")
+            peak_mib = max(peak_mib, masters_anonymous_mib(bench.pid))
+            time.sleep(0.5)
+    finally:
+        if bench.poll() is None:
+            # `barque dev`, etcd and simulated instances would outlive the benchmark and keep their ports.
+            for pid in [bench.pid, *descendants(bench.pid)]:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(int(pid), signal.SIGKILL)
+            bench.wait()
     measures = json.loads((scratch / "out.json").read_text())["measures"]
     if not measures:
-        sys.exit(f"{build}: {case} measured nothing")
+        raise Failure("no suite produced a result")
     peak = {"name": f"{case}: peak anonymous memory of a master", "unit": "MiB", "value": peak_mib}
     return measures + ([peak] if peak_mib else [])
 
@@ -160,7 +184,9 @@ def print_table(results, cases):
         for index, side in enumerate(SIDES):
             for path in sorted(results.glob(f"{case}-{side}-*.json")):
                 for measure in json.loads(path.read_text()):
-                    rows[label(measure), measure["unit"]][index].append(measure["value"])
+                    # A percentile is null if no call completed in the measured period.
+                    if measure["value"] is not None:
+                        rows[label(measure), measure["unit"]][index].append(measure["value"])
     for (name, unit), values in rows.items():
         if not all(values) or "etcd" in name:
             continue
@@ -184,6 +210,8 @@ def main():
     cases = options.cases or list(CASES)
     if unknown := set(cases) - set(CASES):
         parser.error(f"unknown cases: {', '.join(unknown)}")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    failures = []
     with tempfile.TemporaryDirectory() as temporary:
         results = options.results or pathlib.Path(temporary)
         results.mkdir(parents=True, exist_ok=True)
@@ -191,12 +219,17 @@ def main():
             number = min(len(list(results.glob(f"{case}-{side}-*.json"))) for side in SIDES)
             for side in SIDES[:: -1 if number % 2 else 1]:
                 print(f"{case}, round {number + 1}: {side}", file=sys.stderr)
-                with tempfile.TemporaryDirectory() as scratch:
-                    arguments = (getattr(options, side), pathlib.Path(scratch))
-                    measures = measure_suites(*arguments, case) if CASES[case] else measure_idle(*arguments)
-                (results / f"{case}-{side}-{number}.json").write_text(json.dumps(measures))
+                try:
+                    with tempfile.TemporaryDirectory() as scratch:
+                        arguments = (getattr(options, side), pathlib.Path(scratch))
+                        measures = measure_suites(*arguments, case) if CASES[case] else measure_idle(*arguments)
+                    (results / f"{case}-{side}-{number}.json").write_text(json.dumps(measures))
+                except (Failure, OSError) as error:
+                    failures.append(f"FAILED: {case}, round {number + 1}, {side}: {error}")
+                    print(failures[-1], file=sys.stderr)
         print_table(results, cases)
+    return "\n".join(failures) or 0
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -61,6 +61,26 @@ def levels_off(values, tolerance):
     return len(values) >= SAMPLES_MIN and floors(values)[3] - floors(values)[2] <= tolerance
 
 
+def peak_levels_off(values, tolerance):
+    """Returns whether the peak of the last quarter exceeds the earlier peak by at most `tolerance`.
+
+    A Raft log shrinks about once per quarter, so its lower quartile depends on the phase and its peak does not:
+
+    >>> sawtooth = [80 + step % 120 / 2 for step in range(240)]
+    >>> levels_off(sawtooth, 16), peak_levels_off(sawtooth, 16)
+    (False, True)
+
+    A log that is never compacted fails, and so does one that stops being compacted:
+
+    >>> peak_levels_off([66 + step / 2 for step in range(240)], 16)
+    False
+    >>> peak_levels_off([110 + step % 60 / 2 for step in range(170)] + [135 + step / 2 for step in range(70)], 16)
+    False
+    """
+    last_quarter = len(values) * 3 // 4
+    return len(values) >= SAMPLES_MIN and max(values[last_quarter:]) - max(values[:last_quarter]) <= tolerance
+
+
 def evaluate(series, restarted):
     """Returns a row for each series. Only the disks of the `restarted` processes have a verdict."""
     rows = []
@@ -70,7 +90,8 @@ def evaluate(series, restarted):
             tolerance = max(tolerance, round(MEMORY_TOLERANCE * statistics.median(values), 1))
         if subject in restarted and resource not in ["disk MiB", "Raft MiB", "files"]:
             tolerance = None
-        passed = None if tolerance is None else levels_off(values, tolerance)
+        rule = peak_levels_off if resource == "Raft MiB" else levels_off
+        passed = None if tolerance is None else rule(values, tolerance)
         rows.append(Row(subject, resource, floors(values) if len(values) >= 4 else [], max(values), tolerance, passed))
     return rows
 

@@ -18,7 +18,7 @@ use crate::measure::{CLIENTS as CLIENTS_COUNTED, Measure, medians};
 use crate::options::BenchOptions;
 use crate::peers::run;
 use crate::population::{Population, SERVICE};
-use crate::processes::cpu_time_s;
+use crate::processes::total_cpu_time_s;
 use anyhow::Context;
 use clap::ValueEnum;
 use iam::Principals;
@@ -82,8 +82,10 @@ pub(crate) fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
         for operation in
             Operation::value_variants().iter().copied().filter(|operation| is_selected(&operation))
         {
-            for surface in Surface::for_operation(operation).repeat(options.rounds()) {
-                measures.extend(bench.measure(operation, surface).await?);
+            // The operations are independent, so a failure does not discard the results of the others.
+            match bench.measure_rounds(operation, options.rounds()).await {
+                Ok(results) => measures.extend(results),
+                Err(reason) => eprintln!("api: {operation:?}: left out: {reason:#}"),
             }
         }
         bench.population.masters.stop().await?;
@@ -101,6 +103,14 @@ struct Bench {
 }
 
 impl Bench {
+    async fn measure_rounds(&self, operation: Operation, rounds: usize) -> anyhow::Result<Vec<Measure>> {
+        let mut measures = Vec::new();
+        for surface in Surface::for_operation(operation).repeat(rounds) {
+            measures.extend(self.measure(operation, surface).await.with_context(|| format!("{surface:?}"))?);
+        }
+        Ok(measures)
+    }
+
     async fn measure(&self, operation: Operation, surface: Surface) -> anyhow::Result<Vec<Measure>> {
         let surface_name = match surface {
             Surface::Aws => "AWS",
@@ -115,7 +125,7 @@ impl Bench {
         for &count in &self.client_counts {
             self.population.settle().await?;
             let masters = self.population.masters.processes();
-            let cpu_time = || masters.iter().map(|pid| cpu_time_s(*pid)).sum::<Result<f64, _>>();
+            let cpu_time = || total_cpu_time_s(&masters);
             let clients = self.clients(operation, surface, (leader, count)).await?;
             let before = cpu_time()?;
             let Sample { per_second, p50_ms, p99_ms, .. } = saturate(clients, self.duration).await?;

@@ -11,7 +11,7 @@ use crate::load::largest;
 use crate::measure::{Measure, medians};
 use crate::options::{BenchOptions, Dimension};
 use crate::peers::{Masters, run};
-use crate::processes::{Memory, cpu_percent, cpu_time_s};
+use crate::processes::{Memory, cpu_percent, total_cpu_time_s};
 use barque_proto::control::v1::CreateServiceRequest;
 use futures::future::try_join_all;
 use shape::Shape;
@@ -131,7 +131,7 @@ impl Fleet {
 
     /// Returns the total CPU time of all masters, in seconds.
     fn masters_used_s(&self) -> anyhow::Result<f64> {
-        self.masters.processes().into_iter().map(cpu_time_s).sum()
+        total_cpu_time_s(&self.masters.processes())
     }
 
     async fn join(&mut self) -> anyhow::Result<Vec<Measure>> {

@@ -12,7 +12,7 @@ use crate::daemon::{INSTALL_UTIL_LINUX, require};
 use crate::measure::{Measure, medians};
 use crate::options::BenchOptions;
 use crate::peers::run;
-use crate::processes::cpu_time_s;
+use crate::processes::total_cpu_time_s;
 use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -80,10 +80,6 @@ impl Stopwatch {
             Measure::new(format!("CPU time until {stage}"), self.cpu_time_s()?, "s"),
         ])
     }
-}
-
-fn total_cpu_time_s(pids: &[u32]) -> anyhow::Result<f64> {
-    pids.iter().copied().map(cpu_time_s).sum()
 }
 
 /// Checks that `tasks` tasks have a node, and reports how evenly they are spread. `assignments` has the node

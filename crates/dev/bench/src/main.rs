@@ -136,6 +136,9 @@ fn main() -> anyhow::Result<()> {
     for path in &include {
         let recorded = Recorded::read(path)?;
         println!("{}: {}\n", path.display(), recorded.run_info);
+        if recorded.comparisons.is_empty() {
+            eprintln!("{} has no comparisons with other systems", path.display());
+        }
         comparisons.extend(recorded.comparisons);
     }
     let suites = if suites.is_empty() && include.is_empty() { Suite::value_variants() } else { &suites };

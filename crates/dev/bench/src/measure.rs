@@ -61,6 +61,7 @@ impl Measure {
     /// Returns the name with the size.
     pub(crate) fn label(&self) -> String {
         match self.size {
+            Some(Size { count: 1.0, dimension: CLIENTS }) => format!("{}, 1 client", self.name),
             Some(Size { count, dimension }) => format!("{}, {count} {dimension}", self.name),
             None => self.name.clone(),
         }

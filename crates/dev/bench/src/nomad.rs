@@ -13,7 +13,7 @@ use crate::daemon::{INSTALL_UTIL_LINUX, http_client, poll, require};
 use crate::measure::{Measure, medians};
 use crate::options::BenchOptions;
 use crate::peers::{next_write, run, value};
-use crate::processes::{Memory, cpu_time_s, is_running, signal};
+use crate::processes::{Memory, is_running, signal, total_cpu_time_s};
 use anyhow::{Context, ensure};
 use http::Request;
 use nix::sys::signal::Signal;
@@ -117,7 +117,7 @@ async fn load(
     requests: &[Request<String>],
     duration_s: u64,
 ) -> anyhow::Result<Vec<Measure>> {
-    let used_s = || cluster.servers().into_iter().map(cpu_time_s).sum::<anyhow::Result<f64>>();
+    let used_s = || total_cpu_time_s(&cluster.servers());
     wrk::run(requests, CLIENTS, 1).await.with_context(|| format!("{operation}s"))?;
     let before_s = used_s()?;
     let report = wrk::run(requests, CLIENTS, duration_s).await.with_context(|| format!("{operation}s"))?;

@@ -17,6 +17,7 @@ use crate::control::TIMEOUT;
 use crate::measure::Measure;
 use crate::options::BenchOptions;
 use anyhow::{Context, anyhow};
+use futures::future::try_join_all;
 use std::path::PathBuf;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
@@ -63,6 +64,15 @@ impl Members {
         match self {
             Self::Barque(masters) => masters.leader().await,
             Self::Etcd(members) => members.leader().await,
+        }
+    }
+
+    /// Waits until the members have exited, so that the next run can use their ports.
+    async fn stop(self) -> anyhow::Result<()> {
+        match self {
+            Self::Barque(masters) => masters.stop().await,
+            // Dropping them kills them and waits.
+            Self::Etcd(_) => Ok(()),
         }
     }
 
@@ -131,14 +141,18 @@ pub(crate) fn writes(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
         if options.lease_reads {
             let lease = Members::Barque(Masters::start_with_lease_reads(options.program.clone()).await?);
             until_ready(Peer::Barque, &lease).await?;
-            let read_index = start(Peer::Barque, options.program.clone()).await?;
-            return load::measure_read_modes(&[lease, read_index], options).await;
+            let clusters = [lease, start(Peer::Barque, options.program.clone()).await?];
+            let measures = load::measure_read_modes(&clusters, options).await;
+            try_join_all(clusters.map(Members::stop)).await?;
+            return measures;
         }
         let clusters = [
             (Peer::Barque, start(Peer::Barque, options.program.clone()).await?),
             (Peer::Etcd, start(Peer::Etcd, None).await?),
         ];
-        load::measure(&clusters, options).await
+        let measures = load::measure(&clusters, options).await;
+        try_join_all(clusters.map(|(_, members)| members.stop())).await?;
+        measures
     })
 }
 

@@ -101,10 +101,15 @@ fn proc_field<T: FromStr>(path: &str, name: &str) -> Option<T> {
 }
 
 /// Returns the CPU time of a process, in seconds.
-pub(crate) fn cpu_time_s(pid: u32) -> anyhow::Result<f64> {
+fn cpu_time_s(pid: u32) -> anyhow::Result<f64> {
     let stat = procfs::process::Process::new(pid.cast_signed()).and_then(|process| process.stat());
     let stat = stat.map_err(|error| anyhow!("process {pid}: {error}"))?;
     Ok((stat.utime + stat.stime) as f64 / TICKS_PER_SECOND)
+}
+
+/// Returns the CPU time of several processes together, in seconds.
+pub(crate) fn total_cpu_time_s(pids: &[u32]) -> anyhow::Result<f64> {
+    pids.iter().copied().map(cpu_time_s).sum()
 }
 
 /// Returns the PIDs and command lines of the shims under `directory` and of their zygote.

@@ -53,7 +53,9 @@ pub(crate) fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
 async fn compare(options: &BenchOptions, megabytes: u32) -> anyhow::Result<Vec<Measure>> {
     let registry = Registry::start(megabytes as usize * 1_000_000).await?;
     let program = options.program.clone().map_or_else(sibling_binary, Ok)?;
-    let masters = Masters::start_with(Some(program.clone()), &["--agents", "0", "--runtime", "sim"]).await?;
+    // The master only relays requests. With several, an election during heavy disk writes could abort a pull.
+    let arguments = ["--masters", "1", "--agents", "0", "--runtime", "sim"];
+    let masters = Masters::start_with(Some(program.clone()), &arguments).await?;
     let (mut samples, mut expected) = (Vec::new(), None);
     let subject = format!("cold pull of {megabytes} MB");
     for round in 0..options.rounds() {

@@ -103,6 +103,7 @@ mod tests {
     fn measures() -> Vec<Measure> {
         vec![
             Measure::new("reads: Barque", 100.0, "/s").with_size(64, "clients").compared_with("etcd"),
+            Measure::new("reads: Barque", 20.0, "/s").with_size(1, "clients").compared_with("etcd"),
             Measure::new("reads: etcd", 10.0, "/s").with_size(1, "clients"),
             Measure::new("reads: etcd", 200.0, "/s").with_size(64, "clients"),
             Measure::new("start: Barque", 1.0, "s").compared_with("Nomad"),
@@ -117,6 +118,7 @@ mod tests {
         let table = table(&comparisons(&measures()));
         let expected = [
             "| etcd | reads, 64 clients | 100/s | 200/s | **0.50 (Barque loses)** |",
+            "| etcd | reads, 1 client | 20.0/s | 10.0/s | 2.00 |",
             "| Nomad | start | 1.00 s | 4.00 s | 4.00 |",
         ];
         assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
@@ -125,7 +127,7 @@ mod tests {
     #[test]
     fn comparisons_survive_a_json_file() {
         let recorded: Recorded = serde_json::from_str(&json(&RunInfo::default(), &measures())).unwrap();
-        assert_eq!(recorded.comparisons.len(), 2);
+        assert_eq!(recorded.comparisons.len(), 3);
         assert_eq!(recorded.comparisons, comparisons(&measures()));
     }
 }

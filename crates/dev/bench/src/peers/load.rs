@@ -4,7 +4,7 @@ use super::{CLIENTS, Client, Members, Peer};
 use crate::load::{Caller, Sample, median, saturate};
 use crate::measure::Measure;
 use crate::options::BenchOptions;
-use crate::processes::{Memory, cpu_time_s, written_kib};
+use crate::processes::{Memory, total_cpu_time_s, written_kib};
 use anyhow::{Context, anyhow};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -166,10 +166,7 @@ async fn load(
     }
     let pids = members.processes();
     let usage = || -> anyhow::Result<(f64, f64)> {
-        Ok((
-            pids.iter().map(|pid| cpu_time_s(*pid)).sum::<Result<f64, _>>()?,
-            pids.iter().map(|pid| written_kib(*pid)).sum(),
-        ))
+        Ok((total_cpu_time_s(&pids)?, pids.iter().map(|pid| written_kib(*pid)).sum()))
     };
     let (used_before_s, written_before_kib) = usage()?;
     let calls = saturate(connected, duration).await?;
