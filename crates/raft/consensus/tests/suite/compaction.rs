@@ -19,9 +19,16 @@ async fn grow(cluster: &Cluster, lines: usize) -> Usage {
     for _ in 0..lines {
         let before = member.consensus.usage();
         member.propose(&"x".repeat(LINE_BYTES)).await.expect("proposal applies");
-        let is_due = before.log_bytes + LINE_BYTES as u64 > LOG_BYTES_MIN.max(before.state_bytes / 2);
-        let is_settled = || !is_due || member.consensus.usage().built_snapshots > before.built_snapshots;
-        cluster.wait_until("the snapshot is built", |_| is_settled().then_some(())).await;
+        // The stagger of node 1 lowers its threshold by 1/1024.
+        let threshold_bytes = LOG_BYTES_MIN.max(before.state_bytes / 2);
+        let counted_and_not_due =
+            before.log_bytes + LINE_BYTES as u64..=threshold_bytes - threshold_bytes / 1024;
+        // A proposal can return before its entry is counted.
+        let is_settled = || {
+            let usage = member.consensus.usage();
+            counted_and_not_due.contains(&usage.log_bytes) || usage.built_snapshots > before.built_snapshots
+        };
+        cluster.wait_until("the line is counted or in a snapshot", |_| is_settled().then_some(())).await;
     }
     member.consensus.usage()
 }

@@ -1,8 +1,5 @@
 //! The migration of the users and policies of feature level 5 to IAM.
 
-#[path = "../../../../master/replica/tests/fixture/mod.rs"]
-mod fixture;
-
 use std::sync::Arc;
 
 use barque_identity::Sealer;
@@ -19,7 +16,7 @@ use serde_json::json;
 
 use crate::iam_users::{allow, is_allowed, root, user};
 use crate::master::{Master, NoAgents};
-use fixture::{Masters, wait_until};
+use crate::replicas::{Masters, wait_until};
 
 async fn start_at_level_5() -> Master {
     let master = Master::start_before_store().await;

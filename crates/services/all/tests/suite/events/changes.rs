@@ -1,13 +1,12 @@
 //! The cursor with which the loops follow their rows.
 
-#[path = "../../../../../master/replica/tests/fixture/mod.rs"]
-mod fixture;
-
 use barque_events::Changes;
+
+use crate::replicas::Masters;
 
 #[tokio::test]
 async fn snapshot_ending_with_raft_entries_expires_cursor_once() {
-    let masters = fixture::Masters::with_snapshot_ahead_of_state().await;
+    let masters = Masters::with_snapshot_ahead_of_state().await;
     let mut changes = Changes::new(masters.only());
     assert_eq!([(); 3].map(|()| changes.take(&[])), [None, Some(Vec::new()), Some(Vec::new())]);
 }
