@@ -41,7 +41,7 @@ impl<'a> Maintenance<'a> {
     async fn wait_until_used(&self) {
         let Ok(blobs) = self.operations.blobs() else { return };
         if blobs.list(Some(&object::DIRECTORY.into())).next().await.is_none() {
-            // Images and links need no entry: each has a restricting reference to a blob, which outlives it.
+            // Image and link rows are not listed, because they cannot exist without the blob row that they reference.
             self.operations.replica().wait_for_rows(&[Repository::KIND, Blob::KIND, Upload::KIND]).await;
         }
     }
