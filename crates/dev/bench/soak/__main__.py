@@ -55,7 +55,6 @@ def repeat(activity, interval_s, failures):
 
 def start_workload(installation, options, failures):
     workload = Workload(installation)
-    workload.fill_log_cache()
     repeat(workload.send_request, 1 / REQUESTS_PER_S, failures)
     for _ in range(WRITERS):
         repeat(workload.write_tags, WRITERS / WRITES_PER_S, failures)

@@ -17,8 +17,6 @@ LOG_GROUP = "/soak"
 REQUESTS_PER_CONNECTION = 10
 # Random bytes in each request, and so in its log event. They do not compress, so the logs soon reach their budget.
 QUERY_BYTES = 150
-# Each takes about 1 MB of a cache of 32 MiB.
-FILLER_BATCHES = 40
 
 
 class Workload:
@@ -63,16 +61,6 @@ class Workload:
         }
         definition = {"family": service, "networkMode": SERVICES[service][0], "containerDefinitions": [container]}
         return self.call("ecs", "register_task_definition", **definition)["taskDefinition"]["taskDefinitionArn"]
-
-    def fill_log_cache(self):
-        """Reads more events than the survivor caches. The other reads would take most of an hour to fill its cache."""
-        logs, stream = self.clients["logs", SURVIVOR], {"logGroupName": "/filler", "logStreamName": "filler"}
-        self.call("logs", "create_log_group", logGroupName="/filler")
-        self.call("logs", "create_log_stream", **stream)
-        for _ in range(FILLER_BATCHES):
-            events = [{"timestamp": int(time.time() * 1000), "message": "x" * 2 * QUERY_BYTES}] * 2000
-            self.call("logs", "put_log_events", **stream, logEvents=events)
-        logs.get_paginator("filter_log_events").paginate(logGroupName="/filler", filterPattern="y").build_full_result()
 
     def deploy(self):
         """Replaces all tasks, and waits until the old ones have stopped."""

@@ -3,11 +3,13 @@
 use barque_operations::Operations;
 use barque_service_kit::{MONITORING_LEVEL, Resource, StoreError};
 use barque_state::store::{Selector, VersionedRow};
+use parking_lot::Mutex;
 use prost::Message as _;
 use std::ops::Range;
 use std::sync::Arc;
 
 use crate::Local;
+use crate::cache::Cache;
 use crate::stored::{Chunk, Retired};
 
 /// The size of a family's rows beyond which the oldest chunks are evicted. The store's limit is 1 GiB.
@@ -96,14 +98,19 @@ impl Index {
         let mut cached = local.index.lock();
         let store = operations.replica().with_state(|state| state.store().clone());
         let mut known = cached.entries.iter().peekable();
+        let (known_count, mut kept_count) = (cached.entries.len(), 0);
         let rows = store.select(&Selector::Prefix(Chunk::key(&format!("{family}/"))), None);
         let entries = rows.map(|found| {
             let id = &found.row.key.id;
             while known.next_if(|entry| entry.chunk.id < *id).is_some() {}
             let entry = known.next_if(|entry| entry.chunk.id == *id);
+            kept_count += usize::from(entry.is_some());
             entry.cloned().map_or_else(|| Entry::decode(found).map(Arc::new), Ok)
         });
         cached.entries = entries.collect::<Result<_, _>>()?;
+        if kept_count < known_count {
+            operations.local::<Mutex<Cache>>().lock().evict_deleted();
+        }
         Ok(cached.clone())
     }
 

@@ -104,7 +104,7 @@ impl Block {
         let decode =
             move || block::decode(&block.entry.chunk.id, operations.sealer()?, block.info(), &sealed);
         let records: Arc<[Record]> = blocking(decode).await?.into();
-        cache.lock().insert(self.id(), Arc::clone(&records));
+        cache.lock().insert(self.id(), &self.entry, Arc::clone(&records));
         Ok(records)
     }
 }

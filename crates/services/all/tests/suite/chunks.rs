@@ -6,6 +6,7 @@ use futures::TryStreamExt;
 use futures::future::try_join_all;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use std::sync::Arc;
 
 use crate::master::Master;
 
@@ -123,6 +124,24 @@ async fn compaction_keeps_records_and_spares_readers() {
     Maintenance::new(&JOINED, operations).compact(later_ms(&master)).await.unwrap();
     let [joined] = JOINED.read(operations, &all("a")).await.unwrap().try_into().unwrap();
     assert_eq!(joined.data.len(), 16 * "secret 0;".len());
+}
+
+#[tokio::test]
+async fn cache_releases_only_the_blocks_of_deleted_chunks() {
+    let master = Master::start().await;
+    let (operations, expiring) = (&master.operations, format!("expires-{DAY_MS}"));
+    let mut cached = Vec::new();
+    for partition in [expiring.as_str(), "a"] {
+        PLAIN.append(operations, vec![record(partition, 1)]).await.unwrap();
+        let blocks = PLAIN.list(operations, Consistency::Stale, &all(partition)).await.unwrap();
+        cached.push(Arc::downgrade(&blocks[0].load(operations).await.unwrap()));
+    }
+    let are_cached = || cached.iter().map(|records| records.strong_count() > 0).collect::<Vec<_>>();
+    assert_eq!(are_cached(), [true, true]);
+
+    Maintenance::new(&PLAIN, operations).expire(later_ms(&master)).await.unwrap();
+    assert_eq!(usage(operations, "plain").chunks, 1);
+    assert_eq!(are_cached(), [false, true]);
 }
 
 #[tokio::test]
