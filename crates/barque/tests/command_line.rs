@@ -194,3 +194,20 @@ fn support_bundle_redacts_planted_secrets_while_masters_are_down() {
         assert!(text.contains(kept), "{kept} is missing from {text}");
     }
 }
+
+/// glibc retains freed memory in the arena of each thread, so a master would grow with every snapshot that zstd
+/// compresses on another thread.
+#[test]
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn c_libraries_do_not_allocate_with_glibc() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_barque"));
+    let output = command.arg("--version").env("LD_DEBUG", "bindings").output().unwrap();
+    let bindings = String::from_utf8_lossy(&output.stderr);
+    let providers: Vec<_> = bindings
+        .lines()
+        .filter(|line| line.contains("symbol `malloc'"))
+        .filter_map(|line| Some(line.rsplit_once(" to ")?.1))
+        .collect();
+    assert!(!providers.is_empty(), "the dynamic linker reported no binding of malloc:\n{bindings}");
+    assert!(providers.iter().all(|provider| !provider.contains("libc.so")), "{providers:#?}");
+}
