@@ -19,8 +19,16 @@ async fn session_on_another_master_ends_older_one() {
     let mut first = world.agent_at(1, hello(1)).await;
     let mut second = world.agent_at(2, hello(2)).await;
     assert_eq!(first.goodbye().await, (false, "another session took over".to_owned()));
-    second.heartbeat(1).await;
-    assert!(matches!(second.next().await, Some(master_message::Message::HeartbeatAck(_))));
+    // A follower ignores heartbeats unless the leader has recently answered its liveness report.
+    let deadline = Instant::now() + TIMEOUT;
+    let response = loop {
+        assert!(Instant::now() < deadline, "a heartbeat should be acknowledged");
+        second.heartbeat(1).await;
+        if let Ok(response) = tokio::time::timeout(Duration::from_millis(100), second.next()).await {
+            break response;
+        }
+    };
+    assert!(matches!(response, Some(master_message::Message::HeartbeatAck(_))), "{response:?}");
 }
 
 #[tokio::test]
