@@ -4,7 +4,7 @@
 #   images.sh [--output DIR] [--no-push] [VERSION]...
 #
 # VERSION is a minor version of Kubernetes, such as 1.34. The archives are named etcd.tar, control-plane-VERSION.tar and
-# node-VERSION.tar. An archive that exists is not built again; delete it to pick up newer packages.
+# node-VERSION.tar. An archive is built again only if this script has changed; delete it to pick up newer packages.
 #
 # Requires mmdebstrap and micromamba, but neither root nor Docker. The push uses `barque`, or the program in $BARQUE, with
 # its current context.
@@ -42,11 +42,13 @@ debian_tree() {
 
 # program_tree NAME FILE...: copies programs to /usr/local/bin of $work/NAME.
 program_tree() {
-    local loader
     install -D -t "$work/$1/usr/local/bin" "${@:2}"
-    # The programs use no libraries, but those that are position-independent need the dynamic loader.
-    loader=$(ldd /bin/sh | grep -o '/[^ ]*/ld-linux[^ ]*')
-    install -D "$loader" "$work/$1$loader"
+}
+
+# Creates $work/libc. conda-forge's programs are position-independent, and so need a dynamic loader. A loader works only
+# with the libc of its own release, so it must not come from the build host.
+libc_tree() {
+    [ -d "$work/libc" ] || debian_tree libc libc6
 }
 
 # conda_prefix NAME PACKAGE...: installs the packages once, and prints the directory of their programs.
@@ -92,8 +94,7 @@ build_control_plane() {
     local programs
     programs=$(conda_prefix "server-$3" "kubernetes-server=$3")
     program_tree "control-plane-$3" "$programs"/kube-{apiserver,controller-manager,scheduler}
-    # The programs are position-independent, and so need the dynamic loader.
-    [ -d "$work/libc" ] || debian_tree libc libc6
+    libc_tree
     write_image "$1" "$2" '"Cmd":["kube-apiserver"]' libc "control-plane-$3"
 }
 
@@ -118,7 +119,8 @@ build_node_base() {
 
     programs=$(conda_prefix coredns coredns)
     program_tree coredns "$programs/coredns"
-    write_image "$root/$NODE_IMAGES/coredns.tar" barque.local/coredns:1 '"Entrypoint":["coredns"]' coredns
+    libc_tree
+    write_image "$root/$NODE_IMAGES/coredns.tar" barque.local/coredns:1 '"Entrypoint":["coredns"]' libc coredns
 }
 
 build_node() {
@@ -129,15 +131,16 @@ build_node() {
     write_image "$1" "$2" '"Cmd":["bash"]' node "node-$3"
 }
 
-# publish FUNCTION ARCHIVE TAG [VERSION]: builds an archive unless it exists, and pushes it.
+# publish FUNCTION ARCHIVE TAG [VERSION]: builds an archive unless this version of the script has built it, and pushes it.
 publish() {
     local file=$output/$2.tar tag=$3
-    if [ ! -f "$file" ]; then
+    if [ ! -f "$file" ] || [ "$(cat "$file.script" 2>/dev/null)" != "$script_digest" ]; then
         for tool in mmdebstrap micromamba; do
             command -v "$tool" >/dev/null || fail "failed to build $tag: $tool is not installed"
         done
         echo "Building $tag" >&2
         "$1" "$file" "$tag" "${4:-}"
+        echo "$script_digest" >"$file.script"
     fi
     if "$push"; then "${BARQUE:-barque}" image push --archive "$file" "$tag"; else echo "$file"; fi
 }
@@ -155,6 +158,7 @@ done
 [ "${#versions[@]}" -gt 0 ] || versions=("${DEFAULT_VERSIONS[@]}")
 ! "$push" || command -v "${BARQUE:-barque}" >/dev/null || fail "barque is not on the PATH; set BARQUE, or use --no-push"
 
+script_digest=$(sha256sum <"${BASH_SOURCE[0]}")
 mkdir -p "$output"
 output=$(realpath "$output")
 work=$(mktemp -d)
