@@ -14,6 +14,10 @@ use tokio::sync::oneshot;
 /// The `nice` value of background work, which gets about a tenth of the CPU of a competing thread.
 const BACKGROUND_NICE: i32 = 10;
 
+/// The `nice` value of heartbeats and their timers, which get as much CPU as 28 competing threads. At the normal
+/// priority, a busy host delays them until the leader appears to have slow links and is replaced.
+const URGENT_NICE: i32 = -15;
+
 /// Provides threads, runtimes and the lease clock. Production uses [`Threads`]; simulations supply a
 /// deterministic implementation.
 pub trait Workers: Debug + Send + Sync {
@@ -122,8 +126,16 @@ impl Workers for Threads {
     }
 
     fn runtime(&self, name: &str, threads: usize) -> io::Result<(Handle, Option<Runtime>)> {
-        let runtime =
-            Builder::new_multi_thread().worker_threads(threads).thread_name(name).enable_all().build()?;
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(threads)
+            .thread_name(name)
+            .on_thread_start(|| {
+                // This needs root or `LimitNICE`. Without either, the thread runs at the normal priority.
+                let _ = rustix::process::setpriority_process(None, URGENT_NICE);
+            })
+            .enable_all()
+            .build()?;
+
         Ok((runtime.handle().clone(), Some(runtime)))
     }
 }
