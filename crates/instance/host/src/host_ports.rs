@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use rand::Rng;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with, sockopt};
+use rustix::net::{AddressFamily, Shutdown, SocketFlags, SocketType, socket_with, sockopt};
 
 /// The dynamic port range used if the kernel's range cannot be read.
 const DYNAMIC_PORTS: (u16, u16) = (49_153, 65_535);
@@ -15,6 +15,21 @@ const DYNAMIC_PORTS: (u16, u16) = (49_153, 65_535);
 pub enum BoundPort {
     Tcp(TcpListener),
     Udp(UdpSocket),
+}
+
+impl BoundPort {
+    /// Lets another process listen on the port, provided that it sets `SO_REUSEADDR`.
+    ///
+    /// While the returned socket is open, the kernel does not choose the port for an outgoing connection, and
+    /// [`bind_dynamic`] avoids it. UDP has no such state, so a UDP port is released.
+    #[must_use]
+    pub fn hand_over(self) -> Option<OwnedFd> {
+        let Self::Tcp(listener) = self else { return None };
+
+        // The socket stops listening, but stays bound.
+        rustix::net::shutdown(&listener, Shutdown::Read).ok()?;
+        Some(listener.into())
+    }
 }
 
 impl AsFd for BoundPort {
@@ -28,6 +43,34 @@ impl AsFd for BoundPort {
 
 /// Binds a host port. The unspecified address includes the host's IPv6 addresses, if the kernel has IPv6.
 pub fn bind(udp: bool, ip: Ipv4Addr, port: u16) -> std::io::Result<BoundPort> {
+    bind_with(udp, ip, port, Sharing::NoListener)
+}
+
+/// Binds `count` contiguous ports in the inclusive `range` that `is_allowed` accepts. Returns the first port and
+/// the sockets, or `None` if there are no such ports.
+pub fn bind_dynamic(
+    udp: bool,
+    ip: Ipv4Addr,
+    count: u16,
+    range: (u16, u16),
+    is_allowed: impl Fn(u16) -> bool,
+) -> Option<(u16, Vec<BoundPort>)> {
+    // A port that another agent is handing over looks like one with closing connections. A small range may have
+    // only the latter, so such ports are the last resort.
+    [Sharing::NoSocket, Sharing::NoListener].into_iter().find_map(|sharing| {
+        allocate_range(count, range, |port| is_allowed(port).then(|| bind_with(udp, ip, port, sharing))?.ok())
+    })
+}
+
+/// The condition under which a TCP port counts as free.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sharing {
+    NoSocket,
+    /// Connections of the port's previous owner may still be open.
+    NoListener,
+}
+
+fn bind_with(udp: bool, ip: Ipv4Addr, port: u16, sharing: Sharing) -> std::io::Result<BoundPort> {
     let kind = if udp { SocketType::DGRAM } else { SocketType::STREAM };
     let open = |family| socket_with(family, kind, SocketFlags::CLOEXEC, None);
     let (socket, address) = match ip.is_unspecified().then(|| open(AddressFamily::INET6)) {
@@ -37,12 +80,14 @@ pub fn bind(udp: bool, ip: Ipv4Addr, port: u16) -> std::io::Result<BoundPort> {
         }
         Some(Err(_)) | None => (open(AddressFamily::INET)?, SocketAddr::from((ip, port))),
     };
-    // Connections of the port's previous owner may still be open. For UDP the option would share the port.
-    sockopt::set_socket_reuseaddr(&socket, !udp)?;
+    // For UDP the option would share the port.
+    sockopt::set_socket_reuseaddr(&socket, !udp && sharing == Sharing::NoListener)?;
     rustix::net::bind(&socket, &address)?;
     if udp {
         return Ok(BoundPort::Udp(socket.into()));
     }
+    // The port's next owner can bind it only if this socket and its connections have the option too.
+    sockopt::set_socket_reuseaddr(&socket, true)?;
     // The kernel lowers the backlog to `net.core.somaxconn`.
     rustix::net::listen(&socket, i32::MAX)?;
     Ok(BoundPort::Tcp(socket.into()))
@@ -60,7 +105,7 @@ pub fn dynamic_range() -> (u16, u16) {
 
 /// Acquires `count` contiguous ports between `first` and `last`. `try_acquire` returns `None` for an
 /// unavailable port. The search starts at a random port so that a released port is not reused immediately.
-pub fn allocate_range<T>(
+fn allocate_range<T>(
     count: u16,
     (first, last): (u16, u16),
     try_acquire: impl Fn(u16) -> Option<T>,

@@ -211,6 +211,7 @@ impl DockerRuntime {
                 endpoints::open_shared_listener(engine, id, &sandbox, &holder).await;
             }
             let runtime_id = engine.runtime_id(id).await?;
+            let _reserved_ports = engine.claims.hand_over(id);
             let call = engine.client.start_container(&runtime_id, None);
             if let Err(error) = with_timeout(engine.config.timeouts.start, "started", call).await? {
                 return Err(failure(RuntimeErrorKind::CannotStartContainer, &error));
@@ -363,7 +364,10 @@ impl Runtime for DockerRuntime {
             // The name is derived from the container ID, so a conflict means that this container already
             // exists.
             Err(error) if status(&error) == Some(409) => engine.runtime_id(&container.id).await.map(drop),
-            Err(error) => Err(failure(RuntimeErrorKind::CannotCreateContainer, &error)),
+            Err(error) => {
+                engine.claims.release(&container.id);
+                Err(failure(RuntimeErrorKind::CannotCreateContainer, &error))
+            }
         }
     }
 

@@ -61,9 +61,7 @@ fn bind_range(requested: &Port, first: u16, last: u16) -> Result<BoundRange, Por
         })?;
         return Ok((*requested, bound));
     }
-    let allocated = host_ports::allocate_range(port_count, (first, last), |port| {
-        host_ports::bind(udp, bind_ip, port).ok()
-    });
+    let allocated = host_ports::bind_dynamic(udp, bind_ip, port_count, (first, last), |_| true);
     let (host_port, bound) = allocated.ok_or(match port_count {
         1 => PortError::Exhausted { protocol, first, last },
         count => PortError::NoContiguousRange { count, protocol, first, last },
