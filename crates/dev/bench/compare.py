@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares two builds of Barque in turns, each with its own benchmark code.
 
-    compare.py BASELINE CURRENT [CASE..] [--rounds 2] [--results DIRECTORY]
+    cargo xtask bench compare BASELINE CURRENT [CASE..] [--rounds 2] [--results DIRECTORY]
 
 BASELINE and CURRENT are directories with `barque` and `barque-bench`, built with the same profile. It requires root
 and `etcd`. A run adds its rounds to those in `--results`, and `--rounds 0` only prints them. A round of all cases takes
@@ -18,10 +18,11 @@ import re
 import shutil
 import signal
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
+
+from launcher import Failure, Launcher, spawn
 
 SIDES = ("baseline", "current")
 # The arguments of `barque-bench`, which every version understands. This script measures `idle` itself.
@@ -62,10 +63,6 @@ DIMENSIONS = ("clients", "instances", "tasks", "services")
 SETTLE_S, IDLE_S = 3, 10
 TOLERANCE = 1.1
 CASE_TIMEOUT_S = 300
-
-
-class Failure(Exception):
-    """A build did not complete a case."""
 
 
 def field(path, name):
@@ -110,17 +107,11 @@ def cpu_time_s(pid):
     return time.clock_gettime(~pid << 3 | 2)
 
 
-def measure_idle(build, scratch):
+def measure_idle(build):
     """Measures three masters and an agent without any load."""
-    command = [build / "barque", "dev", "--agents", "1", "--runtime", "oci", "--ports-from", "27100", "--data-dir"]
-    dev = subprocess.Popen([*command, scratch / "dev"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
-        while not (scratch / "dev/dev.json").exists():
-            if dev.poll() is not None:
-                raise Failure(f"`barque dev` exited with status {dev.returncode}")
-            time.sleep(0.05)
+    with Launcher() as launcher:
+        processes = launcher.dev(build / "barque", agents=1, runtime="oci", ports_from=27100)
         time.sleep(SETTLE_S)
-        processes = json.loads((scratch / "dev/dev.json").read_text())
         roles = {role: [each["pid"] for each in processes[f"{role}s"]] for role in ("master", "agent")}
         before = {pid: (wakeups(pid), cpu_time_s(pid)) for pids in roles.values() for pid in pids}
         time.sleep(IDLE_S)
@@ -136,9 +127,6 @@ def measure_idle(build, scratch):
             for role, pids in roles.items()
             for (name, unit), read in figures.items()
         ]
-    finally:
-        dev.terminate()
-        dev.wait()
 
 
 def measure_suites(build, scratch, case):
@@ -147,7 +135,7 @@ def measure_suites(build, scratch, case):
     environment = {**os.environ, "PATH": str(scratch), "DOCKER_HOST": f"unix://{scratch}/none"}
     output = ["--json", scratch / "out.json", "--plot", scratch / "out.svg"]
     command = [build / "barque-bench", *CASES[case].split(), *output]
-    bench = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL)
+    bench = spawn(*command, env=environment, stderr=None)
     peak_mib, deadline = 0, time.monotonic() + CASE_TIMEOUT_S
     try:
         while bench.poll() is None:
@@ -221,8 +209,8 @@ def main():
                 print(f"{case}, round {number + 1}: {side}", file=sys.stderr)
                 try:
                     with tempfile.TemporaryDirectory() as scratch:
-                        arguments = (getattr(options, side), pathlib.Path(scratch))
-                        measures = measure_suites(*arguments, case) if CASES[case] else measure_idle(*arguments)
+                        build = getattr(options, side)
+                        measures = measure_suites(build, pathlib.Path(scratch), case) if CASES[case] else measure_idle(build)
                     (results / f"{case}-{side}-{number}.json").write_text(json.dumps(measures))
                 except (Failure, OSError) as error:
                     failures.append(f"FAILED: {case}, round {number + 1}, {side}: {error}")

@@ -1,65 +1,36 @@
 """Measures how long the console takes to render its pages and to show a change, in a large installation.
 
-    python3 console.py BARQUE [--instances 5000] [--tasks 100000] [--masters 3] [--rounds 20] [--no-browser]
+    cargo xtask bench console [--instances 5000] [--tasks 100000] [--masters 3] [--rounds 20] [--no-browser]
 
 It requires boto3 and, to measure changes in a browser, selenium, chromium and chromedriver. Use a release build.
 """
 
 import argparse
 import contextlib
-import json
 import os
 import pathlib
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
 
 import boto3
 
+from launcher import Launcher, until
+
 ZONES = ["us-east-1a", "us-east-1b", "us-east-1c"]
+POPULATE_TIMEOUT_S = 1800
 TASKS_PER_SERVICE = 1000
 TASK_SIZES = [(64, 128), (128, 256), (128, 1024), (256, 512)]
-
-
-def wait(condition, interval_s=0.5, timeout_s=1800):
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-        time.sleep(interval_s)
 
 
 @contextlib.contextmanager
 def installation(options):
     """Starts the masters and one process of simulated instances per zone, and directs AWS clients to the masters."""
-    with tempfile.TemporaryDirectory() as scratch, contextlib.ExitStack() as stack:
-
-        def start(*arguments):
-            process = subprocess.Popen([options.binary, *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-            stack.enter_context(process)
-            stack.callback(process.terminate)
-            return process
-
-        dev_file = pathlib.Path(scratch, "barque/dev.json")
-        arguments = f"dev --agents 0 --runtime sim --masters {options.masters} --ports-from {options.ports_from}"
-        process = start(*arguments.split(), "--lost-after-ms", "60000", "--data-dir", dev_file.parent)
-        wait(lambda: dev_file.exists() or process.poll() is not None)
-        dev = json.loads(dev_file.read_text())
+    with Launcher() as launcher:
+        dev = launcher.dev(options.binary, masters=options.masters, ports_from=options.ports_from, lost_after_ms=60_000)
         for number, zone in enumerate(ZONES):
-            settings = {
-                "name": f"node-{zone[-1]}",
-                "zone": zone,
-                "masters": [address.removeprefix("http://") for address in dev["grpc"]],
-                "data_dir": f"{scratch}/{zone}",
-                "runtime": "sim",
-                "instances": len(range(number, options.instances, len(ZONES))),
-                "cpu_units": 4096,
-                "memory_mib": 16384,
-            }
-            config = pathlib.Path(scratch, f"{zone}.toml")
-            config.write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in settings.items()))
-            start("agent", "--config", config)
+            instances = len(range(number, options.instances, len(ZONES)))
+            launcher.fleet(options.binary, dev["grpc"], f"node-{zone[-1]}", zone, instances)
         os.environ.update(AWS_ENDPOINT_URL=dev["aws"], AWS_DEFAULT_REGION=dev["region"])
         os.environ.update(AWS_ACCESS_KEY_ID=dev["access_key_id"], AWS_SECRET_ACCESS_KEY=dev["secret_access_key"])
         yield
@@ -67,14 +38,15 @@ def installation(options):
 
 def populate(ecs, options):
     cluster = lambda: ecs.describe_clusters(clusters=["default"])["clusters"][0]
-    wait(lambda: cluster()["registeredContainerInstancesCount"] == options.instances)
+    are_registered = lambda: cluster()["registeredContainerInstancesCount"] == options.instances
+    until("all instances are registered", are_registered, timeout_s=POPULATE_TIMEOUT_S)
     for number, first in enumerate(range(0, options.tasks, TASKS_PER_SERVICE)):
         name, (cpu, memory) = f"load-{number}", TASK_SIZES[number % len(TASK_SIZES)]
         container = {"name": "main", "image": "any", "cpu": cpu, "memory": memory}
         ecs.register_task_definition(family=name, containerDefinitions=[container])
         count = min(TASKS_PER_SERVICE, options.tasks - first)
         ecs.create_service(serviceName=name, taskDefinition=name, desiredCount=count)
-    wait(lambda: cluster()["runningTasksCount"] == options.tasks)
+    until("all tasks run", lambda: cluster()["runningTasksCount"] == options.tasks, timeout_s=POPULATE_TIMEOUT_S)
 
 
 def report(name, seconds, note=""):
@@ -112,7 +84,8 @@ def measure_changes(ecs, options):
         for status in ["DRAINING", "ACTIVE"] * options.rounds:
             started = time.monotonic()
             ecs.update_container_instances_state(containerInstances=[selector.split("-")[1]], status=status)
-            wait(lambda: bool(browser.count(f"{selector} .badge")) == (status == "DRAINING"), 0.02, 60)
+            is_shown = lambda: bool(browser.count(f"{selector} .badge")) == (status == "DRAINING")
+            until("the page shows the change", is_shown, interval_s=0.02, timeout_s=60)
             seconds.append(time.monotonic() - started)
         report("a change appears in the browser", seconds)
         if options.screenshot:

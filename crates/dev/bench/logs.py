@@ -1,6 +1,6 @@
 """Measures the ingestion and search of log events, and the memory of an idle master.
 
-    python3 logs.py BARQUE [--events 1000000] [--batch 1000] [--clients 60] [--masters 3] [--baseline OLD_BARQUE]
+    cargo xtask bench logs [--events 1000000] [--batch 1000] [--clients 60] [--masters 3] [--baseline OLD_BARQUE]
 
 It requires boto3. The requests are prepared and signed before the clock starts, so that the client takes little of the
 CPU that it shares with the masters. Messages are JSON of about 150 bytes.
@@ -16,14 +16,14 @@ import pathlib
 import random
 import re
 import statistics
-import subprocess
-import tempfile
 import time
 
 import boto3
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
+
+from launcher import Launcher
 
 GROUP = "/bench"
 SETTLE_SECONDS = 5
@@ -33,19 +33,10 @@ ERROR_INTERVAL = 10_000
 
 @contextlib.contextmanager
 def installation(binary, options):
-    with tempfile.TemporaryDirectory() as scratch:
-        dev_file = pathlib.Path(scratch, "barque/dev.json")
-        arguments = f"dev --agents 0 --runtime sim --masters {options.masters} --ports-from {options.ports_from}"
-        command = [binary, *arguments.split(), "--data-dir", dev_file.parent]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-            try:
-                while not dev_file.exists():
-                    assert process.poll() is None, f"{binary} exited"
-                    time.sleep(0.1)
-                time.sleep(SETTLE_SECONDS)
-                yield json.loads(dev_file.read_text())
-            finally:
-                process.terminate()
+    with Launcher() as launcher:
+        dev = launcher.dev(binary, masters=options.masters, ports_from=options.ports_from)
+        time.sleep(SETTLE_SECONDS)
+        yield dev
 
 
 def memory_mib(dev, field="VmRSS"):

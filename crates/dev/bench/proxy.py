@@ -16,9 +16,9 @@ import statistics
 import struct
 import subprocess
 import sys
-import tempfile
-import time
 from pathlib import Path
+
+from launcher import Launcher
 
 BACKENDS = 4
 MANY_TARGETS = 1000
@@ -100,11 +100,8 @@ def pinned(cpus, *command):
     return ["taskset", "-c", ",".join(map(str, cpus)), *map(str, command)]
 
 
-def spawn(cleanup, cpus, *command, **options):
-    process = subprocess.Popen(pinned(cpus, *command), **options)
-    cleanup.callback(process.wait)
-    cleanup.callback(process.terminate)
-    return process
+def spawn(launcher, cpus, *command, **options):
+    return launcher.spawn(*pinned(cpus, *command), stderr=None, **options)
 
 
 def free_ports(count):
@@ -112,44 +109,33 @@ def free_ports(count):
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
-def wait_for(port):
-    deadline = time.monotonic() + 30
-    while True:
-        try:
-            return socket.create_connection(("127.0.0.1", port)).close()
-        except ConnectionError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.05)
-
-
-def start_nginx(cleanup, directory, name, cpus, body):
+def start_nginx(launcher, directory, name, cpus, body):
     workers = "master_process off;" if len(cpus) == 1 else f"worker_processes {min(len(cpus), 2)};"
     path = directory / f"{name}.conf"
     path.write_text(NGINX_CONF.format(workers=workers, directory=directory, name=name, body=body))
-    return spawn(cleanup, cpus, "nginx", "-e", "stderr", "-c", path)
+    return spawn(launcher, cpus, "nginx", "-e", "stderr", "-c", path)
 
 
-def start_proxy(cleanup, directory, name, binary, targets):
+def start_proxy(launcher, directory, name, binary, targets):
     """Returns the process and its ports by scheme."""
     ports = dict(zip(["http", "https"], free_ports(2)))
     if name == "nginx":
         servers = " ".join(f"server {ip}:{port};" for ip, port in targets)
         body = NGINX_PROXY.format(servers=servers, directory=directory, **ports)
-        process = start_nginx(cleanup, directory, name, PROXY_CPUS, body)
+        process = start_nginx(launcher, directory, name, PROXY_CPUS, body)
     elif name == "HAProxy":
         servers = "\n".join(f"    server s{index} {ip}:{port}" for index, (ip, port) in enumerate(targets))
         (directory / "haproxy.cfg").write_text(HAPROXY_CONF.format(servers=servers, directory=directory, **ports))
-        process = spawn(cleanup, PROXY_CPUS, "haproxy", "-db", "-f", directory / "haproxy.cfg")
+        process = spawn(launcher, PROXY_CPUS, "haproxy", "-db", "-f", directory / "haproxy.cfg")
     else:
         path = str(directory / f"{ports['http']}.sock")
         with socket.create_server(path, family=socket.AF_UNIX) as listener:
-            process = spawn(cleanup, PROXY_CPUS, binary, "proxy", "--socket", path, "--threads", 1, stdin=listener)
-        control = cleanup.enter_context(socket.socket(socket.AF_UNIX))
+            process = spawn(launcher, PROXY_CPUS, binary, "proxy", "--socket", path, "--threads", 1, stdin=listener)
+        control = launcher.enter_context(socket.socket(socket.AF_UNIX))
         control.connect(path)
         request = barque_request(directory, ports, targets)
         control.sendall(struct.pack(">I", len(request)) + request)
-    wait_for(ports["https"])
+    launcher.until_listening(ports["https"])
     return process, ports
 
 
@@ -205,8 +191,8 @@ def main():
     options = parser.parse_args()
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    with contextlib.ExitStack() as cleanup:
-        directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+    with Launcher() as launcher:
+        directory = launcher.scratch
         issue = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost"
         files = "-addext subjectAltName=DNS:localhost -keyout key.pem -out cert.pem"
         subprocess.run(f"{issue} {files}".split(), cwd=directory, check=True, capture_output=True)
@@ -217,15 +203,15 @@ def main():
         def start_backends(stack, count):
             listen = " ".join(f"listen {ip}:{port};" for ip, _ in [("127.0.0.1", port), *targets[:count]])
             start_nginx(stack, directory, "backend", OTHER_CPUS, f"server {{ {listen} return 200 {'x' * 100}; }}")
-            wait_for(port)
+            stack.until_listening(port)
 
-        with contextlib.ExitStack() as stack:
+        with Launcher() as stack:
             start_backends(stack, BACKENDS)
             names = ["Barque", "HAProxy", "nginx"]
             proxies = {name: start_proxy(stack, directory, name, options.binary, targets[:BACKENDS]) for name in names}
             checks = compare(proxies, options)
-        start_backends(cleanup, MANY_TARGETS)
-        process, ports = start_proxy(cleanup, directory, "Barque", options.binary, targets)
+        start_backends(launcher, MANY_TARGETS)
+        process, ports = start_proxy(launcher, directory, "Barque", options.binary, targets)
         measure(process, "https", ports["https"], options.seconds, options.connections)
         peak, heap = memory_mib(process, "VmHWM"), memory_mib(process, "RssAnon")
         text = f"{peak:.1f} MiB peak RSS, {heap:.1f} anonymous, under load on {MANY_TARGETS:,} targets (under 30)"

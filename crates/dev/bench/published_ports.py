@@ -14,13 +14,11 @@ import os
 import re
 import resource
 import shutil
-import signal
 import statistics
-import subprocess
 import sys
-import tempfile
-import time
 from pathlib import Path
+
+from launcher import Launcher, run, until
 
 NAME = f"bqports{os.getpid()}"
 HOST, CLIENT = "198.18.191.1", "198.18.191.9"
@@ -37,25 +35,11 @@ http {
 }"""
 
 
-def run(*command):
-    result = subprocess.run([str(word) for word in command], capture_output=True, text=True)
-    if result.returncode != 0:
-        raise RuntimeError(f"{' '.join(map(str, command))} failed: {result.stderr or result.stdout}")
-    return result.stdout
-
-
 def retry(*command):
-    deadline = time.monotonic() + 120
-    while True:
-        try:
-            return run(*command)
-        except RuntimeError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)
+    return until("the command succeeds", lambda: run(*command), interval_s=0.2, timeout_s=120)
 
 
-def build_image(directory, cleanup):
+def build_image(directory, launcher):
     root = directory / "root"
     for name in ["bin", "etc", "tmp", "var/lib/nginx", "var/log/nginx"]:
         (root / name).mkdir(parents=True)
@@ -72,13 +56,13 @@ def build_image(directory, cleanup):
     run("tar", "-C", root, "-cf", directory / "root.tar", ".")
     command = json.dumps(["/bin/sh", "-c", "iperf3 -s >/dev/null & exec nginx -c /etc/nginx.conf"])
     run("docker", "import", "--change", f"CMD {command}", directory / "root.tar", f"{NAME}:1")
-    cleanup.callback(run, "docker", "rmi", f"{NAME}:1")
+    launcher.callback(run, "docker", "rmi", f"{NAME}:1")
     run("docker", "save", "-o", directory / "image.tar", f"{NAME}:1")
 
 
-def create_client(cleanup):
+def create_client(launcher):
     run("ip", "netns", "add", NAME)
-    cleanup.callback(run, "ip", "netns", "delete", NAME)
+    launcher.callback(run, "ip", "netns", "delete", NAME)
     run("ip", "link", "add", NAME, "up", "type", "veth", "peer", "name", "wire", "netns", NAME)
     for prefix, link, ipv4, ipv6 in [([], NAME, HOST, HOST_IPV6), (IN_CLIENT, "wire", CLIENT, CLIENT_IPV6)]:
         run(*prefix, "ip", "address", "add", f"{ipv4}/24", "dev", link)
@@ -86,7 +70,7 @@ def create_client(cleanup):
         run(*prefix, "ip", "link", "set", link, "up")
 
 
-def start_servers(options, directory, cleanup):
+def start_servers(options, directory, launcher):
     """Starts both containers, and returns the command prefix that runs a program in each."""
 
     def publish(runtime, address=""):
@@ -97,12 +81,9 @@ def start_servers(options, directory, cleanup):
     # These are the limits of a task that reserves no CPU.
     limits = ["--memory", "128m", "--cpu-shares", "2"]
     run("docker", "run", "-d", "--name", NAME, *limits, *both_families, f"{NAME}:1")
-    cleanup.callback(run, "docker", "rm", "-f", NAME)
+    launcher.callback(run, "docker", "rm", "-f", NAME)
     barque = options.barque
-    flags = f"--masters 1 --agents 1 --runtime oci --ports-from {options.ports_from}".split()
-    dev = subprocess.Popen([barque, "dev", "--data-dir", directory / "dev", *flags], stdout=subprocess.DEVNULL)
-    cleanup.callback(dev.wait)
-    cleanup.callback(dev.send_signal, signal.SIGINT)
+    launcher.dev(barque, masters=1, agents=1, runtime="oci", ports_from=options.ports_from)
     os.environ["BARQUE_ENDPOINT"] = f"http://127.0.0.1:{options.ports_from}"
     retry(barque, "image", "load", directory / "image.tar")
     started = run(barque, "run", "--image", f"{NAME}:1", *publish("oci"), "--wait", "-o", "json")
@@ -209,10 +190,10 @@ def main():
     parser.add_argument("--rounds", type=int, default=12, help="rounds per measure, at least 2")
     parser.add_argument("--ports-from", type=int, default=18110, help="first port of `barque dev`")
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as cleanup:
-        build_image(Path(directory), cleanup)
-        create_client(cleanup)
-        agree = compare_client_addresses(start_servers(options, Path(directory), cleanup))
+    with Launcher() as launcher:
+        build_image(launcher.scratch, launcher)
+        create_client(launcher)
+        agree = compare_client_addresses(start_servers(options, launcher.scratch, launcher))
         compare_speed(options.rounds)
     if not agree:
         sys.exit("the runtimes show different client addresses")

@@ -1,26 +1,24 @@
 """Compares the push and pull of one large layer with `docker-registry`, and measures the master's memory.
 
-    python3 registry.py BARQUE [--megabytes 1000] [--rounds 3] [--masters 1] [--ports-from 17010]
+    cargo xtask bench registry [--megabytes 1000] [--rounds 3] [--masters 1] [--ports-from 17010]
 
 It requires boto3 and `docker-registry`. Both servers store their data under TMPDIR and take turns. The client
 sends the requests that Docker sends: POST, one streaming PATCH, PUT, and later GET.
 """
 
 import argparse
-import contextlib
 import hashlib
 import http.client
 import json
 import os
 import pathlib
 import re
-import socket
 import statistics
-import subprocess
-import tempfile
 import time
 
 import boto3
+
+from launcher import Launcher
 
 MEGABYTE = 1_000_000
 
@@ -65,23 +63,6 @@ class Registry:
     def verify(self, digest):
         response = self.call("GET", f"/v2/bench/blobs/{digest}", 200)
         assert f"sha256:{hashlib.file_digest(response, 'sha256').hexdigest()}" == digest
-
-
-@contextlib.contextmanager
-def serve(command, is_ready):
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        try:
-            while not is_ready():
-                assert process.poll() is None, f"{command[0]} exited"
-                time.sleep(0.1)
-            yield
-        finally:
-            process.terminate()
-
-
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def log_in(dev):
@@ -129,17 +110,15 @@ def main():
     for option, default in [("--megabytes", 1000), ("--rounds", 3), ("--masters", 1), ("--ports-from", 17010)]:
         parser.add_argument(option, type=int, default=default)
     options = parser.parse_args()
-    with contextlib.ExitStack() as stack:
-        scratch = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        port, dev_file = options.ports_from - 1, scratch / "barque/dev.json"
+    with Launcher() as launcher:
+        scratch = launcher.scratch
+        port = options.ports_from - 1
         storage = {"filesystem": {"rootdirectory": str(scratch / "baseline")}}
         settings = {"version": "0.1", "storage": storage, "http": {"addr": f"127.0.0.1:{port}"}}
         (scratch / "baseline.yml").write_text(json.dumps(settings))
-        stack.enter_context(serve(["docker-registry", "serve", scratch / "baseline.yml"], lambda: is_listening(port)))
-        arguments = f"dev --agents 0 --runtime sim --masters {options.masters} --ports-from {options.ports_from}"
-        command = [options.barque, *arguments.split(), "--data-dir", dev_file.parent]
-        stack.enter_context(serve(command, dev_file.exists))
-        dev = json.loads(dev_file.read_text())
+        launcher.spawn("docker-registry", "serve", scratch / "baseline.yml")
+        launcher.until_listening(port)
+        dev = launcher.dev(options.barque, masters=options.masters, ports_from=options.ports_from)
         registries = {"barque": log_in(dev), "docker-registry": Registry(f"127.0.0.1:{port}", {})}
         measure(registries, pathlib.Path(f"/proc/{dev['masters'][0]['pid']}"), scratch / "layer", options)
 

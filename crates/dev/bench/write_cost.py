@@ -1,6 +1,6 @@
 """Counts what three masters do for one tag write: calls of selected functions, system calls and context switches.
 
-    sudo python3 write_cost.py BARQUE [--writes 500] [--ports-from 17200]
+    cargo xtask bench write-cost [--writes 500] [--ports-from 17200]
 
 One client writes through gRPC and through the signed AWS API, on the leader and on a follower. The counts are sums
 over all masters, and include their idle activity during the run. The script requires `perf`, binutils, boto3, grpcio and a
@@ -9,18 +9,16 @@ binary with symbols. A function that the compiler has inlined everywhere is left
 
 import argparse
 import contextlib
-import json
 import os
-import pathlib
 import re
 import signal
 import subprocess
-import tempfile
-import time
 import urllib.request
 
 import boto3
 import grpc
+
+from launcher import Launcher
 
 CLUSTER = "arn:aws:ecs:us-east-1:000000000000:cluster/default"
 GROUP = f"barque_{os.getpid()}"
@@ -58,23 +56,6 @@ def aws_writer(installation, master):
     return lambda value: client.tag_resource(resourceArn=CLUSTER, tags=[{"key": "value", "value": value}])
 
 
-@contextlib.contextmanager
-def masters(program, ports_from):
-    """Yields the description of a running installation."""
-    with tempfile.TemporaryDirectory() as directory:
-        command = [program, "dev", "--agents", "0", "--runtime", "sim", "--ports-from", ports_from, "--data-dir", directory]
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        try:
-            file = pathlib.Path(directory, "dev.json")
-            while not file.exists():
-                assert process.poll() is None, "`barque dev` has exited"
-                time.sleep(0.1)
-            yield json.loads(file.read_text())
-        finally:
-            process.send_signal(signal.SIGINT)
-            process.wait()
-
-
 def is_leader(master):
     with urllib.request.urlopen(f"{master['aws']}/metrics") as response:
         return b"\nbarque_raft_is_leader 1" in response.read()
@@ -101,14 +82,15 @@ def probes(program):
 
 def count(events, pids, write, writes):
     """Returns the number of events per write, for each row of `events`."""
-    with tempfile.TemporaryDirectory() as directory:
-        control, acknowledgement = f"{directory}/control", f"{directory}/acknowledgement"
+    with Launcher() as launcher:
+        control = launcher.scratch / "control"
+        acknowledgement = launcher.scratch / "acknowledgement"
         os.mkfifo(control)
         os.mkfifo(acknowledgement)
         names = ",".join(name for row in events.values() for name in row)
         command = ["perf", "stat", "-x,", "-D", "-1", f"--control=fifo:{control},{acknowledgement}", "-e", names, "-p", pids]
-        perf = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
-        pathlib.Path(control).write_text("enable\n")
+        perf = launcher.spawn(*command, stderr=subprocess.PIPE, text=True)
+        control.write_text("enable\n")
         with open(acknowledgement) as file:
             file.readline()
         for number in range(writes):
@@ -126,7 +108,8 @@ def main():
     parser.add_argument("--ports-from", default="17200")
     options = parser.parse_args()
     columns = {}
-    with probes(options.barque) as functions, masters(options.barque, options.ports_from) as installation:
+    with probes(options.barque) as functions, Launcher() as launcher:
+        installation = launcher.dev(options.barque, ports_from=options.ports_from)
         follower, *_, leader = sorted(installation["masters"], key=is_leader)
         assert is_leader(leader), "the masters have no leader"
         pids = ",".join(str(master["pid"]) for master in installation["masters"])

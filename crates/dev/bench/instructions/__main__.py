@@ -1,6 +1,6 @@
 """Counts the instructions that three masters execute per operation, and compares two builds by crate.
 
-    sudo python3 crates/dev/bench/instructions BASELINE CURRENT [--output instruction-results]
+    cargo xtask bench instructions BASELINE CURRENT [--output instruction-results]
 
 BASELINE and CURRENT are `barque` binaries, built with the same profile. It requires boto3, valgrind, h2load, iproute2 and a
 C compiler, and runs in its own network namespace. The output directory receives the logs and callgrind's dumps.
@@ -12,11 +12,14 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
+# The launcher is in the parent directory.
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
 import callgrind
-from cluster import Cluster, Failure, field
+from cluster import Cluster, field
+from launcher import Failure
 
 MASTERS, CLIENTS_PER_MASTER = 3, 21
 WRITES_PER_MASTER, RUNS_PER_MASTER = 1050, 210
@@ -76,7 +79,7 @@ def measure(barque, output):
     """Returns the profile of each phase, summed over the masters."""
     output.mkdir(parents=True)
     profiles = []
-    with tempfile.TemporaryDirectory() as scratch, Cluster(barque, Path(scratch), output) as cluster:
+    with Cluster(barque, output) as cluster:
         cluster.start()
         for number, (name, workload, _) in enumerate(PHASES, 1):
             print(f"{output.name}: {name}", file=sys.stderr)

@@ -1,18 +1,16 @@
 """Runs three masters under callgrind, and sends requests to them."""
 
-import contextlib
-import json
 import os
 import re
 import signal
 import struct
 import subprocess
-import time
 from pathlib import Path
 
 import boto3
 import botocore.config
-import botocore.exceptions
+
+from launcher import Failure, Launcher, spawn, stop
 
 # How much slower than the real one the clock of the masters and agents runs.
 SLOWDOWN = 40
@@ -23,49 +21,31 @@ RESPONSE_BYTES_MIN = 112
 NO_REP_MOVSB = {"GLIBC_TUNABLES": "glibc.cpu.x86_rep_movsb_threshold=0x10000000"}
 
 
-class Failure(Exception):
-    """A build did not complete the workload."""
-
-
 def field(number, value):
     """Encodes a length-delimited protobuf field of less than 128 bytes."""
     return bytes([number << 3 | 2, len(value)]) + value
 
 
-class Cluster(contextlib.ExitStack):
+class Cluster(Launcher):
     """An installation whose processes are killed when the context ends."""
 
-    def __init__(self, barque, scratch, output):
+    def __init__(self, barque, output):
         super().__init__()
-        self.barque, self.scratch, self.output, self.processes = barque, scratch, output, []
+        self.barque = barque
+        self.output = output
 
-    def spawn(self, name, command, environment):
-        log = self.enter_context(open(self.output / f"{name}.log", "w"))
-        process = subprocess.Popen(command, env=os.environ | environment, stdout=log, stderr=log)
-        self.callback(process.wait)
-        self.callback(process.kill)
-        self.processes.append(process)
-        return process
+    def slowed(self, name):
+        """Returns the options of a process with a slow clock, whose graceful shutdown would take too long."""
+        return {"env": os.environ | self.environment, "log": self.output / f"{name}.log", "stop_signal": signal.SIGKILL}
 
-    def until(self, description, condition, interval_s=3):
-        deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
-            if any(process.poll() is not None for process in self.processes):
-                raise Failure(f"a process exited before {description}; see the logs in {self.output}")
-            with contextlib.suppress(botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError):
-                if condition():
-                    return
-            time.sleep(interval_s)
-        raise Failure(f"timed out waiting until {description}")
+    def until(self, goal, attempt, interval_s=3):
+        # Each poll adds to the instruction counts.
+        return super().until(goal, attempt, interval_s, TIMEOUT_S)
 
     def configure(self):
         """Lets `barque dev` write the configuration, whose format depends on the version, and returns its description."""
-        data = self.scratch / "dev"
-        dev = self.spawn("dev", [self.barque, "dev", "--agents", "0", "--runtime", "sim", "--data-dir", data], {})
-        self.until("`barque dev` starts", (data / "dev.json").exists, interval_s=0.1)
-        description = json.loads((data / "dev.json").read_text())
-        dev.send_signal(signal.SIGINT)
-        self.processes.pop().wait()
+        description = self.dev(self.barque)
+        stop(self.processes.pop())
         return description
 
     def start(self):
@@ -77,7 +57,7 @@ class Cluster(contextlib.ExitStack):
             valgrind = "valgrind --tool=callgrind --instr-atstart=no --fair-sched=yes".split()
             valgrind.append(f"--callgrind-out-file={self.output / master['name']}")
             server = [self.barque, "server", "--config", f"{master['data_dir']}.toml"]
-            self.pids.append(self.spawn(master["name"], valgrind + server, self.environment).pid)
+            self.pids.append(self.spawn(*valgrind, *server, **self.slowed(master["name"])).pid)
         keys = {f"aws_{name}": dev[name] for name in ["access_key_id", "secret_access_key"]}
         config = botocore.config.Config(read_timeout=TIMEOUT_S, proxies={})
         self.ecs = boto3.client("ecs", endpoint_url=dev["aws"], region_name=dev["region"], config=config, **keys)
@@ -92,12 +72,7 @@ class Cluster(contextlib.ExitStack):
         return self.ecs.describe_clusters()["clusters"][0]
 
     def simulate(self, instances):
-        masters, data = [url.removeprefix("http://") for url in self.urls], str(self.scratch / "fleet")
-        settings = {"name": "fleet", "zone": "us-east-1", "masters": masters, "data_dir": data, "runtime": "sim"}
-        settings |= {"instances": instances, "cpu_units": 4096, "memory_mib": 16384}
-        config = self.scratch / "fleet.toml"
-        config.write_text("".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items()))
-        self.spawn("agent", [self.barque, "agent", "--config", config], self.environment)
+        self.fleet(self.barque, self.urls, "fleet", "us-east-1", instances, **self.slowed("agent"))
 
     def call(self, method, message, calls, clients):
         """Makes `calls` gRPC calls from `clients` clients of each master."""
@@ -105,7 +80,7 @@ class Cluster(contextlib.ExitStack):
         body.write_bytes(struct.pack(">BI", 0, len(message)) + message)
         command = ["h2load", f"-n{calls}", f"-c{clients}", "-d", body, "-H", "content-type: application/grpc"]
         commands = [[*command, "-H", "te: trailers", f"{url}/barque.control.v1.{method}"] for url in self.urls]
-        for process in [subprocess.Popen(each, stdout=subprocess.PIPE, text=True) for each in commands]:
+        for process in [spawn(*each, stdout=subprocess.PIPE, stderr=None, text=True) for each in commands]:
             report = process.communicate(timeout=TIMEOUT_S)[0]
             # A gRPC error also has status 200, but no body.
             size = re.search(r"\((\d+)\) data", report)

@@ -1,6 +1,6 @@
 """Runs an installation under steady load and leader kills, and fails unless its use of resources levels off.
 
-    sudo python3 crates/dev/bench/soak BARQUE [--minutes 60] [--output soak-results]
+    cargo xtask bench soak [--minutes 60] [--output soak-results]
 
 It requires boto3, nginx, iproute2 and nftables. It runs in its own network, mount and PID namespaces. The output
 directory receives samples.csv, report.json and the logs of the processes.
@@ -15,16 +15,19 @@ import functools
 import json
 import os
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
 import time
 from pathlib import Path
 
+# The launcher is in the parent directory.
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
 import resources
 import verdict
-from installation import MASTERS, SURVIVOR, Failure, Installation, run
+from installation import MASTERS, SURVIVOR, Installation
+from launcher import Failure, run, spawn
 from workload import Workload
 
 REQUESTS_PER_S, WRITES_PER_S = 20, 16
@@ -154,7 +157,7 @@ def main():
     options.output.mkdir(parents=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="soak") as scratch:
-        child = subprocess.Popen([*ISOLATE, sys.executable, "-B", *sys.argv, "--scratch", scratch])
+        child = spawn(*ISOLATE, sys.executable, "-B", *sys.argv, "--scratch", scratch, stdout=None, stderr=None)
         try:
             return child.wait()
         except KeyboardInterrupt:

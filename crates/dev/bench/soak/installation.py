@@ -6,22 +6,19 @@ import re
 import secrets
 import shutil
 import ssl
-import subprocess
 import sys
 import tarfile
-import time
 import urllib.request
-from pathlib import Path
 
 import boto3
 import botocore.config
+
+from launcher import run, spawn, toml, until
 
 MASTERS, AGENTS = ["master-1", "master-2", "master-3"], ["agent-1", "agent-2"]
 # This master is never killed, because a restart would hide its leaks.
 SURVIVOR = MASTERS[0]
 REGION, IMAGE = "us-east-1", "soak:1"
-# The timeout of every step. It is long because the host may be busy, and the test does not measure speed.
-TIMEOUT_S = 300
 # Retention is limited by count and not by age, so that the retained amount does not depend on the speed of the host.
 MASTER_SETTINGS = {
     "healthy_after_s": 0,
@@ -46,30 +43,6 @@ http {
 }"""
 
 
-class Failure(Exception):
-    """A step of the test did not succeed."""
-
-
-def run(*command):
-    result = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=TIMEOUT_S)
-    if result.returncode != 0:
-        raise Failure(f"{' '.join(map(str, command))} failed: {result.stderr or result.stdout}")
-    return result.stdout
-
-
-def until(goal, attempt, interval_s=1):
-    """Calls `attempt` until it returns a true value without an error, and returns that value."""
-    deadline, outcome = time.monotonic() + TIMEOUT_S, None
-    while time.monotonic() < deadline:
-        try:
-            if outcome := attempt():
-                return outcome
-        except Exception as error:
-            outcome = error
-        time.sleep(interval_s)
-    raise Failure(f"timed out waiting until {goal}; the last result was {outcome!r}")
-
-
 def addresses(master):
     number = MASTERS.index(master)
     ports = {"control_addr": 7010, "raft_addr": 7020, "aws_addr": 7030}
@@ -79,10 +52,6 @@ def addresses(master):
 
 def ingress_address(agent):
     return f"127.0.0.{AGENTS.index(agent) + 1}"
-
-
-def toml(settings):
-    return "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
 
 
 def build_image(directory):
@@ -148,8 +117,7 @@ class Installation:
 
     def start(self, name):
         command = [self.binary, "server" if name in MASTERS else "agent", "--config", self.directory / f"{name}.toml"]
-        with open(self.output / f"{name}.log", "a") as log:
-            self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log)
+        self.processes[name] = spawn(*command, log=self.output / f"{name}.log")
 
     def cli(self, *arguments):
         return run(self.binary, *arguments)

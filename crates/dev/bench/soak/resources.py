@@ -6,7 +6,8 @@ import os
 import re
 from pathlib import Path
 
-from installation import AGENTS, MASTERS, SURVIVOR, run
+from installation import AGENTS, MASTERS, SURVIVOR
+from launcher import run
 
 MIB = 1 << 20
 

@@ -4,11 +4,11 @@ import collections
 import http.client
 import itertools
 import secrets
-import subprocess
 import threading
 import time
 
-from installation import AGENTS, IMAGE, MASTERS, REGION, SURVIVOR, Failure, ingress_address, until
+from installation import AGENTS, IMAGE, MASTERS, REGION, SURVIVOR, ingress_address
+from launcher import Failure, spawn, until
 
 # The network mode and the load balancer's port of each service.
 SERVICES = {"bridged": ("bridge", 8081), "routed": ("awsvpc", 8082)}
@@ -130,8 +130,7 @@ class Workload:
         if self.watcher:
             self.watcher.kill()
             self.watcher.wait()
-        command = [self.installation.binary, "events", "--follow"]
-        self.watcher = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.watcher = spawn(self.installation.binary, "events", "--follow")
         self.count("watches")
 
     def kill_leader(self, interval_s):
