@@ -6,6 +6,7 @@ use barque_identity::{
     CertificateAuthority, CertificateIssuer, Clients, Credentials, Identity, JoinToken, Proxy, Role,
     Security, enrol, fetch_ca, renew,
 };
+use barque_test_support::wait;
 use expect_test::expect;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -134,10 +135,8 @@ async fn accepts_only_valid_certificates_from_own_ca() {
     let security_for = |credentials: &Credentials| Security::from_credentials(credentials).unwrap();
     let expired = operator(&ca, Duration::ZERO);
     // Validity has one-second precision, so the certificate is valid for the rest of this second.
-    while reaches(&open, &security_for(&expired)).await {
-        // polls: whether the certificate has expired
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait::until_true("the certificate has expired", async || !reaches(&open, &security_for(&expired)).await)
+        .await;
     let callers = [
         ("a master", peer_master),
         ("an operator", security_for(&operator(&ca, HOUR))),
@@ -185,10 +184,10 @@ async fn rejects_revoked_identity_with_reason() {
     security.revoke(revoked("operator/ann"));
     assert!(!reaches(&address, &ann).await);
     // An operator certificate issued at least one second after the revocation is valid.
-    while !reaches(&address, &Security::from_credentials(&operator(&ca, HOUR)).unwrap()).await {
-        // polls: whether a newly issued certificate postdates the revocation
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait::until_true("a new certificate postdates the revocation", async || {
+        reaches(&address, &Security::from_credentials(&operator(&ca, HOUR)).unwrap()).await
+    })
+    .await;
     assert!(!reaches(&address, &ann).await);
 }
 

@@ -28,7 +28,7 @@ fn count(stdout: &str, event: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 fn lease_reads_are_linearizable_at_drift_bound() {
     let (is_success, stdout) =
         simulate("run --seeds 6 --lease-drills --lease-reads true --lease-clock-percent 90");
@@ -36,7 +36,7 @@ fn lease_reads_are_linearizable_at_drift_bound() {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 fn excessive_drift_makes_only_lease_reads_stale() {
     let drills = "run --seeds 2 --lease-drills --lease-clock-percent 20";
     let (is_success, stdout) = simulate(&format!("{drills} --lease-reads true"));

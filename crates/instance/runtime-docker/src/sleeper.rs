@@ -14,7 +14,8 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
     use std::process::{Child, Command};
-    use std::time::{Duration, Instant};
+
+    use barque_test_support::wait;
 
     /// Returns the process state and whether the process ignores `SIGCHLD` (signal 17).
     fn state(child: &Child) -> (String, bool) {
@@ -32,12 +33,8 @@ mod tests {
         std::fs::write(&path, EXECUTABLE).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         let mut child = Command::new(&path).spawn().unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
         let asleep = ("S (sleeping)".to_owned(), true);
-        // polls: the process does not signal that it is asleep.
-        while state(&child) != asleep && Instant::now() < deadline {
-            std::thread::yield_now();
-        }
+        wait::blocking(wait::TIMEOUT, || state(&child) == asleep);
         let actual = state(&child);
         child.kill().unwrap();
         child.wait().unwrap();

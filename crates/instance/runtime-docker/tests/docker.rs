@@ -10,6 +10,7 @@ use barque_runtime::{
     RuntimeEvent, SandboxSpec, TaskKey, Volume, VolumeScope,
 };
 use barque_runtime_docker::{DockerConfig, DockerRuntime, Timeouts};
+use barque_test_support::need::{Need, require};
 use parking_lot::Mutex;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinSet;
@@ -17,15 +18,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 const ENGINE_SOCKET: &str = "/var/run/docker.sock";
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Returns whether a Docker Engine is available, and prints the reason if not.
-async fn is_docker_available() -> bool {
-    let Err(reason) = DockerRuntime::probe(&DockerConfig::default()).await else { return true };
-    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    assert!(!required.split(',').any(|requirement| requirement == "docker"), "docker is required: {reason}");
-    println!("skipped: {reason}");
-    false
-}
 
 /// A proxy for the Docker socket that can be cut, which breaks open connections and refuses new ones.
 struct Proxy {
@@ -94,39 +86,35 @@ fn container(task: &TaskKey, image: &str) -> ContainerSpec {
     }
 }
 
-/// Imports an image whose only binary sleeps forever. Prints a skip message and returns `None` if there is no
-/// C compiler.
-async fn sleeper_image(runtime: &DockerRuntime, name: &str, directory: &Path) -> Option<String> {
+/// Imports an image whose only binary sleeps forever.
+async fn sleeper_image(runtime: &DockerRuntime, name: &str, directory: &Path) -> String {
     let (source, binary) = (directory.join("sleeper.c"), directory.join("sleeper"));
     std::fs::write(&source, "#include <unistd.h>\nint main(void) { for (;;) pause(); }\n").expect("write");
     let compiled =
         std::process::Command::new("cc").args(["-static", "-o"]).arg(&binary).arg(&source).status();
-    if !compiled.is_ok_and(|status| status.success()) {
-        println!("skipped: no C compiler that links statically");
-        return None;
-    }
+    assert!(compiled.expect("run cc").success());
     let mut archive = tar::Builder::new(Vec::new());
     archive.append_path_with_name(&binary, "sleeper").expect("add the binary");
     let image = format!("barque.local/{name}:1");
     let tar = archive.into_inner().expect("finish the archive").into();
     runtime.import_image(&image, tar, &["CMD [\"/sleeper\"]".to_owned()]).await.expect("import");
-    Some(image)
+    image
 }
 
 /// A container exits while the event stream is down, as when the Docker socket or a proxy in front of it
 /// restarts. After reconnecting, the subscriber receives a lag event and the exit.
 #[tokio::test]
+#[ignore = "ci: needs Docker"]
 async fn reports_exit_that_occurred_while_disconnected() {
-    if !is_docker_available().await {
-        return;
-    }
+    require(&[Need::Docker]);
+
     let directory = tempfile::tempdir().expect("directory");
     let proxy = Proxy::start(directory.path().join("proxy.sock"));
     let proxied =
         DockerRuntime::connect(config(&proxy.socket, "reconnect", directory.path())).await.expect("connect");
     let direct = config(Path::new(ENGINE_SOCKET), "reconnect", directory.path());
     let direct = DockerRuntime::connect(direct).await.expect("connect");
-    let Some(image) = sleeper_image(&direct, "reconnect", directory.path()).await else { return };
+    let image = sleeper_image(&direct, "reconnect", directory.path()).await;
     let task = TaskKey(format!("{:032x}", std::process::id()));
     let spec = container(&task, &image);
     direct.create_sandbox(&sandbox(&task)).await.expect("sandbox");
@@ -161,15 +149,15 @@ async fn reports_exit_that_occurred_while_disconnected() {
 
 /// Containers have ECS's names and labels, and are invisible to other owners.
 #[tokio::test]
+#[ignore = "ci: needs Docker"]
 async fn containers_have_ecs_names_and_labels() {
-    if !is_docker_available().await {
-        return;
-    }
+    require(&[Need::Docker]);
+
     let directory = tempfile::tempdir().expect("directory");
     let config_for = |owner| config(Path::new(ENGINE_SOCKET), owner, directory.path());
     let runtime = DockerRuntime::connect(config_for("labels")).await.expect("connect");
     let other_owner = DockerRuntime::connect(config_for("outsider")).await.expect("connect");
-    let Some(image) = sleeper_image(&runtime, "labels", directory.path()).await else { return };
+    let image = sleeper_image(&runtime, "labels", directory.path()).await;
     let task = TaskKey(format!("{:031x}a", std::process::id()));
     let spec = container(&task, &image);
     runtime.create_sandbox(&sandbox(&task)).await.expect("sandbox");
@@ -201,10 +189,10 @@ async fn containers_have_ecs_names_and_labels() {
 /// with the original contents, for host paths and for volumes that bind one, even after the host has lost its
 /// staging mounts. Removing the container must not delete the files.
 #[tokio::test]
+#[ignore = "ci: needs Docker"]
 async fn symlink_swapped_before_start_is_not_followed() {
-    if !is_docker_available().await {
-        return;
-    }
+    require(&[Need::Docker]);
+
     let directory = tempfile::tempdir().expect("directory");
     let host_dir = directory.path().canonicalize().expect("canonicalize the path");
     let config = || DockerConfig {
@@ -212,7 +200,7 @@ async fn symlink_swapped_before_start_is_not_followed() {
         ..config(Path::new(ENGINE_SOCKET), "links", directory.path())
     };
     let runtime = DockerRuntime::connect(config()).await.expect("connect");
-    let Some(image) = sleeper_image(&runtime, "links", directory.path()).await else { return };
+    let image = sleeper_image(&runtime, "links", directory.path()).await;
     let path = |name: &str| host_dir.join(name);
     for name in ["data", "bound", "shared", "secret"] {
         std::fs::create_dir(path(name)).expect("create a directory");
@@ -315,10 +303,10 @@ async fn missing_engine_has_readable_error() {
 
 /// A `docker save` archive is loaded under its name.
 #[tokio::test]
+#[ignore = "ci: needs Docker"]
 async fn loads_saved_image() {
-    if !is_docker_available().await {
-        return;
-    }
+    require(&[Need::Docker]);
+
     let directory = tempfile::tempdir().expect("directory");
     let runtime = DockerRuntime::connect(config(Path::new(ENGINE_SOCKET), "load", directory.path())).await;
     let runtime = runtime.expect("connect");

@@ -1,18 +1,13 @@
 //! Tests that the masters of a restored installation can list its backups.
 
 use barque_backup::{BackupPolicy, BackupScheduler, Backups, Origin, S3, Store};
-use barque_consensus::{ConsensusConfig, Node};
-use barque_replica::{Replica, ReplicaConfig, StateCopy};
+use barque_consensus::Node;
+use barque_replica::{Replica, StateCopy};
 use barque_seal::Sealer;
+use barque_test_support::master::{config, listening_node, start_member};
 use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
-
-fn node(id: u64) -> (Node, TcpListener) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a local port should be free");
-    let raft_addr = listener.local_addr().expect("the listener should be bound").to_string();
-    (Node { name: format!("master-{id}"), raft_addr, ..Node::default() }, listener)
-}
 
 /// Starts a master and its backup scheduler. Backups are stored in `backups` under the shared directory.
 async fn start(
@@ -21,9 +16,7 @@ async fn start(
     dir: &Path,
     cluster_id: &str,
 ) -> (Replica, Backups, BackupScheduler) {
-    let config = ConsensusConfig::new(id, node.clone(), dir.join(id.to_string()), cluster_id.to_owned());
-    let replica = Replica::start(ReplicaConfig::new(config)).await.expect("the replica should start");
-    replica.consensus().serve(listener).expect("the listener should be usable");
+    let replica = start_member(config(id, &node, &dir.join(id.to_string()), cluster_id), listener).await;
     let store = Store::open(dir.join("backups").to_str().expect("UTF-8"), &S3::default())
         .expect("the backup directory should open");
     let policy = BackupPolicy {
@@ -40,7 +33,7 @@ async fn start(
 #[tokio::test(flavor = "multi_thread")]
 async fn new_master_lists_existing_backups() {
     let dir = tempfile::tempdir().unwrap();
-    let first = node(1);
+    let first = listening_node(1);
     let (data_dir, predecessors) = (dir.path().join("1"), vec!["earlier".to_owned()]);
     let seeded =
         StateCopy::default().create_cluster(&data_dir, Sealer::default(), (1, first.0.clone()), predecessors);
@@ -52,7 +45,7 @@ async fn new_master_lists_existing_backups() {
     let backup = backups.create().await.unwrap();
 
     // The second master starts with empty state.
-    let second = node(2);
+    let second = listening_node(2);
     let address = second.0.clone();
     let (new, new_backups, _scheduler) = start(2, second, dir.path(), &cluster_id).await;
     old.consensus().add_learner(2, &address).await.unwrap();

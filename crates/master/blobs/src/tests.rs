@@ -2,8 +2,6 @@
 
 mod backup;
 mod faults;
-#[path = "../../replica/tests/fixture/mod.rs"]
-mod fixture;
 mod interface;
 
 use crate::format::BLOCK_BYTES;
@@ -12,8 +10,9 @@ use barque_identity::Security;
 use barque_seal::{DataKey, Sealer};
 use barque_state::Command;
 use barque_state::store::IAM_LEVEL;
+use barque_test_support::master::Masters;
+use barque_test_support::wait::{self, TIMEOUT};
 use bytes::Bytes;
-use fixture::{Masters, TIMEOUT, wait_until};
 use futures::StreamExt;
 use object_store::ObjectStoreExt;
 use parking_lot::Mutex;
@@ -61,7 +60,7 @@ impl Cluster {
         }
         let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
         let masters = Masters::bootstrap_at(addresses.collect(), |_| {}).await;
-        fixture::accept(masters.only(), Command::RaiseFeatureLevel(IAM_LEVEL)).await;
+        barque_test_support::master::accept(masters.only(), Command::RaiseFeatureLevel(IAM_LEVEL)).await;
         let (mut blobs, mut disks, mut servers) = (BTreeMap::new(), BTreeMap::new(), JoinSet::new());
         let ports: Arc<Mutex<BTreeMap<u64, Port>>> = Arc::default();
         let accepted: Arc<AtomicUsize> = Arc::default();
@@ -109,7 +108,7 @@ impl Cluster {
     }
 
     async fn repair(&self, id: u64) {
-        fixture::linearizable(&self.masters.running[&id]).await;
+        barque_test_support::master::linearizable(&self.masters.running[&id]).await;
         self.blobs[&id].repair(Duration::MAX).await.unwrap();
     }
 
@@ -120,7 +119,7 @@ impl Cluster {
 
     async fn wait_until_empty(&self, id: u64) {
         let is_empty = || self.files(id).is_empty() && self.blobs[&id].usage().used_bytes == 0;
-        wait_until("the master has no files", || is_empty().then_some(())).await;
+        wait::until_some("the master has no files", || is_empty().then_some(())).await;
     }
 
     fn alarms(&self, id: u64) -> Vec<String> {

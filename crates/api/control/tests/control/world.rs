@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use barque_consensus::ConsensusConfig;
 use barque_control::NodeIdentity;
 use barque_identity::{Clients, Sealer, Security};
 use barque_model::{Attribute, ClusterName, Resources, Scope, Verbatim};
-use barque_operations::{Consistency, Operations};
+use barque_operations::Operations;
 use barque_proto::control::v1::alarms_client::AlarmsClient;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::instances_client::InstancesClient;
@@ -24,7 +23,7 @@ use barque_proto::types::v1::{ContainerDefinition, TaskDefinitionSpec};
 use barque_replica::{Replica, ReplicaConfig};
 use barque_state::Command;
 use barque_state::command::{CreateCluster, RegisterInstance};
-use barque_storage::Node;
+use barque_test_support::master::start_single;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -55,13 +54,12 @@ impl World {
     /// Starts the fixture with a modified replica configuration.
     pub(crate) async fn configured(change: impl FnOnce(&mut ReplicaConfig)) -> Self {
         let data = tempfile::tempdir().unwrap();
-        let node = Node { name: "m1".into(), zone: "us-east-1a".into(), ..Node::default() };
-        let consensus = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "test".into());
-        let mut config = ReplicaConfig::new(consensus);
-        change(&mut config);
-        let replica = Replica::start(config).await.unwrap();
-        replica.consensus().initialize([(1, node)].into()).await.unwrap();
-        replica.ready(Consistency::Linearizable).await.unwrap();
+        let replica = start_single(data.path(), |config| {
+            config.consensus.node.name = "m1".into();
+            config.consensus.node.zone = "us-east-1a".into();
+            change(config);
+        })
+        .await;
         let agent = Arc::new(Agent::default());
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let operations = Operations::new(replica.clone(), scope, agent.clone());

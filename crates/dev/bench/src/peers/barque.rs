@@ -210,7 +210,7 @@ pub(crate) fn sibling_binary() -> anyhow::Result<PathBuf> {
     let program = current.with_file_name("barque");
     let exists = Path::exists(&program);
     exists.then_some(program).with_context(|| {
-        "no `barque` binary next to this one: run cargo build --release --package barque".to_owned()
+        "no `barque` binary next to this one: run cargo build --release --package barque --features jemalloc".to_owned()
     })
 }
 

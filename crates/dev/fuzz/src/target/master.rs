@@ -6,21 +6,17 @@ use super::placeholder;
 use super::request::send;
 use crate::corpus::artifact_dir;
 use crate::mutate::split_name;
-use async_trait::async_trait;
-use barque_consensus::{ConsensusConfig, Node};
 use barque_control::NodeIdentity;
 use barque_gateway::{Gateway, Limits, StaticKey};
 use barque_identity::{Caller, Peer, Sealer};
-use barque_model::{InstanceId, Scope};
+use barque_model::Scope;
 use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
-use barque_proto::agent::v1::stream_open::StreamRequest;
-use barque_replica::{Consistency, Replica, ReplicaConfig};
 use barque_service_kit::{NETWORK_LEVEL, Service};
 use barque_state::Command;
-use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_test_support::master::{NoAgents, start_single};
 use chaos_tests::wire::Wire;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -68,15 +64,6 @@ pub(super) struct Master {
     _data: TempDir,
 }
 
-struct NoAgents;
-
-#[async_trait]
-impl Streams for NoAgents {
-    async fn open(&self, instance: InstanceId, _want: StreamRequest) -> Result<AgentStream, NotConnected> {
-        Err(NotConnected(instance))
-    }
-}
-
 impl Master {
     pub(super) fn start() -> Self {
         let runtime = Runtime::new().expect("the runtime should start");
@@ -106,19 +93,13 @@ impl Master {
     }
 
     async fn bootstrap(data: &TempDir) -> (Operations, Gateway) {
-        let node = Node {
-            name: "master-1".into(),
-            zone: "us-east-1a".into(),
-            control_addr: "127.0.0.1:7021".into(),
-            aws_addr: HOST.into(),
-            ..Node::default()
-        };
-        let consensus = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "fuzz".into());
-        let replica = Replica::start(ReplicaConfig::new(consensus))
-            .await
-            .expect("the replica should start in an empty directory");
-        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster should initialize");
-        replica.ready(Consistency::Linearizable).await.expect("the only master should become leader");
+        let replica = start_single(data.path(), |config| {
+            let node = &mut config.consensus.node;
+            node.zone = "us-east-1a".into();
+            node.control_addr = "127.0.0.1:7021".into();
+            node.aws_addr = HOST.into();
+        })
+        .await;
         let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(NETWORK_LEVEL)).await;
         raised.expect("the proposal should be applied").outcome.expect("the level should be supported");
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };

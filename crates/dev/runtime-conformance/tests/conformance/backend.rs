@@ -9,6 +9,7 @@ pub(crate) mod tool;
 use std::sync::Arc;
 
 use barque_runtime::Runtime;
+use barque_test_support::need::Need;
 
 /// The image used by every case: one static binary as the entry point.
 pub(crate) const IMAGE: &str = "barque.local/conformance:1";
@@ -30,6 +31,15 @@ pub(crate) enum Kind {
 
 impl Kind {
     pub(crate) const ALL: [Self; 4] = [Self::Sim, Self::Docker, Self::Oci, Self::Rootless];
+
+    pub(crate) fn needs(self) -> &'static [Need] {
+        match self {
+            Self::Sim => &[],
+            Self::Docker => &[Need::Docker],
+            Self::Oci => &[Need::Root],
+            Self::Rootless => &[Need::UserNamespaces],
+        }
+    }
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -57,23 +67,11 @@ pub(crate) trait Backend: Send + Sync {
     async fn clean_up(&self) {}
 }
 
-/// The reason that a runtime cannot be tested here: the missing requirement and a description.
-pub(crate) struct Unavailable {
-    pub(crate) requirement: &'static str,
-    pub(crate) reason: String,
-}
-
-impl Unavailable {
-    pub(crate) fn new(requirement: &'static str, reason: impl Into<String>) -> Self {
-        Self { requirement, reason: reason.into() }
-    }
-}
-
-pub(crate) async fn prepare(kind: Kind) -> Result<Arc<dyn Backend>, Unavailable> {
+/// Prepares a runtime whose [needs](Kind::needs) the host meets.
+pub(crate) async fn prepare(kind: Kind) -> Arc<dyn Backend> {
     match kind {
-        Kind::Sim => Ok(Arc::new(sim::Sim::default())),
-        Kind::Docker => Ok(Arc::new(docker::Docker::prepare().await?)),
-        Kind::Oci => Ok(Arc::new(oci::Oci::prepare().await?)),
-        Kind::Rootless => Ok(Arc::new(rootless::prepare().await?)),
+        Kind::Sim => Arc::new(sim::Sim::default()),
+        Kind::Docker => Arc::new(docker::Docker::prepare().await),
+        Kind::Oci | Kind::Rootless => Arc::new(oci::Oci::prepare()),
     }
 }

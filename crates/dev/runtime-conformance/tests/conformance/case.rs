@@ -1,10 +1,9 @@
 //! Conformance cases, and the runtimes that each applies to.
 
+use barque_test_support::need::Need;
 use futures::future::BoxFuture;
 
 use crate::backend::Kind;
-use crate::cases::observable;
-use crate::docker_registry;
 use crate::fixture::Fixture;
 
 /// A case of the suite.
@@ -17,11 +16,8 @@ pub(crate) struct Case {
     pub(crate) run: fn(Fixture) -> BoxFuture<'static, ()>,
 }
 
-/// Cases that do not apply to rootless mode, with the reason.
-const NOT_ROOTLESS: &[(&str, &str)] = &[(
-    "exceeding the memory limit is reported as an OOM kill",
-    "memory limits need cgroups, which require root",
-)];
+/// The case that does not apply to rootless mode, because memory limits need cgroups.
+const NOT_ROOTLESS: &str = "exceeding the memory limit is reported as an OOM kill";
 
 /// The requirement of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +33,8 @@ pub(crate) enum Needs {
     OwnRegistry,
     /// A comparison with a container that the `docker` command runs.
     Reference,
+    /// The same comparison with a privileged container.
+    PrivilegedReference,
     /// The `oci` runtime as root.
     RootOci,
     /// The `oci` runtime as root, and a Docker Engine that pulls the same images.
@@ -44,30 +42,25 @@ pub(crate) enum Needs {
 }
 
 impl Case {
-    /// Returns the reason to skip this case for a runtime, if any.
-    pub(crate) fn skip(&self, kind: Kind) -> Option<&'static str> {
-        let needs_registry = matches!(self.needs, Needs::Registry | Needs::OwnRegistry);
-        match kind {
-            Kind::Docker | Kind::Oci if self.needs == Needs::Reference => {
-                observable::reference::skip_reason()
-            }
-            _ if self.needs == Needs::Reference => {
-                Some("only containers that root runs are compared with Docker's")
-            }
-            Kind::Oci if self.needs == Needs::DockerImages => observable::reference::skip_reason(),
-            _ if matches!(self.needs, Needs::RootOci | Needs::DockerImages) && kind != Kind::Oci => {
-                Some("specific to the oci runtime as root")
-            }
-            Kind::Sim if needs_registry => Some("the simulated runtime does not use registries"),
-            Kind::Docker if self.needs == Needs::OwnRegistry => {
-                Some("the Docker Engine has its own registry configuration")
-            }
-            _ if needs_registry => docker_registry::skip_reason(),
-            Kind::Sim if self.needs == Needs::Process => Some("a simulated container has no process"),
-            Kind::Rootless => {
-                NOT_ROOTLESS.iter().find(|(name, _)| *name == self.name).map(|(_, reason)| *reason)
-            }
-            Kind::Sim | Kind::Docker | Kind::Oci => None,
+    /// Returns whether the case is part of a runtime's contract. This does not depend on the host.
+    pub(crate) fn applies_to(&self, kind: Kind) -> bool {
+        match self.needs {
+            _ if kind == Kind::Rootless && self.name == NOT_ROOTLESS => false,
+            Needs::Life => true,
+            Needs::Process | Needs::Registry => kind != Kind::Sim,
+            Needs::OwnRegistry => matches!(kind, Kind::Oci | Kind::Rootless),
+            Needs::Reference | Needs::PrivilegedReference => matches!(kind, Kind::Oci | Kind::Docker),
+            Needs::RootOci | Needs::DockerImages => kind == Kind::Oci,
+        }
+    }
+
+    /// Returns what the case needs from the host, apart from the runtime.
+    pub(crate) fn prerequisites(&self) -> &'static [Need] {
+        match self.needs {
+            Needs::Life | Needs::Process | Needs::RootOci => &[],
+            Needs::Registry | Needs::OwnRegistry => &[Need::Programs(&["docker-registry"])],
+            Needs::Reference | Needs::DockerImages => &[Need::Docker],
+            Needs::PrivilegedReference => &[Need::Docker, Need::ResourceCapability],
         }
     }
 }

@@ -6,8 +6,8 @@ mod tokens;
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
+use barque_test_support::wait;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
@@ -25,7 +25,6 @@ pub(crate) const USER: &str = "ann";
 pub(crate) const PASSWORD: &str = "what?~>?~>?~>";
 /// The `htpasswd` entry for the user and password.
 const HTPASSWD: &str = "ann:$2b$04$nw6sdXoDFwMXUHzy5RJ5JOpGzbBYPrBl8WtJvwIduOJrNR3K7drES\n";
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The registry's authentication and transport mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,16 +47,6 @@ pub(crate) struct DockerRegistry {
     _process: Child,
     _tokens: Option<TokenServer>,
     _files: tempfile::TempDir,
-}
-
-/// Returns the reason to skip registry cases, if any. If `BARQUE_REQUIRE` includes `registry`, they are never
-/// skipped and fail instead.
-pub(crate) fn skip_reason() -> Option<&'static str> {
-    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    let paths = std::env::var_os("PATH").unwrap_or_default();
-    let is_installed = std::env::split_paths(&paths).any(|directory| directory.join(PROGRAM).is_file());
-    let is_required = required.split(',').any(|requirement| requirement.trim() == "registry");
-    (!is_installed && !is_required).then_some("docker-registry is not installed")
 }
 
 impl DockerRegistry {
@@ -122,13 +111,10 @@ async fn serve(files: &Path, auth: &str, tls: &str) -> (Child, String) {
     let mut command = Command::new(PROGRAM);
     command.arg("serve").arg(&path).stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
     let mut process = command.spawn().unwrap_or_else(|error| panic!("{PROGRAM}: {error}"));
-    let listening = async {
-        while TcpStream::connect(&address).await.is_err() {
-            assert!(process.try_wait().expect("get the process status").is_none(), "{PROGRAM} exited");
-            // polls: whether it accepts connections.
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, listening).await.expect("the registry starts listening");
+    let mut retries = wait::Retries::new("the registry listens", TIMEOUT);
+    while let Err(error) = TcpStream::connect(&address).await {
+        assert!(process.try_wait().expect("get the process status").is_none(), "{PROGRAM} exited");
+        retries.pause(&error.to_string()).await;
+    }
     (process, address)
 }

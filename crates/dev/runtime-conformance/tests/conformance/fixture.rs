@@ -9,13 +9,13 @@ use barque_runtime::{
     RuntimeEvent, SandboxSpec, StartedContainer, TaskKey,
 };
 use barque_runtime_sim::{SimConfig, SimRuntime};
+use barque_test_support::wait;
 use tokio::sync::mpsc;
 
 use crate::backend::{Backend, IMAGE, Kind};
 
 /// Timeout for any wait in a case. It is generous because the host may be busy.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The fixture of one case.
 pub(crate) struct Fixture {
@@ -140,18 +140,13 @@ impl Fixture {
         description: &str,
         mut poll: impl FnMut() -> F,
     ) -> T {
-        let polling = async {
-            loop {
-                if let Some(value) = poll().await {
-                    return value;
-                }
-                // polls: the condition has no notification.
-                tokio::time::sleep(POLL_INTERVAL).await;
+        let mut retries = wait::Retries::new(description, TIMEOUT);
+        loop {
+            if let Some(value) = poll().await {
+                return value;
             }
-        };
-        tokio::time::timeout(TIMEOUT, polling)
-            .await
-            .unwrap_or_else(|_| panic!("timed out waiting until {description}"))
+            retries.pause("none").await;
+        }
     }
 
     /// Waits until the container has written `line`, for example to signal that it is ready.

@@ -2,10 +2,8 @@
 //! runtime.
 //!
 //! `cargo test -p barque-runtime-conformance [-- FILTER]...` runs the cases whose `runtime/case` name
-//! contains every FILTER. It prints one summary line per runtime (`N passed, N failed, N skipped`) and the
-//! reason for every skip. A runtime that is unavailable on this host is skipped entirely, unless its
-//! requirement is listed in the comma-separated `BARQUE_REQUIRE` (`root`, `rootless`, `docker`, `cc`,
-//! `registry`), in which case it fails.
+//! contains every FILTER. Its output has the format of the standard harness. A case whose prerequisite this host
+//! lacks is reported as ignored, which `cargo xtask verify` counts as a failure.
 
 mod backend;
 mod case;
@@ -16,13 +14,14 @@ mod registry;
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use barque_runtime::TaskKey;
+use barque_test_support::need::{self, Missing};
 use futures::StreamExt;
 use tokio_util::task::AbortOnDropHandle;
 
-use backend::{Backend, Kind, Unavailable};
+use backend::{Backend, Kind};
 use case::Case;
 use fixture::Fixture;
 
@@ -38,6 +37,10 @@ fn main() -> ExitCode {
         return code;
     }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
+    // Every case is in the default tier.
+    if arguments.iter().any(|argument| argument == "--ignored") {
+        return ExitCode::SUCCESS;
+    }
     if arguments.iter().any(|argument| argument == "--list") {
         for case in cases::all() {
             println!("{}: test", case.name);
@@ -53,62 +56,60 @@ fn main() -> ExitCode {
 enum Outcome {
     Passed,
     Failed(String),
-    Skipped(&'static str),
+    Ignored(Missing),
 }
 
 #[derive(Default)]
 struct Totals {
     passed: usize,
     failed: usize,
-    skipped: usize,
+    ignored: usize,
+}
+
+impl Totals {
+    fn report(&mut self, kind: Kind, case: &Case, outcome: Outcome) {
+        let (count, status) = match outcome {
+            Outcome::Passed => (&mut self.passed, "ok".to_owned()),
+            Outcome::Failed(message) => (&mut self.failed, format!("FAILED\n{message}")),
+            Outcome::Ignored(missing) => (&mut self.ignored, format!("ignored, {missing}")),
+        };
+
+        *count += 1;
+        println!("test {}/{} ... {status}", kind.name(), case.name);
+    }
 }
 
 async fn run(filters: &[String]) -> bool {
-    let mut summaries = Vec::new();
-    let mut all_passed = true;
+    let mut totals = Totals::default();
+    let mut subprocess_passed = true;
+
     for kind in Kind::ALL {
         let mut selected = match std::env::var_os(IN_GUEST) {
             None => cases::all().collect(),
             Some(_) if kind == Kind::Oci => cases::for_cgroups(),
             Some(_) => continue,
         };
-        selected.retain(|case| is_selected(kind, case, filters));
+        selected.retain(|case| case.applies_to(kind) && is_selected(kind, case, filters));
         if selected.is_empty() || (backend::rootless::is_subprocess() && kind != Kind::Rootless) {
             continue;
         }
-        if kind == Kind::Rootless && !backend::rootless::is_unprivileged() {
-            let name = kind.name();
-            let summary = backend::rootless::run_unprivileged(filters, name).unwrap_or_else(|unavailable| {
-                println!("{name}: FAILED: {}", unavailable.reason);
-                format!("{name}: 0 passed, {} failed, 0 skipped", selected.len())
-            });
-            all_passed &= summary.contains(" 0 failed,");
-            summaries.push(summary);
-            continue;
-        }
-        let totals = match backend::prepare(kind).await {
-            Ok(backend) => {
-                let totals = run_cases(kind, &backend, &selected).await;
-                backend.clean_up().await;
-                totals
+
+        if let Err(missing) = need::check(kind.needs()) {
+            for case in selected {
+                totals.report(kind, case, Outcome::Ignored(missing.clone()));
             }
-            Err(unavailable) => tally_unavailable(kind, &unavailable, selected.len()),
-        };
-        all_passed &= totals.failed == 0;
-        summaries.push(format!(
-            "{}: {} passed, {} failed, {} skipped",
-            kind.name(),
-            totals.passed,
-            totals.failed,
-            totals.skipped
-        ));
+        } else if kind == Kind::Rootless && !backend::rootless::is_unprivileged() {
+            subprocess_passed = backend::rootless::run_unprivileged(filters);
+        } else {
+            run_cases(kind, &selected, &mut totals).await;
+        }
     }
     cases::observable::reference::clean_up();
-    println!();
-    for summary in summaries {
-        println!("{summary}");
-    }
-    all_passed
+
+    let Totals { passed, failed, ignored } = totals;
+    let status = if failed == 0 { "ok" } else { "FAILED" };
+    println!("\ntest result: {status}. {passed} passed; {failed} failed; {ignored} ignored\n");
+    failed == 0 && subprocess_passed
 }
 
 fn is_selected(kind: Kind, case: &Case, filters: &[String]) -> bool {
@@ -116,46 +117,21 @@ fn is_selected(kind: Kind, case: &Case, filters: &[String]) -> bool {
     filters.iter().all(|filter| full_name.contains(filter.as_str()))
 }
 
-fn tally_unavailable(kind: Kind, unavailable: &Unavailable, cases: usize) -> Totals {
-    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    if required.split(',').any(|requirement| requirement.trim() == unavailable.requirement) {
-        println!("{}: FAILED: {} is required: {}", kind.name(), unavailable.requirement, unavailable.reason);
-        Totals { failed: cases, ..Totals::default() }
-    } else {
-        println!("{}: skipped: {}", kind.name(), unavailable.reason);
-        Totals { skipped: cases, ..Totals::default() }
-    }
-}
+async fn run_cases(kind: Kind, cases: &[&'static Case], totals: &mut Totals) {
+    let backend = &backend::prepare(kind).await;
 
-async fn run_cases(kind: Kind, backend: &Arc<dyn Backend>, cases: &[&'static Case]) -> Totals {
-    let mut totals = Totals::default();
     let outcomes = futures::stream::iter(cases.iter().enumerate()).map(|(number, case)| async move {
-        let started = Instant::now();
-        let outcome = match case.skip(kind) {
-            Some(reason) => Outcome::Skipped(reason),
-            None => run_case(backend, case, number).await,
-        };
-        (case, outcome, started.elapsed())
-    });
-    let mut outcomes = std::pin::pin!(outcomes.buffered(CASE_CONCURRENCY));
-    while let Some((case, outcome, elapsed)) = outcomes.next().await {
-        let name = format!("{}/{}", kind.name(), case.name);
-        match outcome {
-            Outcome::Passed => {
-                totals.passed += 1;
-                println!("ok       {name} ({:.2} s)", elapsed.as_secs_f64());
-            }
-            Outcome::Failed(message) => {
-                totals.failed += 1;
-                println!("FAILED   {name}: {message}");
-            }
-            Outcome::Skipped(reason) => {
-                totals.skipped += 1;
-                println!("skipped  {name}: {reason}");
-            }
+        match need::check(case.prerequisites()) {
+            Ok(()) => (case, run_case(backend, case, number).await),
+            Err(missing) => (case, Outcome::Ignored(missing)),
         }
+    });
+    let mut outcomes = std::pin::pin!(outcomes.buffer_unordered(CASE_CONCURRENCY));
+    while let Some((case, outcome)) = outcomes.next().await {
+        totals.report(kind, case, outcome);
     }
-    totals
+
+    backend.clean_up().await;
 }
 
 /// Runs a case with its own host and task, and cleans up afterwards.

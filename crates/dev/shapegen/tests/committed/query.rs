@@ -11,6 +11,7 @@ use barque_aws_protocol::{Code, Error};
 use barque_shapegen::reduce::{Model, reduce};
 use barque_shapegen::render::render;
 use barque_shapegen::services::{Service, Style};
+use barque_test_support::need::{self, Need, require};
 use http::HeaderMap;
 use serde_json::{Value, json};
 
@@ -36,24 +37,18 @@ fn decode(schema: &Schema, form: &str) -> Result<Value, Error> {
     call.input.into_document(schema, &call.operation)
 }
 
-/// Returns a Python interpreter that has botocore: `BARQUE_TEST_PYTHON` or `python3`.
-fn python() -> Option<String> {
-    let python = std::env::var("BARQUE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let check = Command::new(&python).args(["-c", "import botocore"]).stderr(Stdio::null()).status();
-    check.is_ok_and(|status| status.success()).then_some(python)
-}
-
 #[test]
+#[ignore = "ci: needs the AWS clients"]
 fn query_protocol_agrees_with_botocore() {
-    let Some(python) = python() else {
-        let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-        assert!(!required.split(',').any(|need| need == "python"), "python3 with botocore is required");
-        println!("skipped: no python3 with botocore (set BARQUE_TEST_PYTHON to one)");
-        return;
-    };
+    require(&[Need::AwsClients]);
+
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/committed/query.py");
-    let mut child =
-        Command::new(python).arg(script).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = Command::new(need::python())
+        .arg(script)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut replies = child.stdin.take().unwrap();
     let mut operations = 0;
     // The script sends one service per line, and parses the responses in the reply.

@@ -196,6 +196,7 @@ impl Writer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use barque_test_support::need::{Need, require};
     use nix::mount::{MntFlags, MsFlags, mount, umount2};
     use std::io::Write;
 
@@ -216,11 +217,12 @@ mod tests {
     struct SmallDisk(tempfile::TempDir);
 
     impl SmallDisk {
-        fn new() -> Option<Self> {
+        fn new() -> Self {
             let dir = tempfile::tempdir().expect("create a directory");
             let options = Some("size=8m");
-            mount(Some("tmpfs"), dir.path(), Some("tmpfs"), MsFlags::empty(), options).ok()?;
-            Some(Self(dir))
+            mount(Some("tmpfs"), dir.path(), Some("tmpfs"), MsFlags::empty(), options)
+                .expect("mount a tmpfs");
+            Self(dir)
         }
 
         fn fill(&self) {
@@ -241,8 +243,11 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "ci: needs root"]
     async fn full_disk_defers_writes_without_loss() {
-        let Some(small) = SmallDisk::new() else { return };
+        require(&[Need::Root]);
+
+        let small = SmallDisk::new();
         let dir = small.0.path().join("checkpoint");
         let disk = Disk::open(dir.clone()).await.expect("opens");
         let mut expected = Vec::new();
@@ -256,10 +261,8 @@ mod tests {
             }
             assert!(disk.is_full(), "the disk is full");
             small.clear();
-            while disk.cache.lock().retry_at.is_some() {
-                // polls: the store does not signal that it has recovered.
-                tokio::time::sleep(RETRY_INTERVAL / 10).await;
-            }
+            let has_recovered = async || disk.cache.lock().retry_at.is_none();
+            barque_test_support::wait::until_true("the store has recovered", has_recovered).await;
         }
         small.fill();
         drop(disk);

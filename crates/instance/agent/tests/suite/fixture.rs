@@ -14,6 +14,7 @@ use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Assignment;
 use barque_runtime::TaskKey;
 use barque_runtime_sim::{LatencyRange, SimConfig, SimRuntime, SimWorld};
+use barque_test_support::wait;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -152,14 +153,7 @@ impl Fixture {
 
     /// Waits until a condition holds on the simulated host.
     pub(crate) async fn wait_for_host(&self, description: &str, condition: impl Fn(&SimWorld) -> bool) {
-        let wait = async {
-            while !condition(&self.world) {
-                // polls: the simulated host emits no events for removals.
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        let waited = tokio::time::timeout(Duration::from_secs(30), wait).await;
-        assert!(waited.is_ok(), "timed out waiting for: {description}");
+        wait::until_true(description, async || condition(&self.world)).await;
     }
 }
 

@@ -11,6 +11,7 @@ use barque_proto::agent::v1::{
     AgentUpdateRequest, ImagePullRequest, InputEnd, MachineCommand, MachineCommandRequest, StreamFrame,
     stream_frame::Frame,
 };
+use barque_test_support::wait;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,16 +42,7 @@ pub(crate) async fn wait_for_exit(pid: &str) {
     let stat = Path::new("/proc").join(pid).join("stat");
     // Some containers have no init process to reap zombies.
     let is_alive = || std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "));
-    let wait = async {
-        while is_alive() {
-            // polls: the kernel does not report the exit of a process that is not a child.
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert!(
-        tokio::time::timeout(Duration::from_secs(30), wait).await.is_ok(),
-        "process {pid} is still running"
-    );
+    wait::until_true(&format!("process {pid} has exited"), async || !is_alive()).await;
 }
 
 #[tokio::test]

@@ -45,6 +45,7 @@ pub fn redirect_aliases(namespace: &File) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use barque_test_support::need::{Need, require};
     use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
     use nix::sched::unshare;
@@ -54,12 +55,10 @@ mod tests {
     use crate::netns::{LOOPBACK, link_index, netlink, open_netns, set_link};
 
     #[test]
+    #[ignore = "ci: needs root"]
     fn task_and_alias_share_port() {
-        if !rustix::process::geteuid().is_root() {
-            let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-            assert!(!required.split(',').any(|need| need == "root"), "BARQUE_REQUIRE requires root");
-            return;
-        }
+        require(&[Need::Root]);
+
         unshare(CloneFlags::CLONE_NEWNET).unwrap();
         let up = async {
             let handle = netlink()?;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
 
+use barque_test_support::wait;
 use nix::mount::{MntFlags, umount2};
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth};
 use rtnetlink::{LinkMessageBuilder, LinkUnspec, LinkVeth};
@@ -19,33 +19,6 @@ pub(super) fn setup_failed(error: impl std::fmt::Display) -> NetworkError {
     NetworkError::Thread(std::io::Error::other(error.to_string()))
 }
 
-/// Returns whether the tests run as root. Panics if they do not and `BARQUE_REQUIRE` requires root.
-pub(super) fn has_root() -> bool {
-    check_requirement("root", rustix::process::geteuid().is_root())
-}
-
-/// Returns whether `iptables` is installed.
-pub(super) fn has_iptables() -> bool {
-    check_requirement("programs", Command::new("iptables").arg("--version").output().is_ok())
-}
-
-/// Returns whether `nft` and `ip` are installed.
-pub(super) fn has_nft_and_ip() -> bool {
-    check_requirement(
-        "programs",
-        ["nft", "ip"].iter().all(|program| Command::new(program).arg("-V").output().is_ok()),
-    )
-}
-
-fn check_requirement(need: &str, is_met: bool) -> bool {
-    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    assert!(is_met || !required.split(',').any(|name| name == need), "BARQUE_REQUIRE requires {need}");
-    if !is_met {
-        println!("skipped: requires {need}");
-    }
-    is_met
-}
-
 /// A network namespace, kept alive by a child process.
 pub(super) struct Netns(Child);
 
@@ -53,12 +26,8 @@ impl Netns {
     pub(super) fn new() -> Self {
         let child = Command::new("unshare").args(["--net", "sleep", "300"]).spawn().unwrap();
         let namespace = |pid: u32| std::fs::read_link(format!("/proc/{pid}/ns/net")).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
-        // polls: the process does not signal that it has entered its namespace.
-        while namespace(child.id()) == namespace(std::process::id()) {
-            assert!(Instant::now() < deadline, "timed out waiting for the network namespace");
-            std::thread::yield_now();
-        }
+        let has_entered = || namespace(child.id()) != namespace(std::process::id());
+        assert!(wait::blocking(wait::TIMEOUT, has_entered), "timed out waiting for the network namespace");
         Self(child)
     }
 

@@ -1,6 +1,7 @@
 //! Tests that build layers entry by entry, unpack them and list the result.
 
 use super::*;
+use barque_test_support::need::{Need, require};
 use expect_test::{Expect, expect};
 use std::fmt::Write as _;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -100,15 +101,6 @@ fn check_as(privileges: Privileges, entries: &[&str], expect: Expect) {
     assert_eq!(sibling_count, 2, "nothing is created outside the layer");
 }
 
-fn is_root() -> bool {
-    let root = rustix::process::getuid().is_root();
-    if !root {
-        assert!(!std::env::var("BARQUE_REQUIRE").unwrap_or_default().contains("root"), "root is required");
-        println!("skipped: whiteouts need root");
-    }
-    root
-}
-
 #[test]
 fn unpacks_files_directories_and_links() {
     check(
@@ -142,18 +134,19 @@ fn blank_owners_and_times_count_as_0() {
 }
 
 #[test]
+#[ignore = "ci: needs root"]
 fn converts_whiteouts_to_overlayfs_format() {
-    if is_root() {
-        check(
-            &["d etc/", "f etc/.wh.gone ", "d var/", "f var/.wh..wh..opq ", "f var/new x"],
-            expect![[r#"
+    require(&[Need::Root]);
+
+    check(
+        &["d etc/", "f etc/.wh.gone ", "d var/", "f var/.wh..wh..opq ", "f var/new x"],
+        expect![[r#"
             etc/
             etc/gone device 0
             var/ opaque
             var/new "x" links=1
         "#]],
-        );
-    }
+    );
 }
 
 #[test]
@@ -194,15 +187,16 @@ fn unprivileged_ignores_owners_and_keeps_directories_writable() {
 }
 
 #[test]
+#[ignore = "ci: needs root"]
 fn entry_overrides_whiteout_of_same_name() {
-    if is_root() {
-        check(
-            &["f keep x", "f .wh.keep "],
-            expect![[r#"
+    require(&[Need::Root]);
+
+    check(
+        &["f keep x", "f .wh.keep "],
+        expect![[r#"
             keep "x" links=1
         "#]],
-        );
-    }
+    );
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Malformed, ambiguous, oversized and slow requests.
 
 use crate::fixture::{Balancer, condition, fixed, forward, group, rule};
-use crate::wire::{eventually, named, tls_connect, within};
+use crate::wire::{named, tls_connect, within};
 use barque_proxy_api::{DesyncMode, Field};
+use barque_test_support::wait;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -122,7 +123,7 @@ async fn client_that_does_not_read_stalls_the_target_and_times_out() {
         written += 1;
         assert!(written < 100, "the proxy buffers more than the kernel's sockets can hold");
     }
-    eventually(|| balancer.web().in_flight() == 0).await;
+    wait::until_true("no request is in flight", async || balancer.web().in_flight() == 0).await;
 }
 
 #[tokio::test]
@@ -138,7 +139,7 @@ async fn rapid_resets_end_the_connection_and_leave_nothing_in_flight() {
     // Both fail if the proxy has already reset the connection.
     let _ = within(client.write_all(&frames)).await;
     let _ = within(client.read_to_end(&mut Vec::new())).await;
-    eventually(|| balancer.web().in_flight() == 0).await;
+    wait::until_true("no request is in flight", async || balancer.web().in_flight() == 0).await;
     assert!(balancer.counter("RequestCount") < 1000, "{}", balancer.counter("RequestCount"));
 }
 

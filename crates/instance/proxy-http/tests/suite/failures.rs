@@ -1,8 +1,9 @@
 //! Failing targets, retries, timeouts, draining and shutdown.
 
 use crate::fixture::{Balancer, REFUSING, group, group_with};
-use crate::wire::{Manual, Wire, eventually, named, within};
+use crate::wire::{Manual, Wire, named, within};
 use barque_proxy_api::NodeKind;
+use barque_test_support::wait;
 
 /// Completes one request, and returns both connections, which are then idle.
 async fn warm_up(balancer: &Balancer, target: &Manual) -> (Wire, Wire) {
@@ -165,5 +166,5 @@ async fn service_connect_retries_and_limits_requests() {
     assert_eq!(tokio::join!(calls, failing).0, ["up", "up"]);
     balancer.set_group("web", &group_with(&[target.address()], |settings| settings.request_timeout_ms = 100));
     assert_eq!(client.call("GET /", "").await.status(), 504);
-    eventually(|| balancer.web().in_flight() == 0).await;
+    wait::until_true("no request is in flight", async || balancer.web().in_flight() == 0).await;
 }

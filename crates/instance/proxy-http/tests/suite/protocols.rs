@@ -1,8 +1,9 @@
 //! Streaming, HTTP/2, gRPC, WebSocket and TLS to targets.
 
 use crate::fixture::{Balancer, group_with};
-use crate::wire::{eventually, http2_client, hyper_target, tls_connect, within};
+use crate::wire::{http2_client, hyper_target, tls_connect, within};
 use barque_proxy_api::{NodeKind, Protocol, ProtocolVersion};
+use barque_test_support::wait;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -107,7 +108,7 @@ async fn large_bodies_stream_in_both_directions_to_every_kind_of_target() {
             assert!(body.to_bytes() == payload, "{protocol:?} {version:?}");
             let expected = if version == ProtocolVersion::Unspecified { 200 } else { 464 };
             assert_eq!(balancer.client().await.call("GET /", "").await.status(), expected);
-            eventually(|| balancer.web().in_flight() == 0).await;
+            wait::until_true("no request is in flight", async || balancer.web().in_flight() == 0).await;
         }
     }
 }

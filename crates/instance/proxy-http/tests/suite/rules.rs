@@ -1,9 +1,10 @@
 //! Rules, actions, forwarded headers and access logs.
 
 use crate::fixture::{Balancer, condition, fixed, forward, group, rule};
-use crate::wire::{eventually, named};
+use crate::wire::named;
 use barque_proxy_api::{self as api, Field};
 use barque_proxy_http::{AccessLog, Listener};
+use barque_test_support::wait;
 
 #[tokio::test]
 async fn first_matching_rule_by_priority_wins() {
@@ -159,7 +160,10 @@ async fn requests_are_logged_and_counted() {
     drop(client);
     assert_eq!(upstream.rest().await, "", "the request to the target is canceled");
 
-    eventually(|| std::fs::read_to_string(&path).unwrap().matches('\n').count() == 2).await;
+    wait::until_true("both requests are logged", async || {
+        std::fs::read_to_string(&path).unwrap().matches('\n').count() == 2
+    })
+    .await;
     let log = std::fs::read_to_string(&path).unwrap();
     let lines: Vec<Vec<&str>> = log.lines().map(|line| line.split(' ').collect()).collect();
     let (address, url) = (target.address().to_string(), format!("http://web:{}/a?b", balancer.http.port()));

@@ -19,16 +19,6 @@ pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(30), future).await.expect("timed out")
 }
 
-pub(crate) async fn eventually(condition: impl Fn() -> bool) {
-    let mut interval = tokio::time::interval(Duration::from_millis(5));
-    within(async {
-        while !condition() {
-            interval.tick().await;
-        }
-    })
-    .await;
-}
-
 /// Either end of an HTTP/1.1 connection.
 pub(crate) struct Wire(pub(crate) BufReader<TcpStream>);
 

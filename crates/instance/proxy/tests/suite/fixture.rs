@@ -7,7 +7,6 @@ use barque_proxy_api::{
 };
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -15,17 +14,6 @@ use tokio::net::{TcpListener, TcpStream};
 pub(crate) const PORT: u16 = 18_080;
 /// The ID of the node and the group of [`Plan::forwarding`].
 pub(crate) const WEB: &str = "web";
-
-/// Polls `condition` until it holds.
-pub(crate) async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !condition().await {
-            // polls: the condition
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), poll).await.unwrap_or_else(|_| panic!("timed out: {what}"));
-}
 
 /// A configuration with a loopback address of its own, so that tests do not compete for ports.
 pub(crate) struct Plan {

@@ -1,7 +1,8 @@
 //! Health checks.
 
-use crate::fixture::{Fixture, Plan, WEB, connect_and_ping, eventually, named_target, read_head, target};
+use crate::fixture::{Fixture, Plan, WEB, connect_and_ping, named_target, read_head, target};
 use barque_proxy_api::{HealthCheck, Protocol, ProtocolVersion};
+use barque_test_support::wait;
 use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::server::conn::http2;
@@ -28,7 +29,7 @@ fn checked(protocol: Protocol, check: Protocol, timeout_ms: u64) -> Plan {
 
 /// Waits until a target has this reason and description, which are empty if it is healthy.
 async fn reaches(fixture: &Fixture, key: &str, expected: (&str, &str)) {
-    eventually(&format!("{key} is {expected:?}"), async || {
+    wait::until_true(&format!("{key} is {expected:?}"), async || {
         let status = fixture.proxy.status();
         let health = status.nodes[WEB].target_groups.get(WEB).and_then(|group| group.health.get(key));
         health.is_some_and(|health| {

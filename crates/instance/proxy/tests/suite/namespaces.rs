@@ -2,6 +2,7 @@
 
 use crate::fixture::{Fixture, PORT, Plan, WEB, connect_and_ping, named_target, ping};
 use barque_proxy_api::{LocalUpdate, Namespaces, Protocol};
+use barque_test_support::need::{Need, require};
 use rustix::thread::move_into_link_name_space;
 use std::os::fd::AsFd;
 use std::process::Stdio;
@@ -9,14 +10,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
-/// Starts a process in a new namespace. Returns `None` without root, `unshare` or `ip`.
-async fn namespace() -> Option<Child> {
+/// Starts a process in a new namespace.
+async fn namespace() -> Child {
     let mut command = Command::new("unshare");
     command.args(["--net", "sh", "-c", "ip link set lo up && echo && exec cat"]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
-    let mut child = command.spawn().ok()?;
-    child.stdout.as_mut()?.read_u8().await.ok()?;
-    Some(child)
+    let mut child = command.spawn().unwrap();
+    child.stdout.as_mut().unwrap().read_u8().await.unwrap();
+    child
 }
 
 fn inside<T: Send>(path: &str, work: impl FnOnce() -> T + Send) -> T {
@@ -28,7 +29,10 @@ fn inside<T: Send>(path: &str, work: impl FnOnce() -> T + Send) -> T {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root and ip"]
 async fn a_node_serves_only_once_it_has_its_namespace_and_connects_from_there() {
+    require(&[Need::Root, Need::Programs(&["ip"])]);
+
     let mut plan = Plan::forwarding(Protocol::Tcp);
     let on_host = named_target(b'h').await;
     plan.register("a", on_host);
@@ -36,10 +40,7 @@ async fn a_node_serves_only_once_it_has_its_namespace_and_connects_from_there() 
     let mut fixture = Fixture::start(&mut plan);
     assert!(fixture.errors(WEB).contains("eni-1"));
     assert!(TcpStream::connect(plan.address).await.is_err());
-    let Some(process) = namespace().await else {
-        let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-        return assert!(!required.split(',').any(|name| name == "root"), "root is required");
-    };
+    let process = namespace().await;
     let path = format!("/proc/{}/ns/net", process.id().unwrap());
     // Another target has the same address inside the namespace.
     let listener = inside(&path, || std::net::TcpListener::bind(on_host).unwrap());

@@ -1,7 +1,8 @@
 //! Shared ports, conflicts, allowed sources and invalid configurations.
 
-use crate::fixture::{Fixture, PORT, Plan, WEB, connect_and_ping, eventually, get, named_target};
+use crate::fixture::{Fixture, PORT, Plan, WEB, connect_and_ping, get, named_target};
 use barque_proxy_api::{Condition, Field, PORT_CLAIM, Protocol, Rule};
+use barque_test_support::wait;
 use std::io;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
@@ -68,7 +69,7 @@ async fn a_port_of_another_program_is_reported_and_bound_once_it_is_free() {
     let mut fixture = Fixture::start(&mut plan);
     assert!(fixture.errors("site").contains(&format!("failed to listen on {}", plan.address)));
     drop(other);
-    eventually("the port is bound", async || {
+    wait::until_true("the port is bound", async || {
         fixture.proxy.maintain();
         fixture.errors("site").is_empty()
     })
@@ -134,5 +135,5 @@ async fn reserved_ports_are_neither_bound_nor_reached_on_loopback() {
     plan.reserved_ports = vec![PORT.into()];
     fixture.apply(&mut plan);
     assert!(fixture.errors(WEB).contains("port 18080 is reserved"), "{}", fixture.errors(WEB));
-    eventually("the port is free", async || TcpListener::bind(plan.address).await.is_ok()).await;
+    wait::until_true("the port is free", async || TcpListener::bind(plan.address).await.is_ok()).await;
 }

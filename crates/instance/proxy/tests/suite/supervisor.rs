@@ -1,11 +1,10 @@
 //! Starts, restarts and upgrades. The proxy processes are tasks, which use the real control sockets.
 
-use crate::fixture::{
-    Plan, busy_targets, connect_and_ping, eventually, get, named_target, ping, read_head, target,
-};
+use crate::fixture::{Plan, busy_targets, connect_and_ping, get, named_target, ping, read_head, target};
 use barque_proxy::{Launcher, Supervisor};
 use barque_proxy_api::{Protocol, ProxyLink};
 use barque_runtime_sim::{SimConfig, SimRuntime};
+use barque_test_support::wait;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::io;
@@ -83,7 +82,7 @@ impl Machine {
     }
 
     async fn applied(&self, plan: &Plan) {
-        eventually("the index is applied", async || {
+        wait::until_true("the index is applied", async || {
             self.link.status.borrow().applied_index == plan.config.index
         })
         .await;
@@ -96,7 +95,7 @@ impl Machine {
 
     async fn kill_proxy(&self, address: SocketAddr) {
         self.processes.lock().iter().for_each(JoinHandle::abort);
-        eventually("the port is closed", async || TcpStream::connect(address).await.is_err()).await;
+        wait::until_true("the port is closed", async || TcpStream::connect(address).await.is_err()).await;
     }
 }
 
@@ -117,7 +116,7 @@ async fn a_proxy_runs_only_while_there_is_something_to_serve() {
     assert_eq!(connect_and_ping(plan.address).await.unwrap(), b'a');
     plan.config.nodes.clear();
     machine.apply(&mut plan).await;
-    eventually("the proxy has exited", async || machine.running() == [false]).await;
+    wait::until_true("the proxy has exited", async || machine.running() == [false]).await;
 }
 
 #[tokio::test]
@@ -132,7 +131,7 @@ async fn the_proxy_outlives_its_agent_and_is_adopted_by_the_next() {
     assert_eq!((ping(&mut client).await.unwrap(), machine.running()), (b'a', vec![true]));
     machine.stop_agent().await;
     barque_proxy::stop(machine.dir.path()).await;
-    eventually("the proxy has exited", async || machine.running() == [false]).await;
+    wait::until_true("the proxy has exited", async || machine.running() == [false]).await;
 }
 
 #[tokio::test]
@@ -148,7 +147,7 @@ async fn a_dead_proxy_restarts_from_the_sealed_configuration_without_a_master() 
     machine.applied(&plan).await;
     assert_eq!(connect_and_ping(plan.address).await.unwrap(), b'a');
     machine.processes.lock()[1].abort();
-    eventually("a third process serves", async || {
+    wait::until_true("a third process serves", async || {
         machine.running().last() == Some(&true)
             && machine.running().len() > 2
             && connect_and_ping(plan.address).await.is_ok()
@@ -217,7 +216,7 @@ async fn an_upgrade_under_load_fails_no_request_and_keeps_a_websocket_open() {
         machine.start_agent(build);
         machine.applied(&plan).await;
         let goal = count.load(Ordering::Relaxed) + 100;
-        eventually("the new process serves", async || {
+        wait::until_true("the new process serves", async || {
             machine.running() == running
                 && (count.load(Ordering::Relaxed) > goal || clients.iter().any(JoinHandle::is_finished))
         })
@@ -232,6 +231,7 @@ async fn an_upgrade_under_load_fails_no_request_and_keeps_a_websocket_open() {
     assert_eq!(ping(&mut websocket).await.unwrap(), 0);
     assert_eq!(busy_targets(&machine.link.status.borrow()), ["a"], "the old process should delay the drain");
     drop(websocket);
-    eventually("the old process has exited", async || machine.running() == [false, false, true]).await;
-    eventually("the target is idle", async || busy_targets(&machine.link.status.borrow()).is_empty()).await;
+    wait::until_true("the old process has exited", async || machine.running() == [false, false, true]).await;
+    wait::until_true("the target is idle", async || busy_targets(&machine.link.status.borrow()).is_empty())
+        .await;
 }

@@ -1,9 +1,8 @@
 //! TCP listeners.
 
-use crate::fixture::{
-    Fixture, Plan, WEB, busy_targets, connect_and_ping, eventually, named_target, ping, target,
-};
+use crate::fixture::{Fixture, Plan, WEB, busy_targets, connect_and_ping, named_target, ping, target};
 use barque_proxy_api::{Protocol, ProxyProtocol};
+use barque_test_support::wait;
 use std::io::ErrorKind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -63,7 +62,7 @@ async fn a_deregistered_target_keeps_its_connections_and_gets_no_new_ones() {
     assert_eq!(ping(&mut old).await.unwrap(), b'a');
     assert_eq!(busy_targets(&fixture.proxy.status()), ["a"]);
     drop(old);
-    eventually("the target is idle", async || busy_targets(&fixture.proxy.status()).is_empty()).await;
+    wait::until_true("the target is idle", async || busy_targets(&fixture.proxy.status()).is_empty()).await;
 }
 
 #[tokio::test]
@@ -95,11 +94,11 @@ async fn a_removed_node_reports_its_connections_until_they_end() {
     plan.config.nodes.clear();
     plan.config.target_groups.clear();
     fixture.apply(&mut plan);
-    eventually("the port is closed", async || TcpStream::connect(plan.address).await.is_err()).await;
+    wait::until_true("the port is closed", async || TcpStream::connect(plan.address).await.is_err()).await;
     assert_eq!(ping(&mut client).await.unwrap(), b'a');
     assert_eq!(busy_targets(&fixture.proxy.status()), ["a"]);
     drop(client);
-    eventually("the node is gone", async || fixture.proxy.status().nodes.is_empty()).await;
+    wait::until_true("the node is gone", async || fixture.proxy.status().nodes.is_empty()).await;
 }
 
 #[tokio::test]

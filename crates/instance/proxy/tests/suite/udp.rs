@@ -1,7 +1,8 @@
 //! UDP listeners.
 
-use crate::fixture::{Fixture, Plan, WEB, busy_targets, eventually};
+use crate::fixture::{Fixture, Plan, WEB, busy_targets};
 use barque_proxy_api::{Protocol, ProxyProtocol};
+use barque_test_support::wait;
 use std::net::SocketAddr;
 use tokio::net::UdpSocket;
 
@@ -44,7 +45,8 @@ async fn one_socket_keeps_receiving_replies_while_its_target_is_replaced() {
     plan.deregister("a");
     fixture.apply(&mut plan);
     assert_eq!(exchange(&client, b"2").await, b"b2");
-    eventually("the old flow has ended", async || busy_targets(&fixture.proxy.status()).is_empty()).await;
+    wait::until_true("the old flow has ended", async || busy_targets(&fixture.proxy.status()).is_empty())
+        .await;
     assert_eq!(exchange(&client, b"").await, b"b");
 }
 

@@ -9,6 +9,7 @@ use barque_runtime::{
     NetworkMode, Protocol, ResourceLimits, Runtime, RuntimeErrorKind, SecurityGroups, Tmpfs, Traffic,
     TrafficPeer, TrafficRule,
 };
+use barque_test_support::wait;
 
 use crate::shims::*;
 use crate::world::*;
@@ -21,7 +22,7 @@ macro_rules! tests {
     };
 }
 
-/// Tests that are skipped in rootless mode, with the reason.
+/// Tests that do not apply to rootless mode, with the reason.
 pub(crate) const NEEDS_ROOT: [(&str, &str); 12] = [
     ("shims_fork_from_zygote_and_outlive_it", "rootless shims do not use the zygote"),
     ("new_shim_recreates_task_cgroup", "cgroups require root"),
@@ -110,7 +111,7 @@ async fn security_groups_apply_before_container_starts() {
     let runtime = world.runtime.clone();
     let init_record = world.path().join("tasks").join(&web.0).join("containers/web/init.json");
     let (started, ()) = tokio::join!(runtime.start_container(&spec.id), async {
-        eventually("the init process is waiting", || init_record.exists()).await;
+        wait::until_true("the init process is waiting", async || init_record.exists()).await;
         assert!(matches!(world.observe(&spec.id).await.state, ContainerState::Created));
         world.runtime.apply_security_groups(security_groups(&["10.200.2.5"])).await.unwrap();
     });
@@ -301,7 +302,7 @@ async fn restarts_dead_port_proxy() {
     let proxy = || children_of(shim).into_iter().find(|pid| *pid != started.pid);
     let first = proxy().unwrap();
     kill(first);
-    eventually("a new proxy is running", || proxy().is_some_and(|pid| pid != first)).await;
+    wait::until_true("a new proxy is running", async || proxy().is_some_and(|pid| pid != first)).await;
     assert_eq!(get(started.ports[0].host_port).await, "inside");
 }
 
@@ -421,7 +422,7 @@ async fn records_exit_while_agent_is_down() {
     world.runtime = World::new().await.runtime.clone();
     let raw_pid = rustix::process::Pid::from_raw(i32::try_from(pid).unwrap()).unwrap();
     rustix::process::kill_process(raw_pid, rustix::process::Signal::TERM).unwrap();
-    eventually("the container exits", || !is_running(pid)).await;
+    wait::until_true("the container exits", async || !is_running(pid)).await;
     world.restart().await;
     let state = world.observe(&id).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: 55, .. }), "{state:?}");
@@ -437,7 +438,7 @@ async fn idle_shim_exits_when_agent_disconnects() {
     assert!(is_running(shim), "the shim stays while an agent is connected");
     // Replace the runtime with an unrelated one to simulate an absent agent.
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has exited", || !is_running(shim)).await;
+    wait::until_true("the shim has exited", async || !is_running(shim)).await;
     world.restart().await;
     let state = world.observe(&id).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: 55, .. }), "{state:?}");
@@ -505,7 +506,7 @@ async fn task_continues_with_new_shim() {
     let task = world.task(NetworkMode::None).await;
     let shim = world.shim_pid(&task);
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has exited", || !is_running(shim)).await;
+    wait::until_true("the shim has exited", async || !is_running(shim)).await;
     world.restart().await;
     let spec = container(&task, "late", &["exit", "3"]);
     world.runtime.create_container(&spec).await.unwrap();
@@ -520,7 +521,7 @@ async fn shim_death_kills_its_containers() {
     let pid = world.pid(&one).await;
     kill(world.shim_pid(&one.task));
     assert_eq!(world.wait_for_exit(&one).await, (-1, false));
-    eventually("the container is killed with its shim", || !is_running(pid)).await;
+    wait::until_true("the container is killed with its shim", async || !is_running(pid)).await;
     let state = world.observe(&one).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: -1, .. }), "{state:?}");
     let err = world.runtime.exec(&one, command(&["/bin/guest"])).await.unwrap_err();
@@ -529,7 +530,7 @@ async fn shim_death_kills_its_containers() {
     // The same holds if the agent was also down.
     let shim = world.shim_pid(&other.task);
     kill(shim);
-    eventually("the shim is dead", || !is_running(shim)).await;
+    wait::until_true("the shim is dead", async || !is_running(shim)).await;
     world.restart().await;
     let state = world.observe(&other).await.state;
     assert!(matches!(state, ContainerState::Exited { exit_code: -1, .. }), "{state:?}");
@@ -548,7 +549,10 @@ async fn sigkill_succeeds_when_shim_hangs() {
     rustix::process::kill_process(shim_pid, rustix::process::Signal::STOP).unwrap();
     world.runtime.signal_container(&id, 9).await.unwrap();
     assert_eq!(world.wait_for_exit(&id).await, (-1, false), "the exit code is unknown");
-    eventually("the container and the shim have exited", || !is_running(pid) && !is_running(shim)).await;
+    wait::until_true("the container and the shim have exited", async || {
+        !is_running(pid) && !is_running(shim)
+    })
+    .await;
     world.runtime.remove_sandbox(&id.task).await.unwrap();
     assert_eq!(world.runtime.list().await.unwrap(), []);
 }
@@ -771,12 +775,12 @@ async fn dropping_session_kills_command() {
     let process_count = || count_processes_in_namespace(pid);
     assert_eq!(process_count(), 2);
     drop(session);
-    eventually("the command has exited", || process_count() == 1).await;
+    wait::until_true("the command has exited", async || process_count() == 1).await;
     // Simulate the agent being killed during a session.
     let _session = world.runtime.exec(&id, command(&["guest", "sleep", "1000"])).await.unwrap();
     assert_eq!(process_count(), 2);
     world.restart().await;
-    eventually("the command has exited", || process_count() == 1).await;
+    wait::until_true("the command has exited", async || process_count() == 1).await;
 }
 
 async fn operations_are_idempotent() {
@@ -948,11 +952,6 @@ async fn logs_exec_failure_of_invalid_executable() {
 }
 
 async fn outbound_traffic_is_masqueraded() {
-    let Ok(version) = std::process::Command::new("nft").arg("--version").output() else {
-        println!("skipped: nft is not installed");
-        return;
-    };
-    assert!(version.status.success());
     let mut world = World::new().await;
     let task = world.task(NetworkMode::Bridge).await;
     world.start_spec(&container(&task, "main", &["sleep", "1000"])).await;

@@ -4,6 +4,7 @@ use std::fs::read_to_string;
 use std::path::Path;
 
 use barque_runtime::{ContainerSpec, NetworkMode, ResourceLimits, Runtime};
+use barque_test_support::wait;
 
 use crate::world::*;
 
@@ -80,7 +81,10 @@ async fn cpu_quotas_throttle() {
         let group = start(&world, &ContainerSpec { limits, ..container(&task, "main", &["spin"]) }).await;
         let limited = if task_limits == quota { &task.0 } else { &group };
         let is_throttled = |line: &str| line.strip_prefix("nr_throttled ").is_some_and(|count| count != "0");
-        eventually("the cgroup is throttled", || read(limited, "cpu.stat").lines().any(is_throttled)).await;
+        wait::until_true("the cgroup is throttled", async || {
+            read(limited, "cpu.stat").lines().any(is_throttled)
+        })
+        .await;
         world.runtime.remove_sandbox(&task).await.unwrap();
     }
 }

@@ -4,9 +4,11 @@
 //! becomes one before any thread exists.
 //!
 //! As root, the suite runs twice, the second time in an unprivileged subprocess whose containers are in user
-//! namespaces. `BARQUE_REQUIRE` calls these runs `root` and `rootless`. On cgroup v1 hosts, the tests that
+//! namespaces. On cgroup v1 hosts, the tests that
 //! depend on cgroups run once more under cgroup v2, without controllers. `cargo xtask cgroup-v2` runs the limit,
 //! isolation and statistics tests in a virtual machine that has only cgroup v2.
+//!
+//! A test whose prerequisite this host lacks is reported as ignored, which `cargo xtask verify` counts as a failure.
 
 #![expect(clippy::unwrap_used, reason = "test code with a custom harness")]
 
@@ -22,7 +24,8 @@ mod world;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-use libtest_mimic::{Arguments, Trial};
+use barque_test_support::need::{self, Need, UNPRIVILEGED_ID};
+use libtest_mimic::{Arguments, Completion, Trial};
 
 fn main() -> ExitCode {
     let mut args = std::env::args_os().skip(1);
@@ -34,77 +37,78 @@ fn main() -> ExitCode {
     if is_under_version_2 {
         world::enter_version_2();
     }
+
     let rootless = world::is_rootless();
-    let skipped = world::skip_reason();
-    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    let requires = |name: &str| required.split(',').any(|requirement| requirement == name);
-    if rootless && std::env::var_os(AS_USER).is_none() {
-        if requires("root") {
-            eprintln!("BARQUE_REQUIRE requires root");
-            return ExitCode::FAILURE;
-        }
-        println!("skipped: the root tests, because this process is not root");
-    }
-    if let Some(reason) = &skipped {
-        if requires(if rootless { "rootless" } else { "root" }) {
-            eprintln!("BARQUE_REQUIRE requires these tests, but they cannot run: {reason}");
-            return ExitCode::FAILURE;
-        }
-        println!("skipped: {reason}");
-    } else if !rootless && !is_under_version_2 {
+    let is_first_run = !is_under_version_2 && std::env::var_os(AS_USER).is_none();
+    let has_root = need::check(&[Need::Root]).is_ok();
+    if has_root && is_first_run {
         world::enter_own_network();
     }
-    let is_selected = |(name, _): &(&str, world::Test)| {
-        !is_under_version_2
-            || cases::UNDER_VERSION_2.contains(name)
-            || isolation::UNDER_VERSION_2.contains(name)
-    };
-    let all = available_tests(rootless, is_under_version_2, requires("programs"));
-    let trials = all.into_iter().filter(is_selected).map(|(name, test)| {
-        let needs_root = cases::NEEDS_ROOT
-            .iter()
-            .chain(&isolation::NEEDS_ROOT)
-            .find(|(case, _)| rootless && *case == name);
-        if let (Some((_, reason)), None, false) = (needs_root, &skipped, arguments.list) {
-            println!("skipped: {name}: {reason}");
-        }
-        let test = move || world::run(test()).map_err(Into::into);
-        let trial = Trial::test(name, test).with_ignored_flag(skipped.is_some() || needs_root.is_some());
-        match (rootless, is_under_version_2) {
-            (true, _) => trial.with_kind("rootless"),
-            (false, true) => trial.with_kind("version 2"),
-            (false, false) => trial,
-        }
-    });
-    let conclusion = libtest_mimic::run(&arguments, trials.collect());
-    let runs_subprocesses = !rootless && !is_under_version_2 && !arguments.list;
-    if runs_subprocesses && world::can_have_version_2() && !rerun(UNDER_VERSION_2, |_| {}) {
-        return ExitCode::FAILURE;
+
+    let mut trials = Vec::new();
+    if is_under_version_2 {
+        let names = [cases::UNDER_VERSION_2.as_slice(), &isolation::UNDER_VERSION_2].concat();
+        let tests = root_tests().into_iter().filter(|(name, _)| names.contains(name));
+        trials.extend(tests.map(|test| trial(test, Need::Root).with_kind("version 2")));
     }
-    if runs_subprocesses && !run_unprivileged() {
-        return ExitCode::FAILURE;
+    if is_first_run {
+        trials.extend(root_tests().into_iter().map(|test| trial(test, Need::Root)));
     }
-    conclusion.exit_code()
+    if rootless {
+        let tests = rootless_tests().into_iter();
+        trials.extend(tests.map(|test| trial(test, Need::UserNamespaces).with_kind("rootless")));
+    }
+    let mut has_passed = !libtest_mimic::run(&arguments, trials).has_failed();
+
+    if !rootless && is_first_run && !arguments.list {
+        if has_root && world::can_have_version_2() {
+            has_passed &= rerun(UNDER_VERSION_2, |_| {});
+        }
+        has_passed &= run_unprivileged();
+    }
+    if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Returns the tests that apply to this process's privileges and environment.
-fn available_tests(
-    rootless: bool,
-    is_under_version_2: bool,
-    requires_programs: bool,
-) -> Vec<(&'static str, world::Test)> {
-    let mut all =
-        if world::is_in_guest() { guest_tests(rootless) } else { [cases::all(), isolation::all()].concat() };
-    if !rootless {
-        all.extend(cgroups::all());
+/// Wraps a test so that it is ignored without `privilege` or without the programs that it runs.
+fn trial((name, test): (&'static str, world::Test), privilege: Need) -> Trial {
+    let programs = match name {
+        "outbound_traffic_is_masqueraded" => Need::Programs(&["nft"]),
+        "seccomp_is_as_strict_as_dockers" => Need::Docker,
+        "nginx_serves_without_root" => Need::Programs(&[software::NGINX]),
+        "postgresql_keeps_its_data_in_a_volume" => Need::Programs(&["pg_ctlcluster"]),
+        _ if name.starts_with("ports::") && privilege == Need::Root => {
+            Need::Programs(&["ip", "nft", "iptables"])
+        }
+        _ => Need::Programs(&[]),
+    };
+
+    Trial::ignorable_test(name, move || {
+        if let Err(missing) = need::check(&[privilege, programs]) {
+            return Ok(Completion::ignored_with(missing));
+        }
+
+        world::compile_guest();
+        world::run(test())?;
+        Ok(Completion::Completed)
+    })
+}
+
+fn root_tests() -> Vec<(&'static str, world::Test)> {
+    if world::is_in_guest() {
+        return [guest_tests(false), cgroups::all()].concat();
     }
-    if !rootless && !is_under_version_2 && !world::is_in_guest() {
-        all.extend(software::available(requires_programs));
+    [cases::all(), isolation::all(), cgroups::all(), software::all(), ports::root_tests()].concat()
+}
+
+fn rootless_tests() -> Vec<(&'static str, world::Test)> {
+    if world::is_in_guest() {
+        return guest_tests(true);
     }
-    if !world::is_in_guest() {
-        all.extend(ports::available(requires_programs));
-    }
-    all
+
+    let root_only = [cases::NEEDS_ROOT.as_slice(), &isolation::NEEDS_ROOT].concat();
+    let mut tests = [cases::all(), isolation::all(), ports::rootless_tests()].concat();
+    tests.retain(|(name, _)| root_only.iter().all(|(other, _)| other != name));
+    tests
 }
 
 /// Returns the tests for the guest of `cargo xtask cgroup-v2`, apart from [`cgroups::all`]. The guest has no
@@ -125,8 +129,6 @@ const UNDER_VERSION_2: &str = "BARQUE_TEST_UNDER_VERSION_2";
 
 /// Set for the subprocess that [`run_unprivileged`] runs.
 const AS_USER: &str = "BARQUE_TEST_AS_USER";
-/// The UID and GID of the conventional unprivileged account.
-const UNPRIVILEGED_ID: u32 = 65_534;
 
 /// Reruns the suite as an unprivileged user, in the same network namespace as the root tests. Returns `false`
 /// on failure.

@@ -4,10 +4,10 @@ mod fixture;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::process::Command;
 
 use barque_runtime::Runtime;
 use barque_runtime_oci::OciRuntime;
+use barque_test_support::wait;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use crate::world::*;
@@ -19,21 +19,16 @@ macro_rules! on_own_hosts {
     };
 }
 
-/// Returns the tests that can run in this process.
-pub(crate) fn available(requires_programs: bool) -> Vec<(&'static str, Test)> {
-    if is_rootless() {
-        return vec![("ports::proxy_serves_all_clients", || {
-            Box::pin(async {
-                proxy_serves_all_clients().await;
-                Ok(())
-            })
-        })];
-    }
-    if ["ip", "nft", "iptables"].iter().any(|program| Command::new(program).arg("-V").output().is_err()) {
-        assert!(!requires_programs, "BARQUE_REQUIRE requires ip, nft and iptables");
-        println!("skipped: the published port tests need ip, nft and iptables");
-        return Vec::new();
-    }
+pub(crate) fn rootless_tests() -> Vec<(&'static str, Test)> {
+    vec![("ports::proxy_serves_all_clients", || {
+        Box::pin(async {
+            proxy_serves_all_clients().await;
+            Ok(())
+        })
+    })]
+}
+
+pub(crate) fn root_tests() -> Vec<(&'static str, Test)> {
     on_own_hosts![
         kernel_forwards_all_ipv4_clients,
         ipv6_clients_reach_every_address,
@@ -83,7 +78,7 @@ async fn kernel_forwards_all_ipv4_clients(client: Netns) {
     let elsewhere = client.run(|| TcpListener::bind((CLIENT, server.tcp)).unwrap());
     connect(CLIENT, server.tcp).unwrap();
     elsewhere.set_nonblocking(true).unwrap();
-    eventually("the other machine has the connection", || elsewhere.accept().is_ok()).await;
+    wait::until_true("the other machine has the connection", async || elsewhere.accept().is_ok()).await;
     shell(&format!("kill -CONT {proxy}; iptables -I DOCKER-USER -p tcp -s {CLIENT} -j REJECT"));
     assert_eq!(client.run(|| connect(HOST, server.tcp)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
 }
@@ -182,7 +177,8 @@ async fn udp_flow_follows_mapping(client: Netns) {
     let service = UdpSocket::bind((HOST, 5353)).unwrap();
     service.set_nonblocking(true).unwrap();
     socket.send(b"peer").unwrap();
-    eventually("the port's next owner receives the flow", || service.recv(&mut [0; 8]).is_ok()).await;
+    wait::until_true("the port's next owner receives the flow", async || service.recv(&mut [0; 8]).is_ok())
+        .await;
     if let Ok(flows) = std::fs::read_to_string("/proc/thread-self/net/nf_conntrack") {
         assert!(flows.contains(&format!("dport={} ", other.udp)), "other flows are kept: {flows}");
     }
@@ -271,18 +267,18 @@ async fn rules_survive_restart_and_reload(client: Netns) {
     // A saved ruleset loads, and brings back the ports of the stopped task.
     shell(&format!("nft delete table ip barque0-ports; nft -f {saved}"));
     assert_eq!(server.observed_peer("127.0.0.1"), GATEWAY);
-    eventually("the stale ports are removed", || !nat_table().contains(" 8080")).await;
+    wait::until_true("the stale ports are removed", async || !nat_table().contains(" 8080")).await;
 
     shell("nft flush ruleset; iptables -P FORWARD DROP");
     let is_restored = || {
         let rules = shell("iptables -S FORWARD");
         nat_table().contains("elements") && rules.contains("--ctstate DNAT") && rules.contains("-i barque0")
     };
-    eventually("the rules are restored", is_restored).await;
+    wait::until_true("the rules are restored", async || is_restored()).await;
     assert_eq!(client.run(|| server.observed_peer(HOST)), CLIENT);
     // The rule is still recognized after `iptables` has rewritten it.
     shell("iptables-save | iptables-restore; nft flush table ip barque0-ports");
-    eventually("the rules are restored", || nat_table().contains("dnat")).await;
+    wait::until_true("the rules are restored", async || nat_table().contains("dnat")).await;
     assert_eq!(shell("iptables -S FORWARD").matches("--ctstate DNAT").count(), 1);
 }
 
@@ -294,7 +290,8 @@ async fn dead_shim_leaves_no_rules(client: Netns) {
     kill(world.shim_pid(&server.id.task));
     world.wait_for_exit(&server.id).await;
     assert!(!nat_table().contains(" 8080"), "{}", nat_table());
-    eventually("the proxy has died with the shim", || UdpSocket::bind((HOST, 8080)).is_ok()).await;
+    wait::until_true("the proxy has died with the shim", async || UdpSocket::bind((HOST, 8080)).is_ok())
+        .await;
     assert_eq!(exchange(&socket).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     assert_eq!(client.run(|| other.observed_peer(HOST)), CLIENT);
 }

@@ -3,6 +3,7 @@
 use std::fs::read_to_string;
 
 use barque_runtime::{ContainerState, NetworkMode, ResourceLimits, Runtime, RuntimeErrorKind};
+use barque_test_support::wait;
 
 use crate::world::*;
 
@@ -27,16 +28,16 @@ pub(crate) async fn shims_fork_from_zygote_and_outlive_it() {
     let name: String = format!("shim-{}", kept.task.0).chars().take(15).collect();
     assert_eq!(read_to_string(format!("/proc/{shim}/comm")).unwrap().trim_end(), name);
     world.runtime.remove_sandbox(&removed.task).await.unwrap();
-    eventually("no zombie is left", || children_of(zygote) == [shim]).await;
+    wait::until_true("no zombie is left", async || children_of(zygote) == [shim]).await;
 
     kill(zygote);
-    eventually("the zygote is dead", || !is_running(zygote)).await;
+    wait::until_true("the zygote is dead", async || !is_running(zygote)).await;
     world.start(&["trap"]).await;
     let later = world.start(&["trap"]).await;
     let next = parent_of(world.shim_pid(&later.task));
     assert!(command_line(next).contains("--zygote"));
     world.restart().await;
-    eventually("the zygote exits with its agent", || !is_running(next)).await;
+    wait::until_true("the zygote exits with its agent", async || !is_running(next)).await;
     for id in [kept, later] {
         world.wait_for_line(&id, "ready").await;
         world.runtime.signal_container(&id, 15).await.unwrap();
@@ -64,7 +65,7 @@ pub(crate) async fn new_shim_recreates_task_cgroup() {
     let shim = world.shim_pid(&task);
     // Replace the runtime with an unrelated one to simulate an absent agent.
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has exited", || !is_running(shim)).await;
+    wait::until_true("the shim has exited", async || !is_running(shim)).await;
     assert_eq!(read_limits(), [None, None]);
 
     world.restart().await;
@@ -96,7 +97,7 @@ pub(crate) async fn secrets_stay_in_memory_across_restarts() {
     // The shim exits while no agent is connected, and the secrets are lost with it.
     let shim = world.shim_pid(&task);
     world.runtime = World::new().await.runtime.clone();
-    eventually("the shim has exited", || !is_running(shim)).await;
+    wait::until_true("the shim has exited", async || !is_running(shim)).await;
     world.restart().await;
     let error = world.runtime.restart_container(&spec.id).await.unwrap_err();
     assert_eq!(error.kind, RuntimeErrorKind::SecretsRequired);
@@ -121,7 +122,7 @@ pub(crate) async fn stopped_sandbox_has_no_processes() {
     for task in [&task, &empty] {
         let shim = world.shim_pid(task);
         world.runtime.stop_sandbox(task).await.unwrap();
-        eventually("the shim has exited", || !is_running(shim)).await;
+        wait::until_true("the shim has exited", async || !is_running(shim)).await;
         world.runtime.stop_sandbox(task).await.unwrap();
     }
 
@@ -141,5 +142,8 @@ pub(crate) async fn stopping_sandbox_kills_running_container() {
     let (pid, shim) = (world.pid(&id).await, world.shim_pid(&id.task));
     world.runtime.stop_sandbox(&id.task).await.unwrap();
     assert_eq!(world.wait_for_exit(&id).await, (-1, false));
-    eventually("the container and the shim have exited", || !is_running(pid) && !is_running(shim)).await;
+    wait::until_true("the container and the shim have exited", async || {
+        !is_running(pid) && !is_running(shim)
+    })
+    .await;
 }

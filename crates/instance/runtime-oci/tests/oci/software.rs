@@ -1,9 +1,6 @@
 //! Runs nginx and PostgreSQL from Debian's packages, set up as their official images are. The tests need root.
-//! Without the packages they are skipped, unless `BARQUE_REQUIRE` names `programs`.
 
 mod image;
-
-use std::path::Path;
 
 use barque_image::ImageStore;
 use barque_runtime::{
@@ -17,16 +14,7 @@ use image::DebianImage;
 
 tests! { nginx_serves_without_root, postgresql_keeps_its_data_in_a_volume }
 
-const NGINX: &str = "/usr/sbin/nginx";
-
-/// Returns the tests if their packages are installed or required.
-pub(crate) fn available(is_required: bool) -> Vec<(&'static str, Test)> {
-    if is_required || Path::new(NGINX).exists() && postgresql_version().is_some() {
-        return all();
-    }
-    eprintln!("skipped: the nginx and PostgreSQL tests, because their Debian packages are not installed");
-    Vec::new()
-}
+pub(crate) const NGINX: &str = "/usr/sbin/nginx";
 
 fn postgresql_version() -> Option<String> {
     let versions = std::fs::read_dir("/usr/lib/postgresql").ok()?.flatten();

@@ -14,7 +14,7 @@ use barque_runtime::{
     LogQuery, NetworkMode, ObservedContainer, PortMapping, Protocol, ResourceLimits, Runtime, RuntimeEvent,
     SandboxSpec, StartedContainer, TaskKey,
 };
-use barque_runtime_oci::{OciConfig, OciRuntime, probe};
+use barque_runtime_oci::{OciConfig, OciRuntime};
 use tokio::sync::mpsc;
 
 pub(crate) type Test = fn() -> Pin<Box<dyn Future<Output = Result<(), String>>>>;
@@ -56,13 +56,9 @@ pub(crate) fn children_of(parent: u32) -> Vec<u32> {
         .collect()
 }
 
-/// Returns the reason that these tests cannot run on this host, if any.
-pub(crate) fn skip_reason() -> Option<String> {
-    probe().err().map(|error| error.to_string()).or_else(|| compile().err())
-}
-
-fn compile() -> Result<(), String> {
-    GUEST.set(compile_c(include_str!("guest.c"), &["-static"])?).map_err(|_| "compiled twice".to_owned())
+/// Initializes [`GUEST`].
+pub(crate) fn compile_guest() {
+    GUEST.get_or_init(|| compile_c(include_str!("guest.c"), &["-static"]).unwrap());
 }
 
 pub(crate) fn compile_c(code: &str, flags: &[&str]) -> Result<Vec<u8>, String> {
@@ -87,11 +83,10 @@ pub(crate) fn enter_own_network() {
     use nix::mount::{MsFlags, mount};
     use nix::sched::CloneFlags;
     nix::sched::unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
-        .expect("the probe could create namespaces");
+        .expect("root can create namespaces");
     let flags = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
     // Namespaces are pinned with bind mounts, which must stay private too.
-    mount(None::<&str>, "/", None::<&str>, flags, None::<&str>)
-        .expect("the probe could change mount propagation");
+    mount(None::<&str>, "/", None::<&str>, flags, None::<&str>).expect("root can change mount propagation");
     let up = async {
         let (connection, handle, _) = rtnetlink::new_connection().unwrap();
         tokio::spawn(connection);
@@ -375,16 +370,6 @@ pub(crate) fn get_from(pid: u32, address: &str) -> std::io::Result<String> {
         Ok(response.rsplit("\r\n\r\n").next().unwrap().to_owned())
     };
     std::thread::spawn(request).join().unwrap()
-}
-
-/// Waits until a condition holds.
-pub(crate) async fn eventually(description: &str, mut condition: impl FnMut() -> bool) {
-    let start = std::time::Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(30), "{description}");
-        // polls: the condition.
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
 }
 
 pub(crate) fn kill(pid: u32) {

@@ -72,8 +72,10 @@ async fn interrupted_uploads_leave_nothing() {
     for is_aborted in [true, false] {
         let mut upload = cluster.blobs[&1].put_multipart(&"a".into()).await.unwrap();
         upload.put_part(random(2 * BLOCK).into()).await.unwrap();
-        wait_until("all masters write", || (1..=3).all(|id| !cluster.files(id).is_empty()).then_some(()))
-            .await;
+        wait::until_some("all masters write", || {
+            (1..=3).all(|id| !cluster.files(id).is_empty()).then_some(())
+        })
+        .await;
         if is_aborted {
             upload.abort().await.unwrap();
         } else {

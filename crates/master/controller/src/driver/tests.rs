@@ -1,6 +1,3 @@
-#[path = "../../../replica/tests/fixture/mod.rs"]
-mod fixture;
-
 use super::*;
 
 #[test]
@@ -13,7 +10,7 @@ fn backoff_grows_to_limit_with_jitter() {
 
 #[tokio::test]
 async fn snapshot_ending_with_raft_entries_wakes_all_jobs_once() {
-    let masters = fixture::Masters::with_snapshot_ahead_of_state().await;
+    let masters = barque_test_support::master::Masters::with_snapshot_ahead_of_state().await;
     let mut driver = Driver::new(masters.only().clone(), Retention::default(), Arc::new(NoLoadBalancer));
     let mut after = 0;
     let woken = [(); 3].map(|()| {

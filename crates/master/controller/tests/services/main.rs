@@ -1,8 +1,5 @@
 //! Tests of masters that reconcile services, with simulated agents that comply immediately.
 
-#[path = "../../../replica/tests/fixture/mod.rs"]
-mod fixture;
-
 use barque_controller::{AlarmSource, Controller, NoAlarms, NoLoadBalancer, Retention, Traffic};
 use barque_controller::{FetchAlarms, ProviderError};
 use barque_model::id::{ServiceKey, ServiceName};
@@ -18,7 +15,8 @@ use barque_state::Command;
 use barque_state::command::{
     CreateService, DeleteService, DeregisterInstance, ReportTasks, ServiceChanges, UpdateService,
 };
-use fixture::{Masters, TIMEOUT, accept, create_cluster, define, name, register_instance, spec, wait_until};
+use barque_test_support::master::{Masters, accept, create_cluster, define, name, register_instance, spec};
+use barque_test_support::wait::{self, TIMEOUT};
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -114,7 +112,7 @@ fn running(replica: &Replica) -> Vec<TaskId> {
 
 async fn until_running(replica: &Replica, count: usize) -> Vec<TaskId> {
     let description = format!("{count} tasks are running");
-    wait_until(&description, || Some(running(replica)).filter(|tasks| tasks.len() == count)).await
+    wait::until_some(&description, || Some(running(replica)).filter(|tasks| tasks.len() == count)).await
 }
 
 /// Starts one master with a cluster, a task definition, two instances with capacity for ten tasks each, and
@@ -163,7 +161,7 @@ async fn replaces_stopped_task() {
     let instance = replica.with_state(|state| state.task(first[0])?.instance).unwrap();
     let reports = vec![report(first[0], TaskStatus::Stopped)];
     accept(replica, Command::ReportTasks(ReportTasks { instance, reports })).await;
-    let second = wait_until("a replacement task is running", || {
+    let second = wait::until_some("a replacement task is running", || {
         Some(running(replica)).filter(|tasks| tasks.len() == 2 && !tasks.contains(&first[0]))
     })
     .await;
@@ -180,7 +178,7 @@ async fn unplaced_service_starts_when_instance_joins() {
         accept(replica, Command::DeregisterInstance(deregister)).await;
     }
     accept(replica, create_service(&definition, 2)).await;
-    wait_until("an event reports the placement failure", || {
+    wait::until_some("an event reports the placement failure", || {
         replica.with_state(|state| {
             let service = state.service(&key())?;
             service.events.iter().any(|event| event.message.contains("unable to place")).then_some(())
@@ -198,7 +196,7 @@ async fn deleted_service_becomes_inactive() {
     accept(replica, create_service(&definition, 2)).await;
     until_running(replica, 2).await;
     accept(replica, Command::DeleteService(DeleteService { key: key(), force: true })).await;
-    wait_until("the service is INACTIVE", || {
+    wait::until_some("the service is INACTIVE", || {
         let status = replica.with_state(|state| state.service(&key()).map(|service| service.status));
         (status == Some(ServiceStatus::Inactive)).then_some(())
     })
@@ -306,7 +304,8 @@ async fn old_tasks_serve_until_traffic_has_shifted() {
     let changes = ServiceChanges { definition: Some(next), ..ServiceChanges::default() };
     let deployment = DeploymentId::from_entropy(2);
     accept(replica, Command::UpdateService(UpdateService { key: key(), changes, deployment })).await;
-    wait_until("the shift is rejected", || balancer.has_rejected.load(Ordering::SeqCst).then_some(())).await;
+    wait::until_some("the shift is rejected", || balancer.has_rejected.load(Ordering::SeqCst).then_some(()))
+        .await;
     let all = until_running(replica, 4).await;
     assert!(old.iter().all(|task| all.contains(task)));
     balancer.is_open.store(true, Ordering::SeqCst);
@@ -344,7 +343,8 @@ async fn triggered_alarm_rolls_back_deployment() {
     let replica = masters.only();
     accept(replica, create_service(&definition, 2)).await;
     let latest = || replica.with_state(|state| state.service(&key())?.history.first().cloned());
-    wait_until("the first deployment completes", || latest().filter(|record| !record.is_in_progress())).await;
+    wait::until_some("the first deployment completes", || latest().filter(|record| !record.is_in_progress()))
+        .await;
 
     let next = define(replica, spec("web", 100, 100, &[])).await;
     let alarms = AlarmGuard { enable: true, rollback: true, names: vec!["errors".to_owned()] };
@@ -354,10 +354,11 @@ async fn triggered_alarm_rolls_back_deployment() {
         ServiceChanges { definition: Some(next), deployment_configuration, ..ServiceChanges::default() };
     let deployment = DeploymentId::from_entropy(2);
     accept(replica, Command::UpdateService(UpdateService { key: key(), changes, deployment })).await;
-    wait_until("the deployment is baking", || latest()?.progress).await;
+    wait::until_some("the deployment is baking", || latest()?.progress).await;
     source.is_triggered.store(true, Ordering::SeqCst);
     let record =
-        wait_until("the deployment finishes", || latest().filter(|record| !record.is_in_progress())).await;
+        wait::until_some("the deployment finishes", || latest().filter(|record| !record.is_in_progress()))
+            .await;
     assert_eq!(record.status, ServiceDeploymentStatus::RollbackSuccessful);
     assert_eq!(record.triggered_alarms, ["errors"]);
 }
@@ -398,14 +399,15 @@ async fn repeated_plan_failure_emits_service_event() {
         let service = replica.with_state(|state| state.service(&key()).cloned())?;
         service.events.iter().any(|event| event.message.contains(text)).then_some(())
     };
-    wait_until("the service is steady", || event("steady state")).await;
+    wait::until_some("the service is steady", || event("steady state")).await;
     let rollout = RolloutChange { strategy: Some(DeploymentStrategy::BlueGreen), ..RolloutChange::default() };
     let deployment_configuration = DeploymentConfigurationChange { rollout, ..Default::default() };
     let changes =
         ServiceChanges { deployment_configuration, force_new_deployment: true, ..Default::default() };
     let update = UpdateService { key: key(), changes, deployment: DeploymentId::from_entropy(2) };
     accept(replica, Command::UpdateService(update)).await;
-    wait_until("an event names the cause", || event("failed to direct traffic: connection refused")).await;
+    wait::until_some("an event names the cause", || event("failed to direct traffic: connection refused"))
+        .await;
     controller.shutdown().await;
 }
 
@@ -419,7 +421,7 @@ async fn releases_a_task_after_the_ttl_of_its_name() {
     let id = until_running(replica, 1).await[0];
     accept(replica, scale(0)).await;
     let stopped = || replica.with_state(|state| state.task(id).filter(|task| task.is_stopped()).cloned());
-    let times = wait_until("the task has stopped", stopped).await.times;
+    let times = wait::until_some("the task has stopped", stopped).await.times;
     let earliest = times.stopping_at.map(|at| at.plus_ms(barque_model::routing::NAME_DRAIN_MS));
     assert!(times.stopped_at >= earliest, "{times:?}");
     controller.shutdown().await;

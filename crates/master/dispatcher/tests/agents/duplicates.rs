@@ -1,6 +1,5 @@
 //! Two agents with one identity: a reboot, or a clone.
 
-use crate::fixture::{TIMEOUT, accept, name, wait_until};
 use crate::world::{A, World, hello};
 use barque_model::attribute::INCARNATION;
 use barque_model::{Resources, Verbatim};
@@ -9,7 +8,9 @@ use barque_proto::types::v1::Attribute;
 use barque_state::Command;
 use barque_state::command::{RegisterInstance, SetInstancesConnected};
 use barque_streams::Streams as _;
-use std::time::{Duration, Instant};
+use barque_test_support::master::{accept, name};
+use barque_test_support::wait::{self, TIMEOUT};
+use std::time::Duration;
 use tonic::Code;
 
 fn boot(incarnation: &str, session_number: u64) -> Hello {
@@ -31,7 +32,7 @@ async fn wait_for_alarm_on_all_masters(world: &World) {
         let mut alarms = world.dispatchers.values().map(|dispatcher| dispatcher.alarms().concat());
         alarms.all(|alarms| alarms.contains(&A.to_string())).then_some(())
     };
-    wait_until("every master has the alarm", is_raised).await;
+    wait::until_some("every master has the alarm", is_raised).await;
 }
 
 #[tokio::test]
@@ -52,17 +53,11 @@ async fn rejects_clone_while_original_is_connected() {
 async fn clone_rejection_is_final_once_original_is_seen_again() {
     let world = World::with_config(1, |config| config.heartbeat_timeout = Duration::from_secs(4)).await;
     let mut original = world.agent(boot("original", 1)).await;
-    let since = Instant::now();
-    let mut clone = loop {
-        original.heartbeat(1).await;
-        original.next().await.expect("the original keeps its session");
-        if let Ok(connected) = world.connect(1, boot("clone", 2_000_000)).await {
-            break connected;
-        }
-        assert!(since.elapsed() < TIMEOUT, "the rejection should become final");
-        // polls: an agent retries its hello.
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    };
+    let mut clone = wait::until("the rejection is final", TIMEOUT, async || {
+        original.heartbeat_until_acknowledged(1).await;
+        world.connect(1, boot("clone", 2_000_000)).await
+    })
+    .await;
     assert!(matches!(clone.next().await, Some(master_message::Message::DuplicateAgent(_))));
     wait_for_alarm_on_all_masters(&world).await;
 }
@@ -72,15 +67,10 @@ async fn admits_rebooted_host_after_previous_boot_is_lost() {
     let world = World::with_config(1, |config| config.heartbeat_timeout = Duration::from_millis(400)).await;
     // A host that loses power leaves its connection open.
     let mut before = world.agent(boot("before", 1)).await;
-    let since = Instant::now();
-    let mut after = loop {
-        if let Ok(admitted) = world.connect(1, boot("after", 1_000_000)).await {
-            break admitted;
-        }
-        assert!(since.elapsed() < TIMEOUT, "the rebooted host should be admitted");
-        // polls: an agent retries its hello.
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
+    let mut after = wait::until("the rebooted host is admitted", TIMEOUT, async || {
+        world.connect(1, boot("after", 1_000_000)).await
+    })
+    .await;
     after.welcome().await;
     before.goodbye().await;
     assert_eq!(owner_incarnation(&world), "after");

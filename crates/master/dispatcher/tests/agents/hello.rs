@@ -1,10 +1,10 @@
 //! The hello that opens a session.
 
-use crate::fixture::accept;
 use crate::world::{A, Agent, World, hello};
 use barque_model::InstanceId;
 use barque_proto::agent::v1::{Heartbeat, Hello, agent_message};
 use barque_proto::types::v1::{Attribute, Port, Resources, Tag};
+use barque_test_support::master::accept;
 use expect_test::{Expect, expect};
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn session_without_hello_times_out() {
     let (_up, rx) = tokio::sync::mpsc::channel(1);
     let mut client = Agent::connect(&world.addresses[&1], hello(1)).await.unwrap().client;
     let silent = client.session(tokio_stream::wrappers::ReceiverStream::new(rx));
-    let status = tokio::time::timeout(crate::fixture::TIMEOUT, silent).await.unwrap().unwrap_err();
+    let status = tokio::time::timeout(barque_test_support::wait::TIMEOUT, silent).await.unwrap().unwrap_err();
     assert_eq!(status.code(), tonic::Code::DeadlineExceeded, "{status}");
 }
 
@@ -150,7 +150,7 @@ async fn reconnect_keeps_instance_identity() {
     let instance = world.instance(A).unwrap();
     assert_eq!(instance.registered.cpu_units, 8192);
     assert_eq!(world.replica().with_state(|state| state.instances().count()), 1);
-    accept(world.replica(), crate::fixture::create_cluster("other")).await;
+    accept(world.replica(), barque_test_support::master::create_cluster("other")).await;
     let moved = world.connect(1, Hello { cluster: "other".into(), ..hello(3) }).await;
     assert_eq!(moved.err().map(|status| status.code()), Some(tonic::Code::FailedPrecondition));
 }

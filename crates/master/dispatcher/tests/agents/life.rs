@@ -1,7 +1,7 @@
 //! Agent liveness and the heartbeat timeout.
 
-use crate::fixture::{TIMEOUT, wait_until};
 use crate::world::{A, Agent, World, hello};
+use barque_test_support::wait::{self, TIMEOUT};
 use std::time::Duration;
 
 /// Starts masters with a short heartbeat timeout. Test agents send no heartbeats on their own, so they time
@@ -12,7 +12,7 @@ async fn with_short_timeout(count: usize) -> World {
 
 async fn wait_for_connected(world: &World, expected: bool) {
     let description = format!("connected = {expected}");
-    wait_until(&description, || (world.instance(A)?.connected == expected).then_some(())).await;
+    wait::until_some(&description, || (world.instance(A)?.connected == expected).then_some(())).await;
 }
 
 /// Sends heartbeats until the masters mark the instance as connected.
@@ -72,16 +72,7 @@ async fn active_agent_survives_leader_change() {
     world.masters.stop(leader).await;
     world.masters.leader().await;
     // An acknowledgement shows that the new leader is receiving liveness reports.
-    agent.heartbeat(1).await;
-    let mut number = 1;
-    while !matches!(
-        tokio::time::timeout(Duration::from_millis(100), agent.next()).await,
-        Ok(Some(barque_proto::agent::v1::master_message::Message::HeartbeatAck(_)))
-    ) {
-        number += 1;
-        assert!(number < 200, "a heartbeat should be acknowledged");
-        agent.heartbeat(number).await;
-    }
+    agent.heartbeat_until_acknowledged(1).await;
     let instance = world.masters.running[&follower].with_state(|state| state.instance(A).cloned()).unwrap();
     assert!(instance.connected);
     assert_eq!(instance.version, version, "the instance should never have been lost");
@@ -98,14 +89,9 @@ async fn partitioned_master_stops_acknowledging_heartbeats() {
         world.masters.stop(id).await;
     }
     // Heartbeats are acknowledged until the last liveness report is too old.
-    let since = std::time::Instant::now();
-    for number in 1.. {
-        agent.heartbeat(number).await;
-        if tokio::time::timeout(Duration::from_millis(300), agent.next()).await.is_err() {
-            return;
-        }
-        // polls: the condition above.
-        tokio::time::sleep(Duration::from_millis(5)).await;
-        assert!(since.elapsed() < TIMEOUT, "acknowledgements should stop");
-    }
+    wait::until_true("acknowledgements stop", async || {
+        agent.heartbeat(1).await;
+        tokio::time::timeout(Duration::from_millis(300), agent.next()).await.is_err()
+    })
+    .await;
 }

@@ -1,8 +1,6 @@
 //! Tests of masters that serve scripted agents over loopback connections.
 
 mod duplicates;
-#[path = "../../../replica/tests/fixture/mod.rs"]
-mod fixture;
 mod hello;
 mod life;
 mod multi_master;

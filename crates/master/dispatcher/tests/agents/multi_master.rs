@@ -1,6 +1,5 @@
 //! Tests with several masters.
 
-use crate::fixture::{Masters, TIMEOUT, accept, create_cluster, wait_until};
 use crate::world::{World, hello, scope};
 use barque_codec::FEATURE_LEVEL;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
@@ -10,8 +9,10 @@ use barque_proto::peer::v1::{LivenessReport, LivenessReportResponse};
 use barque_replica::PastEventSearch;
 use barque_state::Command;
 use barque_streams::Streams as _;
+use barque_test_support::master::{Masters, accept, create_cluster};
+use barque_test_support::wait::{self, TIMEOUT};
 use prost::Message as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[tokio::test]
 async fn session_on_another_master_ends_older_one() {
@@ -19,16 +20,7 @@ async fn session_on_another_master_ends_older_one() {
     let mut first = world.agent_at(1, hello(1)).await;
     let mut second = world.agent_at(2, hello(2)).await;
     assert_eq!(first.goodbye().await, (false, "another session took over".to_owned()));
-    // A follower ignores heartbeats unless the leader has recently answered its liveness report.
-    let deadline = Instant::now() + TIMEOUT;
-    let response = loop {
-        assert!(Instant::now() < deadline, "a heartbeat should be acknowledged");
-        second.heartbeat(1).await;
-        if let Ok(response) = tokio::time::timeout(Duration::from_millis(100), second.next()).await {
-            break response;
-        }
-    };
-    assert!(matches!(response, Some(master_message::Message::HeartbeatAck(_))), "{response:?}");
+    second.heartbeat_until_acknowledged(1).await;
 }
 
 #[tokio::test]
@@ -80,7 +72,7 @@ async fn leader_notifies_diverged_master() {
     checkpoint(&world).await;
     let leader = world.masters.leader().await;
     let diverged = world.other_than(leader);
-    let point = wait_until("a checkpoint", || world.masters.running[&leader].newest_checkpoint()).await;
+    let point = wait::until_some("a checkpoint", || world.masters.running[&leader].newest_checkpoint()).await;
     let report_digest = async |digest: u64| {
         let request = LivenessReport {
             node_id: diverged,
@@ -95,10 +87,10 @@ async fn leader_notifies_diverged_master() {
         LivenessReportResponse { leader: true, ..LivenessReportResponse::default() }
     );
     // The leader decides once the third master has matched its digest.
-    let since = Instant::now();
-    while !report_digest(point.digest ^ 1).await.diverged {
-        assert!(since.elapsed() < TIMEOUT, "the diverged master should be notified");
-    }
+    wait::until_true("the diverged master is notified", async || {
+        report_digest(point.digest ^ 1).await.diverged
+    })
+    .await;
     assert!(world.masters.running[&leader].propose("test", create_cluster("on")).await.is_ok());
 }
 
@@ -112,7 +104,7 @@ async fn diverged_leader_halts() {
     }
     // The followers have not reported a matching digest for the following entries.
     checkpoint(&world).await;
-    let point = wait_until("a checkpoint", || world.masters.running[&leader].newest_checkpoint()).await;
+    let point = wait::until_some("a checkpoint", || world.masters.running[&leader].newest_checkpoint()).await;
     for node_id in others {
         let request = LivenessReport {
             node_id,
@@ -196,18 +188,13 @@ async fn any_master_collects_usage_from_all_agents() {
         agents.push(agent);
     }
     for (master, dispatcher) in &world.dispatchers {
-        let since = Instant::now();
-        loop {
+        wait::until(&format!("master {master} has the usage of both tasks"), TIMEOUT, async || {
             let usages = dispatcher.usage().await.tasks;
             let mut tasks: Vec<u8> = usages.iter().filter_map(|usage| usage.task.first().copied()).collect();
             tasks.sort_unstable();
-            if tasks == [1, 2] {
-                break;
-            }
-            assert!(since.elapsed() < TIMEOUT, "master {master} has usage only for {tasks:?}");
-            // polls: the usage that agents have reported.
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+            if tasks == [1, 2] { Ok(()) } else { Err(format!("{tasks:?}")) }
+        })
+        .await;
     }
 }
 
@@ -217,17 +204,13 @@ async fn duplicate_agent_emits_event() {
     accept(world.replica(), Command::RaiseFeatureLevel(*FEATURE_LEVEL.end())).await;
     let _first = world.agent(hello(7)).await;
     let _copy = world.agent(hello(7)).await;
-    let began = Instant::now();
-    loop {
+    let events = wait::until("the event is archived", TIMEOUT, async || {
         let filter = Box::new(|event: &PastEvent| event.message.starts_with("duplicate agent for instance"));
         let search = PastEventSearch { since: Timestamp(0), before: None, count_max: 10, filter };
         let found = world.replica().archive().search_events(search).await.unwrap().events;
-        if let [event] = found.as_slice() {
-            assert_eq!(event.principal, "barque:autopilot");
-            return;
-        }
-        assert!(found.is_empty() && began.elapsed() < TIMEOUT, "{found:?}");
-        // polls: the archive, which is written in the background.
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+        if found.is_empty() { Err("no event") } else { Ok(found) }
+    })
+    .await;
+    let [event] = events.as_slice() else { panic!("{events:?}") };
+    assert_eq!(event.principal, "barque:autopilot");
 }

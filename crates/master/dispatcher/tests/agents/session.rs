@@ -1,6 +1,5 @@
 //! Messages within a session.
 
-use crate::fixture::{TIMEOUT, accept, define, name, spec, wait_until};
 use crate::world::{A, World, hello, report};
 use barque_model::{TaskId, TaskStatus};
 use barque_proto::agent::v1::assignment_set::Kind;
@@ -9,6 +8,8 @@ use barque_proto::log::v1::TaskReport;
 use barque_state::builder::{Builder, new_task, task_report};
 use barque_state::command::{DeregisterInstance, NewTask, ReleaseDrain, ReportTasks, StartTasks};
 use barque_state::{Command, State};
+use barque_test_support::master::{accept, define, name, spec};
+use barque_test_support::wait::{self, TIMEOUT};
 
 /// Returns the tasks of a set with their desired status.
 fn desired_statuses(set: &AssignmentSet) -> Vec<(TaskId, String)> {
@@ -65,7 +66,7 @@ async fn sends_the_stop_when_the_drain_ends() {
     world.stop(task).await;
 
     let drain = replica.with_state(|state| state.task(task)?.drain).expect("the task is draining");
-    wait_until("the drain is due", || (replica.now() >= drain.deadline()).then_some(())).await;
+    wait::until_some("the drain is due", || (replica.now() >= drain.deadline()).then_some(())).await;
     accept(replica, Command::ReleaseDrain(ReleaseDrain { tasks: vec![task] })).await;
     let set = agent.next_set().await;
     assert_eq!(desired_statuses(&set), [(task, "STOPPED".to_owned())]);

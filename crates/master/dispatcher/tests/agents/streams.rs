@@ -1,6 +1,5 @@
 //! Streams to agents.
 
-use crate::fixture::TIMEOUT;
 use crate::world::{A, Agent, World, hello};
 use barque_model::InstanceId;
 use barque_proto::agent::v1::stream_frame::Frame;
@@ -9,6 +8,7 @@ use barque_proto::agent::v1::{
     ContainerLogsRequest, Output, StreamEnd, StreamFrame, StreamOpen, master_message,
 };
 use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_test_support::wait::TIMEOUT;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

@@ -1,6 +1,5 @@
 //! Masters with their gRPC ports, and a scripted agent.
 
-use crate::fixture::{CLUSTER_ID, Masters, TIMEOUT, accept, create_cluster, define, name, spec};
 use barque_consensus::ConsensusConfig;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
 use barque_model::{ContainerInstance, InstanceId, Scope, StopCode, TaskDefinitionId, TaskId};
@@ -15,6 +14,8 @@ use barque_replica::Replica;
 use barque_state::builder::new_task;
 use barque_state::command::{StartTasks, StopTasks};
 use barque_state::{Command, Output};
+use barque_test_support::master::{CLUSTER_ID, Masters, accept, create_cluster, define, name, spec};
+use barque_test_support::wait::{self, TIMEOUT};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -187,6 +188,20 @@ impl Agent {
 
     pub(crate) async fn heartbeat(&self, number: u64) {
         self.send(agent_message::Message::Heartbeat(Heartbeat { number })).await;
+    }
+
+    /// Repeats a heartbeat until the master acknowledges it. A master ignores heartbeats unless the leader has
+    /// recently answered its liveness report.
+    pub(crate) async fn heartbeat_until_acknowledged(&mut self, number: u64) {
+        wait::until_true("a heartbeat is acknowledged", async || {
+            self.heartbeat(number).await;
+            match tokio::time::timeout(Duration::from_millis(100), self.next()).await {
+                Ok(Some(master_message::Message::HeartbeatAck(ack))) => ack.number == number,
+                Err(_) => false,
+                Ok(other) => panic!("{other:?}"),
+            }
+        })
+        .await;
     }
 
     pub(crate) async fn report(&self, number: u64, reports: Vec<TaskReport>) {

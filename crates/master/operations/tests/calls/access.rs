@@ -1,6 +1,5 @@
 //! Tests of authorization, its consistency, and the audit records of calls.
 
-use crate::fixture::{Masters, define, spec};
 use crate::world::{World, service};
 use barque_model::{AuditRecord, Scope, Timestamp};
 use barque_operations::access::directory::{
@@ -11,6 +10,7 @@ use barque_operations::access::{
 };
 use barque_operations::service::ServiceUpdate;
 use barque_operations::{Caller, Consistency, ErrorKind, Operations};
+use barque_test_support::master::{Masters, NoAgents, define, spec};
 use expect_test::expect;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -170,9 +170,8 @@ async fn each_call_reads_current_policies_once() {
 async fn detached_policy_is_enforced_on_followers() {
     let masters = Masters::three().await;
     let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-    let operations_on = |id: u64| {
-        Operations::new(masters.running[&id].clone(), scope.clone(), Arc::new(crate::world::NoAgents))
-    };
+    let operations_on =
+        |id: u64| Operations::new(masters.running[&id].clone(), scope.clone(), Arc::new(NoAgents));
     let leader = operations_on(masters.leader().await);
     let follower = operations_on(masters.followers().await[0]);
     allow(&leader, &json!({"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"})).await;

@@ -1,10 +1,10 @@
 //! Clusters and task definitions.
 
-use crate::fixture::{define, spec};
 use crate::world::{World, assert_rejected, missing, run};
 use barque_model::{PlacementConstraint, Tag, TaskDefinitionStatus};
 use barque_operations::task_definition::TaskDefinitionFilter;
 use barque_operations::{Consistency, Page};
+use barque_test_support::master::{define, spec};
 use expect_test::expect;
 
 #[tokio::test]

@@ -1,12 +1,12 @@
 //! Tests of stopped tasks, including archived ones.
 
-use crate::fixture::accept;
 use crate::world::{World, assert_rejected, ids, run};
 use barque_model::{TaskId, TaskStatus, Timestamp};
 use barque_operations::history::StoppedFilter;
 use barque_operations::{Consistency, Page};
 use barque_state::Command;
 use barque_state::command::PurgeStoppedTasks;
+use barque_test_support::master::accept;
 use expect_test::expect;
 
 async fn evict_stopped(world: &World, count_max: u32) {

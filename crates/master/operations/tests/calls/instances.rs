@@ -131,11 +131,11 @@ async fn deregister_with_tasks_requires_force() {
 async fn start_task_reports_failure_per_instance() {
     let world = World::new().await;
     for number in 3..=6 {
-        let register = crate::fixture::register_instance(number, 50, 1000);
-        crate::fixture::accept(world.replica(), register).await;
+        let register = barque_test_support::master::register_instance(number, 50, 1000);
+        barque_test_support::master::accept(world.replica(), register).await;
     }
-    let small = crate::fixture::register_instance(4, 1000, 50);
-    crate::fixture::accept(world.replica(), small).await;
+    let small = barque_test_support::master::register_instance(4, 1000, 50);
+    barque_test_support::master::accept(world.replica(), small).await;
     world.operations.set_instances_status(&world.caller, None, &[id(5)], "DRAINING").await.unwrap();
     world.disconnect(6).await;
     let start = async |definition: &str, instances: &[String]| {
@@ -152,7 +152,11 @@ async fn start_task_reports_failure_per_instance() {
         6 AGENT (The agent of container instance 00000000000000000000000000000006 is not connected.)
     "#]].assert_eq(&failures(&started.failures));
 
-    crate::fixture::define(world.replica(), crate::fixture::spec("port", 10, 10, &[80])).await;
+    barque_test_support::master::define(
+        world.replica(),
+        barque_test_support::master::spec("port", 10, 10, &[80]),
+    )
+    .await;
     let twice = start("port", &[id(1), id(1)]).await.unwrap();
     assert_eq!(twice.tasks.len(), 1);
     expect![[r#"

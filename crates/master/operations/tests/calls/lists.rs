@@ -24,7 +24,11 @@ async fn all(world: &World, filter: TaskFilter) -> Vec<TaskId> {
 async fn list_tasks_applies_filters() {
     let world = World::new().await;
     let web = ids(&world.run(run(4), None).await.unwrap());
-    crate::fixture::define(world.replica(), crate::fixture::spec("web-2", 10, 10, &[])).await;
+    barque_test_support::master::define(
+        world.replica(),
+        barque_test_support::master::spec("web-2", 10, 10, &[]),
+    )
+    .await;
     let by_me = Launch { started_by: Some("me".into()), ..launch() };
     let mine = RunTask { task_definition: "web-2".into(), launch: by_me, ..run(1) };
     let mine = ids(&world.run(mine, None).await.unwrap());

@@ -3,8 +3,6 @@
 
 mod access;
 mod definitions;
-#[path = "../../../replica/tests/fixture/mod.rs"]
-mod fixture;
 mod history;
 mod instances;
 mod lists;

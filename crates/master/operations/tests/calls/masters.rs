@@ -1,10 +1,11 @@
 //! Tests of the overview, membership validation and watches.
 
-use crate::fixture::{TIMEOUT, accept, create_cluster};
 use crate::world::{World, assert_rejected};
 use barque_consensus::Node;
 use barque_operations::master::Role;
 use barque_operations::{Consistency, ErrorKind};
+use barque_test_support::master::{accept, create_cluster};
+use barque_test_support::wait::TIMEOUT;
 use expect_test::expect;
 
 #[tokio::test]

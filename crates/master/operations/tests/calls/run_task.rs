@@ -1,11 +1,11 @@
 //! Tests of `RunTask`.
 
-use crate::fixture::{accept, define, register_instance, spec};
 use crate::world::{World, assert_rejected, failures, id, ids, launch, run};
 use barque_model::placement::BinpackField;
 use barque_model::task::ContainerOverride;
 use barque_model::{InstanceId, PlacementConstraint, PlacementStrategy, Tag, TaskOverride, TaskStatus};
 use barque_operations::run_task::{Launch, RunTask};
+use barque_test_support::master::{accept, define, register_instance, spec};
 use expect_test::expect;
 
 #[tokio::test]

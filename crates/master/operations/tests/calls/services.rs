@@ -1,6 +1,5 @@
 //! Tests of service operations.
 
-use crate::fixture::{define, name, spec};
 use crate::world::{World, assert_rejected, missing, service};
 use barque_model::id::{InstanceId, ServiceKey, ServiceName, TaskId};
 use barque_model::task_definition::NetworkMode;
@@ -13,6 +12,7 @@ use barque_operations::service::{ServiceFilter, ServiceRequest, ServiceUpdate};
 use barque_operations::{Consistency, Page};
 use barque_state::Command;
 use barque_state::command::{CloseService, NewTask, StartTasks};
+use barque_test_support::master::{define, name, spec};
 use expect_test::expect;
 
 /// Otherwise the `services_stable` waiter would never succeed after an instance is lost and its tasks are
@@ -41,7 +41,7 @@ async fn counts_exclude_tasks_on_disconnected_instance() {
             network: None,
         };
         let start = StartTasks { cluster: name("default"), tasks: vec![task], token: None };
-        crate::fixture::accept(world.replica(), Command::StartTasks(start)).await;
+        barque_test_support::master::accept(world.replica(), Command::StartTasks(start)).await;
         world.report(TaskId(number), TaskStatus::Running).await;
     }
     let counts = async || {
@@ -106,7 +106,7 @@ async fn service_lifecycle_from_creation_to_inactive() {
     assert!(listed.items.is_empty(), "DRAINING services are not listed");
 
     let key = ServiceKey { cluster: name("default"), name: ServiceName::new("site").unwrap() };
-    crate::fixture::accept(world.replica(), Command::CloseService(CloseService { key })).await;
+    barque_test_support::master::accept(world.replica(), Command::CloseService(CloseService { key })).await;
     let names = ["site".into(), "nope".into()];
     let described = operations.describe_services(None, &names, Consistency::Linearizable).await.unwrap();
     assert_eq!(

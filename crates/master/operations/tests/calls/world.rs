@@ -1,6 +1,5 @@
 //! A single-master test fixture, and request builders.
 
-use crate::fixture::{Masters, accept, create_cluster, define, name, register_instance, spec};
 use barque_model::id::{InstanceId, TaskId};
 use barque_model::{
     DeploymentConfigurationChange, DeploymentController, HealthStatus, LaunchType, PropagateTags, Routing,
@@ -10,25 +9,17 @@ use barque_operations::capacity_provider::Capacity;
 use barque_operations::run_task::{Launch, RunTask, Started};
 use barque_operations::service::ServiceRequest;
 use barque_operations::{Caller, Described, OperationError, Operations};
-use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_replica::Replica;
 use barque_state::Command;
 use barque_state::command::{ReportTasks, SetInstancesConnected, StopTasks};
-use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_test_support::master::{
+    Masters, NoAgents, accept, create_cluster, define, name, register_instance, spec,
+};
 use expect_test::Expect;
 use std::fmt::Debug;
 use std::sync::Arc;
 
 pub(crate) const UNKNOWN: &str = "0123456789abcdef0123456789abcdef";
-
-pub(crate) struct NoAgents;
-
-#[async_trait::async_trait]
-impl Streams for NoAgents {
-    async fn open(&self, instance: InstanceId, _request: StreamRequest) -> Result<AgentStream, NotConnected> {
-        Err(NotConnected(instance))
-    }
-}
 
 /// A master with the cluster `default`, and its `Operations`.
 pub(crate) struct World {

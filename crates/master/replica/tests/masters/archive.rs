@@ -1,11 +1,12 @@
 //! The archive of stopped tasks and events.
 
-use crate::fixture::{Masters, accept, create_cluster, define, name, register_instance, spec, wait_until};
 use barque_model::{InstanceId, TaskId, TaskStatus, Timestamp};
 use barque_replica::{ArchiveSearch, PastEventSearch, Replica};
 use barque_state::builder::{new_task, task_report};
 use barque_state::command::{PurgeStoppedTasks, ReportTasks, StartTasks};
 use barque_state::{Command, Output};
+use barque_test_support::master::{Masters, accept, create_cluster, define, name, register_instance, spec};
+use barque_test_support::wait;
 
 /// Runs tasks with these IDs to completion and evicts them from the state.
 async fn run_and_evict(replica: &Replica, numbers: std::ops::Range<u128>) {
@@ -76,7 +77,7 @@ async fn archive_survives_log_compaction() {
     for number in 0..40 {
         accept(masters.only(), create_cluster(&format!("c-{number}"))).await;
     }
-    wait_until("the log is purged", || {
+    wait::until_some("the log is purged", || {
         masters.only().consensus().status().purged_index.filter(|at| *at > 10)
     })
     .await;

@@ -1,13 +1,14 @@
 //! Disk exhaustion, using a small tmpfs as the data directory.
 
-use crate::fixture::{
-    accept, commit, create_cluster, has_cluster, linearizable, put_row, register_instance, wait_until,
-};
-use barque_consensus::{ConsensusConfig, Node};
-use barque_replica::{ProposeError, Replica, ReplicaConfig};
+use barque_replica::{ProposeError, Replica};
 use barque_state::command::{DeleteCluster, RegisterInstance};
 use barque_state::store::{Key, STORE_LEVEL, Write as RowWrite};
 use barque_state::{Command, RequestId};
+use barque_test_support::master::{
+    accept, commit, create_cluster, has_cluster, linearizable, put_row, register_instance, start_single,
+};
+use barque_test_support::need::{Need, require};
+use barque_test_support::wait;
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
@@ -18,21 +19,17 @@ use tempfile::TempDir;
 const SIZE_MIB: usize = 64;
 const AGENT: &str = "barque:agent/1";
 
-/// A small file system. Mounting it logs a message and returns `None` if the process lacks the privilege.
+/// A small file system.
 struct SmallDisk(TempDir);
 
 impl SmallDisk {
-    fn mount() -> Option<Self> {
+    fn mount() -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let size = format!("size={SIZE_MIB}m");
         let mount =
             ProcessCommand::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()).output();
-        if mount.is_ok_and(|output| output.status.success()) {
-            return Some(Self(dir));
-        }
-        eprintln!("skipped: mounting a file system requires root");
-        assert!(!std::env::var("BARQUE_REQUIRE").unwrap_or_default().contains("root"), "root is required");
-        None
+        assert!(mount.as_ref().is_ok_and(|output| output.status.success()), "{mount:?}");
+        Self(dir)
     }
 
     /// Fills the disk until `left_mib` MiB remain.
@@ -63,15 +60,6 @@ fn free_bytes(dir: &Path) -> usize {
     usize::try_from(space.free_bytes).expect("a small disk")
 }
 
-async fn master(dir: &Path) -> Replica {
-    let node = Node { name: "master-1".to_owned(), ..Node::default() };
-    let consensus = ConsensusConfig::new(1, node.clone(), dir.to_owned(), "test".to_owned());
-    let replica = Replica::start(ReplicaConfig::new(consensus)).await.expect("the master starts");
-    replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is bootstrapped");
-    wait_until("the master is the leader", || replica.consensus().leader_token()).await;
-    replica
-}
-
 /// Registers an instance with a payload of `bytes`, as an agent.
 async fn register_large(replica: &Replica, number: u128, bytes: usize) -> Result<(), ProposeError> {
     let Command::RegisterInstance(instance) = register_instance(number, 1000, 1000) else { unreachable!() };
@@ -84,25 +72,30 @@ async fn register_large(replica: &Replica, number: u128, bytes: usize) -> Result
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root"]
 async fn full_disk_rejects_new_work_without_halting() {
-    let Some(disk) = SmallDisk::mount() else { return };
-    let replica = master(disk.0.path()).await;
+    require(&[Need::Root]);
+
+    let disk = SmallDisk::mount();
+    let replica = start_single(disk.0.path(), |_| {}).await;
     for cluster in ["default", "old"] {
         accept(&replica, create_cluster(cluster)).await;
     }
     accept(&replica, Command::RaiseFeatureLevel(STORE_LEVEL)).await;
     accept(&replica, put_row("old")).await;
-    wait_until("the reserve is allocated", || disk.0.path().join("raft/RESERVE").exists().then_some(()))
-        .await;
+    wait::until_some("the reserve is allocated", || {
+        disk.0.path().join("raft/RESERVE").exists().then_some(())
+    })
+    .await;
 
     disk.fill(4);
-    wait_until("the alarm is raised", || replica.disks().local_shortage()).await;
+    wait::until_some("the alarm is raised", || replica.disks().local_shortage()).await;
     let error =
         replica.propose("test", create_cluster("new")).await.expect_err("new work should be rejected");
     let text = error.to_string();
     assert!(matches!(error, ProposeError::DiskFull(_)) && text.contains("master-1"), "{text}");
     linearizable(&replica).await;
-    let delete = DeleteCluster { name: crate::fixture::name("old") };
+    let delete = DeleteCluster { name: barque_test_support::master::name("old") };
     accept(&replica, Command::DeleteCluster(delete)).await;
     assert!(matches!(replica.propose("test", put_row("new")).await, Err(ProposeError::DiskFull(_))));
     accept(&replica, commit(RowWrite::Delete(Key::new("test:row", "old")))).await;
@@ -118,10 +111,10 @@ async fn full_disk_rejects_new_work_without_halting() {
     assert!(!disk.0.path().join("raft/RESERVE").exists(), "the reserve should have been released");
 
     disk.clear();
-    wait_until("the alarm clears", || replica.disks().local_shortage().is_none().then_some(())).await;
+    wait::until_some("the alarm clears", || replica.disks().local_shortage().is_none().then_some(())).await;
     accept(&replica, create_cluster("new")).await;
     assert!(has_cluster(&replica, "new"));
-    wait_until("the reserve is allocated again", || {
+    wait::until_some("the reserve is allocated again", || {
         disk.0.path().join("raft/RESERVE").exists().then_some(())
     })
     .await;

@@ -2,8 +2,6 @@
 
 mod archive;
 mod disk;
-#[path = "../fixture/mod.rs"]
-mod fixture;
 mod recovery;
 mod single_master;
 mod three_masters;

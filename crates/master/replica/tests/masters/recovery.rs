@@ -1,26 +1,23 @@
 //! Creating a cluster from the state of another one.
 
-use crate::fixture::{
-    CLUSTER_ID, Masters, accept, create_cluster, has_cluster, has_row, linearizable, put_row, wait_until,
-};
-use barque_consensus::{ConsensusConfig, Node, StartError};
-use barque_replica::{ProposeError, Replica, ReplicaConfig, StateCopy, Survivor};
+use barque_consensus::{Node, StartError};
+use barque_replica::{ProposeError, Replica, StateCopy, Survivor};
 use barque_seal::Sealer;
 use barque_state::store::STORE_LEVEL;
 use barque_state::{Command, RequestId};
+use barque_test_support::master::{
+    CLUSTER_ID, Masters, accept, config, create_cluster, has_cluster, has_row, linearizable, listening_node,
+    put_row, start_member,
+};
+use barque_test_support::wait;
 use std::collections::BTreeSet;
-use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
 /// Starts a standalone master that is not yet a member of any cluster.
 async fn start(id: u64, dir: &Path, cluster_id: &str) -> (Node, Replica) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let raft_addr = listener.local_addr().expect("the listener is bound").to_string();
-    let node = Node { name: format!("master-{id}"), raft_addr, ..Node::default() };
-    let config = ConsensusConfig::new(id, node.clone(), dir.to_owned(), cluster_id.to_owned());
-    let replica = Replica::start(ReplicaConfig::new(config)).await.expect("the master starts");
-    replica.consensus().serve(listener).expect("the Raft port is served");
+    let (node, listener) = listening_node(id);
+    let replica = start_member(config(id, &node, dir, cluster_id), listener).await;
     (node, replica)
 }
 
@@ -54,7 +51,7 @@ async fn survivor_forms_new_cluster_that_excludes_old_members() {
     // Restart with the old configuration.
     masters.start(2).await;
     let alone = &masters.running[&2];
-    wait_until("the survivor is the leader", || alone.consensus().leader_token()).await;
+    wait::until_some("the survivor is the leader", || alone.consensus().leader_token()).await;
     let applied = alone.propose("test", create_cluster("green")).await.unwrap();
     assert!(has_cluster(alone, "blue") && applied.outcome.is_ok());
     assert!(applied.index > before + (1 << 40), "index {} should be far above {before}", applied.index);
@@ -73,7 +70,7 @@ async fn survivor_forms_new_cluster_that_excludes_old_members() {
     let dir = tempfile::tempdir().unwrap();
     let (node, joined) = start(4, dir.path(), &cluster_id).await;
     masters.running[&2].consensus().add_learner(4, &node).await.unwrap();
-    wait_until("the new master has the state", || has_cluster(&joined, "green").then_some(())).await;
+    wait::until_some("the new master has the state", || has_cluster(&joined, "green").then_some(())).await;
     assert_eq!(joined.consensus().former_cluster_ids(), [CLUSTER_ID]);
     joined.shutdown().await;
     drop(joined);
@@ -102,7 +99,7 @@ async fn state_copy_creates_new_cluster() {
     let former_ids = vec![CLUSTER_ID.to_owned()];
     let cluster_id = copy.create_cluster(dir.path(), Sealer::default(), (9, node), former_ids).await.unwrap();
     let (_, restored) = start(9, dir.path(), &cluster_id).await;
-    wait_until("the restored master is the leader", || restored.consensus().leader_token()).await;
+    wait::until_some("the restored master is the leader", || restored.consensus().leader_token()).await;
     linearizable(&restored).await;
     assert!(has_cluster(&restored, "blue") && !has_cluster(&restored, "later"));
     assert!(has_row(&restored, "blue"));

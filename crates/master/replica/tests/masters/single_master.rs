@@ -1,10 +1,12 @@
 //! Tests with a single master.
 
-use crate::fixture::{Masters, accept, create_cluster, has_cluster, linearizable, register_instance};
 use barque_codec::FEATURE_LEVEL;
 use barque_codec::feature_level::LevelError;
 use barque_replica::{Consistency, ProposeError, ReadError};
 use barque_state::{Command, Event, RequestId};
+use barque_test_support::master::{
+    Masters, accept, create_cluster, has_cluster, linearizable, register_instance,
+};
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -1,11 +1,12 @@
 //! Tests with three masters.
 
-use crate::fixture::{
-    Masters, accept, create_cluster, has_cluster, has_row, linearizable, put_row, wait_until,
-};
 use barque_replica::Consistency;
 use barque_state::Command;
 use barque_state::store::STORE_LEVEL;
+use barque_test_support::master::{
+    Masters, accept, create_cluster, has_cluster, has_row, linearizable, put_row,
+};
+use barque_test_support::wait;
 
 #[tokio::test]
 async fn follower_write_is_visible_locally_and_after_barrier() {
@@ -81,5 +82,5 @@ async fn snapshot_installation_expires_cursors_and_matches_leader() {
     assert!(expired.oldest > known + 100 - 1, "{expired}");
     restarted.changes_after(expired.oldest, 1).unwrap();
     let state = |id: u64| masters.running[&id].with_state(|state| (state.last_applied(), state.digest()));
-    wait_until("both states are equal", || (state(leader) == state(lagging)).then_some(())).await;
+    wait::until_some("both states are equal", || (state(leader) == state(lagging)).then_some(())).await;
 }

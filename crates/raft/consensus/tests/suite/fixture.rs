@@ -1,15 +1,15 @@
 //! A cluster of real nodes on loopback ports, each with its own data directory, replicating a small journal.
 
 use barque_consensus::{
-    Consensus, ConsensusConfig, Encode, Halt, Node, ProposeError, Proposed, StateMachine, Status,
+    Consensus, ConsensusConfig, Encode, Halt, Node, ProposeError, Proposed, StateMachine, Status, Timing,
 };
+use barque_test_support::wait;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 pub(crate) const CLUSTER_ID: &str = "test-cluster";
@@ -90,6 +90,12 @@ impl Cluster {
         Self::bootstrap_with(voters, |_| {}).await
     }
 
+    /// Like [`Cluster::bootstrap`], for tests that expect no election. The election timeout is the longest, so that
+    /// an overloaded host does not depose the leader.
+    pub(crate) async fn with_stable_leader(voters: u64) -> Self {
+        Self::bootstrap_with(voters, |config| config.timing = Timing::Wan).await
+    }
+
     pub(crate) async fn bootstrap_with(voters: u64, tune: fn(&mut ConsensusConfig)) -> Self {
         let dir = TempDir::new().expect("creates a temporary directory");
         let mut cluster = Self { dir, members: BTreeMap::new(), tune, nodes: BTreeMap::new() };
@@ -115,7 +121,7 @@ impl Cluster {
     /// Starts a node, at its previous address if it had one.
     pub(crate) async fn start(&mut self, id: u64) -> &Member {
         let known = self.nodes.get(&id).map(|node| node.raft_addr.clone());
-        let listener = listen(known.as_deref().unwrap_or("127.0.0.1:0")).await;
+        let listener = wait::until_bound(known.as_deref().unwrap_or("127.0.0.1:0")).await;
         let addr = listener.local_addr().expect("the listener is bound").to_string();
         let node = Node { name: format!("master-{id}"), raft_addr: addr, ..Node::default() };
         self.nodes.insert(id, node.clone());
@@ -161,7 +167,7 @@ impl Cluster {
         description: &str,
         condition: impl Fn(&BTreeMap<u64, Member>) -> Option<T>,
     ) -> T {
-        wait_until(description, || condition(&self.members)).await
+        wait::until_some(description, || condition(&self.members)).await
     }
 
     /// Waits until every running node has applied exactly the same lines as node `id`.
@@ -174,31 +180,5 @@ impl Cluster {
             (is_equal && expected.starts_with(&applied)).then_some(())
         })
         .await;
-    }
-}
-
-/// Waits for a condition.
-pub(crate) async fn wait_until<T>(description: &str, condition: impl Fn() -> Option<T>) -> T {
-    let since = Instant::now();
-    loop {
-        if let Some(found) = condition() {
-            return found;
-        }
-        assert!(since.elapsed() < TIMEOUT, "timed out waiting until {description}");
-        // polls: the condition.
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-/// Binds an address, retrying while a stopping node still holds it.
-async fn listen(addr: &str) -> TcpListener {
-    let since = Instant::now();
-    loop {
-        match TcpListener::bind(addr) {
-            Ok(listener) => return listener,
-            Err(error) => assert!(since.elapsed() < TIMEOUT, "{addr}: {error}"),
-        }
-        // polls: whether the address is free.
-        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -150,7 +150,7 @@ async fn replaced_leader_defers_duplicate_request_to_successor() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn transfers_leadership_to_requested_node() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     for target in [2, 3, 1, 1] {
         let requester = &cluster.members[&(target % 3 + 1)].consensus;
         requester.transfer_leadership(Some(target)).await.expect("leadership moves to the target");
@@ -164,7 +164,7 @@ async fn transfers_leadership_to_requested_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_invalid_changes_with_reason() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let requester = &cluster.members[&cluster.follower().await].consensus;
     let node = |addr: &str| Node { raft_addr: addr.to_owned(), ..Node::default() };
     let taken = cluster.members[&1].node.raft_addr.clone();
@@ -197,7 +197,7 @@ async fn rejects_invalid_changes_with_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_node_of_foreign_cluster() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let leader = cluster.leader().await;
     let before = cluster.members[&leader].status();
 

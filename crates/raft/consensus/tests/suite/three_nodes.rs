@@ -2,12 +2,13 @@
 
 use crate::fixture::{Cluster, TIMEOUT};
 use barque_consensus::{PAYLOAD_BYTES_MAX, ProposeError, ReadError, Role};
+use barque_test_support::wait;
 use bytes::Bytes;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn write_via_any_node_is_replicated_and_readable_locally() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let mut last_index = 0;
     for round in 0..5 {
         for (id, member) in &cluster.members {
@@ -29,7 +30,7 @@ async fn write_via_any_node_is_replicated_and_readable_locally() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_writes_apply_exactly_once() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..48_u64 {
         let consensus = cluster.members[&(writer % 3 + 1)].consensus.clone();
@@ -54,7 +55,7 @@ async fn concurrent_writes_apply_exactly_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn read_barrier_sees_writes_from_other_nodes() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     for round in 0..20 {
         let (writer, reader) = (round % 3 + 1, (round + 1) % 3 + 1);
         let line = format!("line {round}");
@@ -172,7 +173,7 @@ async fn isolated_leader_loses_lease_and_serves_nothing() {
         cluster.crash(id).await;
     }
     let isolated = &cluster.members[&leader].consensus;
-    crate::fixture::wait_until("the lease expires", || isolated.leader_token().is_none().then_some(())).await;
+    wait::until_some("the lease expires", || isolated.leader_token().is_none().then_some(())).await;
     let read = isolated.read_barrier(Duration::from_millis(300)).await;
     assert_eq!(read, Err(ReadError::NoLeader));
     let written = isolated.propose(Bytes::from("x"), Duration::from_millis(300)).await;
@@ -182,7 +183,7 @@ async fn isolated_leader_loses_lease_and_serves_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_proposal_with_former_leader_token() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let former = cluster.leader().await;
     let consensus = &cluster.members[&former].consensus;
     let token = consensus.leader_token().expect("the node is the leader");
@@ -233,7 +234,7 @@ async fn state_machine_error_halts_node_with_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn enforces_payload_size_limit() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let follower = &cluster.members[&cluster.follower().await].consensus;
     let result = follower.propose(Bytes::from(vec![b'x'; PAYLOAD_BYTES_MAX + 1]), TIMEOUT).await;
     assert!(matches!(result, Err(ProposeError::TooLarge { limit_bytes: PAYLOAD_BYTES_MAX, .. })));
@@ -267,7 +268,7 @@ async fn shutdown_releases_directory_while_handles_exist() {
 /// flood protection would close the connection, and the calls in flight would wait for their deadline.
 #[tokio::test(flavor = "multi_thread")]
 async fn burst_via_follower_keeps_connection() {
-    let cluster = Cluster::bootstrap(3).await;
+    let cluster = Cluster::with_stable_leader(3).await;
     let follower = cluster.follower().await;
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..64_u64 {

@@ -160,7 +160,7 @@ async fn lists_active_metrics() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn explosion_of_dimensions_meets_quota() {
     let master = Master::start().await;
     let (operations, start_ms) = (&master.operations, start_ms(&master));

@@ -6,13 +6,12 @@ mod patterns;
 mod schedules;
 mod webhooks;
 
-use std::time::Duration;
-
 use barque_model::{ClusterName, InstanceId, Resources, Verbatim};
 use barque_operations::access::{Principal, Requester};
 use barque_service_kit::Code;
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
+use barque_test_support::master::until_applied;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -106,17 +105,10 @@ impl Fixture {
 
     /// Waits until a condition on the replicated state holds.
     async fn until(&self, description: &str, condition: impl Fn() -> bool) {
-        let mut applied = self.master.operations.replica().applied();
-        let waited = tokio::time::timeout(Duration::from_secs(30), async {
-            while !condition() {
-                applied.changed().await.unwrap();
-            }
-        });
-        assert!(
-            waited.await.is_ok(),
-            "timed out until {description}: {:?}",
-            self.rows("events:target-status")
-        );
+        until_applied(self.master.operations.replica(), description, async || {
+            condition().then_some(()).ok_or_else(|| format!("{:?}", self.rows("events:target-status")))
+        })
+        .await;
     }
 
     async fn until_failure(&self, part: &str) {

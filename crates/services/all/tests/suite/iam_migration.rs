@@ -12,11 +12,12 @@ use barque_service_kit::{IAM_LEVEL, STORE_LEVEL};
 use barque_state::Command;
 use barque_state::command::RegisterTaskDefinition;
 use barque_state::iam::is_migrated;
+use barque_test_support::master::{Masters, NoAgents};
+use barque_test_support::wait;
 use serde_json::json;
 
 use crate::iam_users::{allow, is_allowed, root, user};
-use crate::master::{Master, NoAgents};
-use crate::replicas::{Masters, wait_until};
+use crate::master::Master;
 
 async fn start_at_level_5() -> Master {
     let master = Master::start_before_store().await;
@@ -191,7 +192,7 @@ async fn next_leader_completes_interrupted_migration() {
     let is_complete = || others.iter().all(|other| other.replica().with_state(is_migrated)).then_some(());
     tokio::select! {
         _ = workers => {}
-        () = wait_until("the migration is complete", is_complete) => {}
+        () = wait::until_some("the migration is complete", is_complete) => {}
     }
     for (other, key) in others.iter().flat_map(|other| keys.iter().map(move |key| (other, key))) {
         assert_eq!(other.access_key_secret(&key.id), Some((key.user.clone(), key.secret.clone())));

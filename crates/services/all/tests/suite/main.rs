@@ -28,8 +28,6 @@ mod master;
 mod oidc_issuer;
 mod protocols;
 mod registry;
-#[path = "../../../../master/replica/tests/fixture/mod.rs"]
-mod replicas;
 mod run_command;
 mod secrets_manager;
 mod ssm;

@@ -2,32 +2,22 @@
 
 use std::sync::Arc;
 
-use barque_consensus::{ConsensusConfig, Node};
 use barque_identity::Sealer;
-use barque_model::{AuditRecord, InstanceId, Scope, UserName};
+use barque_model::{AuditRecord, Scope, UserName};
 use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
-use barque_proto::agent::v1::stream_open::StreamRequest;
-use barque_replica::{Consistency, Replica, ReplicaConfig};
+use barque_replica::Consistency;
 use barque_service_kit::{Caller, Error, KUBERNETES_LEVEL, Request, Service};
 use barque_state::Command;
-use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_streams::Streams;
+use barque_test_support::master::{NoAgents, start_single};
 use serde_json::{Value, json};
 
 pub(crate) struct Master {
     pub(crate) operations: Operations,
     pub(crate) services: Vec<Service>,
     pub(crate) data: tempfile::TempDir,
-}
-
-pub(crate) struct NoAgents;
-
-#[async_trait::async_trait]
-impl Streams for NoAgents {
-    async fn open(&self, instance: InstanceId, _: StreamRequest) -> Result<AgentStream, NotConnected> {
-        Err(NotConnected(instance))
-    }
 }
 
 impl Master {
@@ -57,11 +47,7 @@ impl Master {
 
     async fn start_at_initial_level(agents: Arc<dyn Streams>) -> Self {
         let data = tempfile::tempdir().expect("the temporary directory is created");
-        let node = Node { name: "master-1".to_owned(), ..Node::default() };
-        let config = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "test".to_owned());
-        let replica = Replica::start(ReplicaConfig::new(config)).await.expect("the replica starts");
-        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is initialized");
-        replica.ready(Consistency::Linearizable).await.expect("the only node becomes leader");
+        let replica = start_single(data.path(), |_| {}).await;
         let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
         let operations = barque_gateway::install(Operations::new(replica, scope, agents));
         let operations = barque_services::install(operations)

@@ -6,7 +6,7 @@ use barque_image::ImageRecipe;
 use barque_runtime::Runtime;
 use barque_runtime_docker::{DockerConfig, DockerRuntime};
 
-use super::{Backend, IMAGE, Kind, Unavailable, tool};
+use super::{Backend, IMAGE, Kind, tool};
 
 pub(crate) struct Docker {
     config: DockerConfig,
@@ -14,8 +14,8 @@ pub(crate) struct Docker {
 }
 
 impl Docker {
-    pub(crate) async fn prepare() -> Result<Self, Unavailable> {
-        let logs = tempfile::tempdir().map_err(|error| Unavailable::new("docker", error.to_string()))?;
+    pub(crate) async fn prepare() -> Self {
+        let logs = tempfile::tempdir().expect("create a directory");
         let owner = format!("conformance-{}", std::process::id());
         let config = DockerConfig {
             owner,
@@ -23,16 +23,13 @@ impl Docker {
             image_dir: logs.path().join("images"),
             ..DockerConfig::default()
         };
-        DockerRuntime::probe(&config)
-            .await
-            .map_err(|reason| Unavailable::new("docker", reason.to_string()))?;
-        let recipe = tool::recipe()?;
-        let runtime = DockerRuntime::connect(config.clone()).await;
-        let runtime = runtime.map_err(|error| Unavailable::new("docker", error.to_string()))?;
-        let tar = rootfs(&recipe).map_err(|error| Unavailable::new("docker", error.to_string()))?;
-        let imported = runtime.import_image(IMAGE, tar.into(), &changes(&recipe)).await;
-        imported.map_err(|error| Unavailable::new("docker", error.to_string()))?;
-        Ok(Self { config, _logs: logs })
+
+        let recipe = tool::recipe();
+        let tar = rootfs(&recipe).expect("archive the image");
+        let runtime = DockerRuntime::connect(config.clone()).await.expect("connect to Docker");
+        runtime.import_image(IMAGE, tar.into(), &changes(&recipe)).await.expect("import the image");
+
+        Self { config, _logs: logs }
     }
 }
 

@@ -9,7 +9,7 @@ use barque_image::ImageStore;
 use barque_runtime::Runtime;
 use barque_runtime_oci::{OciConfig, OciRuntime};
 
-use super::{Backend, IMAGE, Kind, Unavailable, rootless, tool};
+use super::{Backend, IMAGE, Kind, rootless, tool};
 
 /// The argument that makes this binary act as the runtime's shim.
 const SHIM: &str = "oci-shim";
@@ -35,22 +35,12 @@ pub(crate) struct Oci {
 }
 
 impl Oci {
-    pub(crate) async fn prepare() -> Result<Self, Unavailable> {
-        if rootless::is_unprivileged() {
-            return Err(Unavailable::new("root", "not running as root"));
-        }
-        Self::prepare_as("root").await
-    }
+    pub(crate) fn prepare() -> Self {
+        let directory = tempfile::tempdir().expect("create a directory");
+        let store = ImageStore::open(directory.path().join("images")).expect("open the image store");
+        store.build(IMAGE, &tool::recipe()).expect("build the image");
 
-    /// `requirement` names the requirement to report if the runtime is unavailable.
-    pub(crate) async fn prepare_as(requirement: &'static str) -> Result<Self, Unavailable> {
-        let unavailable = |reason: String| Unavailable::new(requirement, reason);
-        barque_runtime_oci::probe().map_err(|error| unavailable(error.to_string()))?;
-        let directory = tempfile::tempdir().map_err(|error| unavailable(error.to_string()))?;
-        let store = ImageStore::open(directory.path().join("images"))
-            .map_err(|error| unavailable(error.to_string()))?;
-        store.build(IMAGE, &tool::recipe()?).map_err(|error| unavailable(error.to_string()))?;
-        Ok(Self { directory })
+        Self { directory }
     }
 }
 

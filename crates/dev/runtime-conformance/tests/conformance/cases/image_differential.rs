@@ -82,7 +82,7 @@ fn file_layers(lister: &[u8]) -> Vec<(Vec<u8>, Compress)> {
 }
 
 async fn files(oci: Fixture) {
-    let lister = tool::compile(LISTER).unwrap_or_else(|unavailable| panic!("{}", unavailable.reason));
+    let lister = tool::compile(LISTER);
     let mut config = config(&oci, "files");
     config["config"] = json!({ "Entrypoint": ["/list"], "User": "1000",
         "Volumes": { "/t/anonymous/": {}, "/t/absent": {}, "/t/link-to-volume": {} } });

@@ -1,11 +1,11 @@
 //! Cases for networks and published ports.
 
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 use barque_runtime::{HostPort, NetworkMode, PortMapping, Protocol, RuntimeErrorKind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 use crate::case::cases;
 use crate::fixture::{Fixture, tcp};
@@ -45,18 +45,23 @@ impl Fixture {
     }
 }
 
-/// Returns a port that is currently free.
+/// Returns a port that is free, and that no other case gets, even in another process.
 pub(super) fn free_port() -> u16 {
-    // Stay below the dynamic range and use each number once, so that no other case gets a port that is
-    // briefly unbound.
-    static NEXT: AtomicU16 = AtomicU16::new(20_000);
-    loop {
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        assert!(number < 30_000, "no port is free");
-        if TcpListener::bind(("0.0.0.0", number)).is_ok() {
-            return number;
-        }
-    }
+    // The range lies below those of the process tests and of dynamic ports.
+    (12_000..16_000).find(|port| claim(*port).is_ok()).expect("a port is free")
+}
+
+fn claim(port: u16) -> std::io::Result<()> {
+    let lock = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(format!("barque-test-port-{port}"))?)?;
+
+    // The probe does not listen, because a concurrently forked child would keep the listener open until it executes.
+    let probe = TcpSocket::new_v4()?;
+    probe.set_reuseaddr(true)?;
+    probe.bind(([0, 0, 0, 0], port).into())?;
+
+    // The kernel releases the name when this process exits.
+    std::mem::forget(lock);
+    Ok(())
 }
 
 async fn dynamic_port(fixture: Fixture) {

@@ -9,7 +9,7 @@ pub(crate) mod reference;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use barque_runtime::{ContainerSpec, ExecSpec, NetworkMode, SandboxSpec, capability};
+use barque_runtime::{ContainerSpec, ExecSpec, NetworkMode, SandboxSpec};
 
 use crate::backend::Kind;
 use crate::fixture::{Fixture, exited, finish};
@@ -37,16 +37,8 @@ impl Definition {
 
     /// Runs the container on the runtime and with `docker run OPTIONS`, and compares the observations.
     async fn compare(mut self, options: &str) {
-        let runtime = &self.fixture.runtime;
         if self.is_exec {
             self.container.command = vec!["hold".to_owned()];
-        }
-        let can_be_privileged = runtime.capabilities().iter().any(|name| name == capability::PRIVILEGED);
-        if self.container.privileged && !(can_be_privileged && reference::can_be_privileged().await) {
-            println!(
-                "note: not compared, because this host's Docker Engine cannot run privileged containers"
-            );
-            return;
         }
         let expected = parse(&reference::observe(options, &self.container.command, self.is_exec).await);
         let actual = parse(&self.observe().await);

@@ -2,6 +2,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 
 use barque_runtime::METADATA_ADDR;
+use barque_test_support::need::{Need, require};
 use nix::sched::{CloneFlags, unshare};
 use rtnetlink::LinkUnspec;
 
@@ -45,12 +46,10 @@ fn assert_reached(address: Ipv4Addr, listener: &TcpListener) {
 }
 
 #[test]
+#[ignore = "ci: needs root"]
 fn redirects_port_80_only_on_metadata_address() {
-    if !rustix::process::geteuid().is_root() {
-        let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-        assert!(!required.split(',').any(|need| need == "root"), "BARQUE_REQUIRE requires root");
-        return;
-    }
+    require(&[Need::Root]);
+
     assert!(is_redirect_supported());
     enter_network();
     let first = agent_listener();

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use barque_runtime::{Protocol, SecurityGroups, Traffic, TrafficPeer, TrafficRule};
+use barque_test_support::need::{Need, require};
 use expect_test::{Expect, expect};
 use ipnet::Ipv4Net;
 use rtnetlink::RouteMessageBuilder;
@@ -219,10 +220,10 @@ impl Fixture {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root"]
 async fn enforces_current_rules() {
-    if !testing::has_root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     probe().unwrap();
     let fixture = Fixture::new();
     let bridge = Arc::new(fixture.bridge(Vec::new()));
@@ -261,10 +262,10 @@ async fn enforces_current_rules() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root"]
 async fn rules_survive_agent_restart() {
-    if !testing::has_root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     let fixture = Fixture::new();
     let bridge = Arc::new(fixture.bridge(Vec::new()));
     fixture.allow(&bridge, &[tcp(80, group("sg-friend"))], &[MEMBER]).await;
@@ -284,10 +285,10 @@ async fn rules_survive_agent_restart() {
 
 /// Covers a malicious task that has root in its own network namespace.
 #[tokio::test]
+#[ignore = "ci: needs root"]
 async fn task_cannot_spoof_or_bypass_rules() {
-    if !testing::has_root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     let fixture = Fixture::new();
     let bridge = Arc::new(fixture.bridge(Vec::new()));
     let from_friend = |traffic| TrafficRule { is_egress: false, traffic, peer: group("sg-friend") };
@@ -333,10 +334,10 @@ async fn add_address(pid: u32, interface: &'static str, address: Ipv4Addr) {
 }
 
 #[test]
+#[ignore = "ci: needs root"]
 fn disables_filtering_on_unrelated_bridges() {
-    if !testing::has_root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     probe().unwrap();
     let result = run_in_new_netns(|| {
         let all = Path::new(BRIDGE_HOOKS).join("bridge-nf-call-iptables");

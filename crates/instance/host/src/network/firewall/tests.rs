@@ -12,12 +12,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use barque_runtime::{Interface, TaskKey, TaskNetwork};
+use barque_test_support::need::{Need, require};
 
 use super::{FirewallStatus, check_firewall};
 use crate::netns::run_in_netns_of;
-use crate::network::testing::{
-    Netns, StateDir, create_link, has_iptables, has_nft_and_ip, has_root, setup_failed,
-};
+use crate::network::testing::{Netns, StateDir, create_link, setup_failed};
 use crate::network::{Attachment, Bridge, BridgeConfig, TaskNetworks};
 
 const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -30,8 +29,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// a packet can wait for ARP, so that a retransmission does not create a duplicate.
 const RETRANSMIT_AFTER: Duration = Duration::from_secs(5);
 
-fn is_supported() -> bool {
-    has_root() && has_iptables() && has_nft_and_ip()
+fn require_firewall() {
+    require(&[Need::Root, Need::Programs(&["iptables", "nft", "ip"])]);
 }
 
 /// Runs a shell script in a namespace and returns its output.
@@ -74,15 +73,6 @@ fn exchange(client: &UdpSocket, server: &UdpSocket, address: Ipv4Addr) -> String
         println!("a reply to {source} was lost");
     }
     panic!("timed out waiting for a reply from {address}");
-}
-
-async fn wait_until(description: &str, condition: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {description}");
-        // polls: the monitor does not signal its repairs.
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
 }
 
 /// A host with the networking part of an agent.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use barque_test_support::need::{Need, require};
 use ipnet::Ipv4Net;
 use rtnetlink::LinkUnspec;
 
@@ -13,7 +14,7 @@ use crate::netns::{link_index, netlink, run_in_netns_of, set_link};
 use crate::network::Bridge;
 use crate::network::BridgeConfig;
 use crate::network::testing::setup_failed;
-use crate::network::testing::{LINK, Netns, StateDir, create_link, has_iptables, has_root};
+use crate::network::testing::{LINK, Netns, StateDir, create_link};
 
 const HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const EXTERNAL: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 2);
@@ -82,14 +83,11 @@ async fn check(firewall: &'static [&'static str], chain: &str) {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root and iptables"]
 async fn outbound_works_when_forwarding_is_dropped_by_default() {
-    if !has_root() {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["iptables"])]);
+
     super::probe_masquerade().unwrap();
-    if !has_iptables() {
-        return;
-    }
     check(&["-P FORWARD DROP"], "FORWARD").await;
     check(&DOCKER, "DOCKER-USER").await;
 }

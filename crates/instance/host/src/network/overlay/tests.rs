@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use barque_runtime::{Protocol, SecurityGroups, Traffic, TrafficPeer, TrafficRule};
+use barque_test_support::need::{Need, require};
 use ipnet::Ipv4Net;
 use rtnetlink::LinkUnspec;
 use tokio::sync::watch;
 
 use crate::netns::{link_index, netlink, run_in_netns_of, set_link};
 use crate::network::filter::{Filter, TaskEndpoint as FilteredEndpoint};
-use crate::network::testing::{LINK, Netns, StateDir, create_link, has_nft_and_ip, has_root, setup_failed};
+use crate::network::testing::{LINK, Netns, StateDir, create_link, setup_failed};
 use crate::network::{Bridge, BridgeConfig, OverlayStatus, PeerReachability, check_overlay};
 
 const HOSTS: [Ipv4Addr; 2] = [Ipv4Addr::new(192, 0, 2, 1), Ipv4Addr::new(192, 0, 2, 2)];
@@ -67,10 +68,10 @@ async fn socket(task: u32, address: Ipv4Addr, port: u16) -> UdpSocket {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root"]
 async fn tasks_on_two_hosts_communicate_as_groups_allow() {
-    if !has_root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     let (hosts, tasks) = ([Netns::new(), Netns::new()], [Netns::new(), Netns::new()]);
     let states = [StateDir::new(), StateDir::new()];
     create_link(hosts[0].pid(), hosts[1].pid()).await;
@@ -93,10 +94,10 @@ async fn tasks_on_two_hosts_communicate_as_groups_allow() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, nft and ip"]
 async fn probe_distinguishes_open_closed_and_blocked_ports() {
-    if !has_root() || !has_nft_and_ip() {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["nft", "ip"])]);
+
     let (hosts, tasks) = ([Netns::new(), Netns::new()], [Netns::new(), Netns::new()]);
     let states = [StateDir::new(), StateDir::new()];
     create_link(hosts[0].pid(), hosts[1].pid()).await;
@@ -129,10 +130,10 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root"]
 async fn probe_detects_another_overlay() {
-    if !has_root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     let (host, state) = (Netns::new(), StateDir::new());
     let _other_overlay = socket(host.pid(), Ipv4Addr::UNSPECIFIED, 4789).await;
     let config = BridgeConfig { state: state.path().to_owned(), ..BridgeConfig::default() };

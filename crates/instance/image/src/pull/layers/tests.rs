@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use barque_runtime::{ImageInfo, PullBehavior};
+use barque_test_support::wait;
 use tar::EntryType;
 use tempfile::TempDir;
 use tokio_util::task::AbortOnDropHandle;
@@ -53,7 +54,10 @@ impl Fixture {
         request.begin("200 OK", layer.blob.len()).await;
         request.send(layer.halves().0).await;
         let is_partial = |path: &&PathBuf| path.join("layer/last").exists();
-        until("unpacking has begun", || self.entries().iter().filter(is_partial).count() == count).await;
+        wait::until_true("unpacking has begun", async || {
+            self.entries().iter().filter(is_partial).count() == count
+        })
+        .await;
         (request, layer)
     }
 
@@ -72,16 +76,6 @@ impl Fixture {
     fn assert_empty(&self) {
         assert_eq!((self.entries(), self.store.list().unwrap()), (vec![], vec![]));
     }
-}
-
-async fn until(description: &str, condition: impl Fn() -> bool) {
-    let poll = async {
-        while !condition() {
-            // polls: the workers report their progress only through the file system.
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, poll).await.expect(description);
 }
 
 #[tokio::test]
@@ -236,7 +230,7 @@ async fn cancelled_pull_removes_partial_layer_before_it_unlocks() {
     drop(pull);
     // Garbage collection would hide a leftover, so take its lock directly.
     let lock = fs::File::open(fixture.store.layers_dir().with_file_name("lock")).unwrap();
-    until("the store is unlocked", || lock.try_lock().is_ok()).await;
+    wait::until_true("the store is unlocked", async || lock.try_lock().is_ok()).await;
     fixture.assert_empty();
 }
 

@@ -149,15 +149,6 @@ pub(super) async fn seccomp_is_as_strict_as_dockers() {
     let (log_dir, image_dir) = (world.path().join("docker-logs"), world.path().join("docker-images"));
     let owner = format!("seccomp-{}", std::process::id());
     let config = DockerConfig { owner: owner.clone(), log_dir, image_dir, ..DockerConfig::default() };
-    if let Err(reason) = DockerRuntime::probe(&config).await {
-        let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-        assert!(
-            !required.split(',').any(|requirement| requirement == "docker"),
-            "BARQUE_REQUIRE requires Docker: {reason}"
-        );
-        println!("skipped: {reason}");
-        return;
-    }
     let docker = DockerRuntime::connect(config).await.unwrap();
     let image = format!("barque-test:{owner}");
     docker.import_image(&image, Layer::new().into_bytes().into(), &[]).await.unwrap();

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use barque_controller::{FleetOrder, Launch, MachineProvisioner, ProviderError};
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, Verbatim, attribute};
@@ -10,6 +9,7 @@ use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
+use barque_test_support::master::until_applied;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -17,7 +17,6 @@ use tokio::task::JoinSet;
 
 use crate::master::Master;
 
-const TIMEOUT: Duration = Duration::from_secs(90);
 /// `echo hello` in base64.
 pub(super) const USER_DATA: &str = "ZWNobyBoZWxsbw==";
 
@@ -149,16 +148,15 @@ impl Fleet {
 
     /// Waits until `condition` returns a value, checking after every change of the state.
     pub(super) async fn until<T>(&self, condition: impl AsyncFn() -> Option<T>) -> T {
-        let mut applied = self.master.operations.replica().applied();
-        loop {
-            if let Some(value) = condition().await {
-                return value;
-            }
-            let Ok(changed) = tokio::time::timeout(TIMEOUT, applied.changed()).await else {
-                panic!("timed out: {}", self.group().await);
-            };
-            changed.unwrap();
-        }
+        until_applied(
+            self.master.operations.replica(),
+            "the group is as expected",
+            async || match condition().await {
+                Some(value) => Ok(value),
+                None => Err(self.group().await),
+            },
+        )
+        .await
     }
 
     /// Waits until the group's instances have exactly these states, and returns them in that order.

@@ -5,6 +5,7 @@ use barque_monitoring::{Alarm, EVALUATION_DELAY_MS, Trigger};
 use barque_operations::Consistency;
 use barque_outbox::stored::{Delivery, PendingEvent, Subscription};
 use barque_service_kit::{Code, Resource, StoreError, read, transact};
+use barque_test_support::master::NoAgents;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -165,10 +166,9 @@ async fn failed_read_keeps_state() {
     let lost = Arc::new(object_store::memory::InMemory::new());
     let (replica, scope) =
         (fixture.master.operations.replica().clone(), fixture.master.operations.scope().clone());
-    fixture.master.operations =
-        barque_operations::Operations::new(replica, scope, Arc::new(crate::master::NoAgents))
-            .with_sealer(barque_identity::Sealer::from_secret(b"test").unwrap())
-            .with_blobs(lost);
+    fixture.master.operations = barque_operations::Operations::new(replica, scope, Arc::new(NoAgents))
+        .with_sealer(barque_identity::Sealer::from_secret(b"test").unwrap())
+        .with_blobs(lost);
     assert_eq!(fixture.evaluate(minutes(2..=6)).await, "OOOOA", "the last window needs no chunk");
 }
 

@@ -1,7 +1,6 @@
 //! Tests of the leader's loop in an installation without instances, and of the operations on snapshots.
 
-use std::time::Duration;
-
+use barque_test_support::wait;
 use serde_json::{Value, json};
 
 use super::{SUBNETS, cluster, merge, start, start_with_cluster};
@@ -9,17 +8,10 @@ use crate::master::Master;
 
 /// Runs the leader's loops until `is_done` accepts the output of a call.
 async fn lead_until(master: &Master, action: &str, input: Value, is_done: impl Fn(&Value) -> bool) -> Value {
-    let poll = async {
-        for _ in 0..3000 {
-            let output = master.ok(action, input.clone()).await;
-            if is_done(&output) {
-                return output;
-            }
-            // polls: the state that the caller waits for
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        panic!("{action} still returns {}", master.ok(action, input.clone()).await);
-    };
+    let poll = wait::until(action, wait::TIMEOUT, async || {
+        let output = master.ok(action, input.clone()).await;
+        if is_done(&output) { Ok(output) } else { Err(output) }
+    });
     tokio::select! {
         output = poll => output,
         never = barque_services::run_workers(&master.operations) => match never {},

@@ -14,6 +14,7 @@ use barque_proxy_api::proxy_service_client::ProxyServiceClient;
 use barque_proxy_api::{self as api, ProxyConfig, ProxyStatus, ProxyUpdate, SyncProxyRequest};
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
+use barque_test_support::master::until_applied;
 use barque_traffic::{Traffic, Validator};
 use futures::channel::mpsc;
 use serde_json::{Value, json};
@@ -125,14 +126,11 @@ impl Elb {
 
     /// Repeats a call after each change of the state until the member at `pointer` has the expected value.
     async fn until(&self, operation: &str, input: Value, pointer: &str, expected: &str) {
-        let mut applied = self.operations.replica().applied();
-        loop {
+        until_applied(self.operations.replica(), &format!("{pointer} is {expected}"), async || {
             let output = self.call(operation, input.clone()).await;
-            if output.pointer(pointer).is_some_and(|value| value == expected) {
-                return;
-            }
-            assert!(tokio::time::timeout(TIMEOUT, applied.changed()).await.is_ok(), "{output}");
-        }
+            output.pointer(pointer).is_some_and(|value| value == expected).then_some(()).ok_or(output)
+        })
+        .await;
     }
 }
 

@@ -1,8 +1,7 @@
 //! The cursor with which the loops follow their rows.
 
 use barque_events::Changes;
-
-use crate::replicas::Masters;
+use barque_test_support::master::Masters;
 
 #[tokio::test]
 async fn snapshot_ending_with_raft_entries_expires_cursor_once() {

@@ -5,8 +5,8 @@ use barque_monitoring::{Metric, Selection, Statistic};
 use barque_operations::Consistency;
 use barque_outbox::stored::Delivery;
 use barque_service_kit::{Services, StoreError, read};
+use barque_test_support::master::until_applied;
 use serde_json::{Value, json};
-use std::time::Duration;
 
 use super::{DAY_MS, GROUP_ARN, in_group, put, start, texts};
 use crate::master::Master;
@@ -14,18 +14,12 @@ use crate::master::Master;
 /// Runs the workers of this service alone until `observe` returns a value.
 async fn work_until<T>(master: &Master, observe: impl AsyncFn() -> Option<T>) -> T {
     let services = Services::new(vec![barque_logs::service(barque_services::shared)]);
-    let observed = async {
-        let mut applied = master.operations.replica().applied();
-        loop {
-            if let Some(value) = observe().await {
-                return value;
-            }
-            applied.changed().await.unwrap();
-        }
-    };
+    let observed = until_applied(master.operations.replica(), "the workers have a result", async || {
+        observe().await.ok_or("none")
+    });
     tokio::select! {
         never = services.run_workers(&master.operations) => match never {},
-        value = tokio::time::timeout(Duration::from_secs(60), observed) => value.unwrap(),
+        value = observed => value,
     }
 }
 

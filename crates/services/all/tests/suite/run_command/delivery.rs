@@ -154,7 +154,7 @@ async fn largest_command_fits_in_log_entries() {
 }
 
 #[tokio::test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn deletes_oldest_commands_to_make_room_for_output() {
     // Each command stores about 6 MiB, so twelve exceed the budget.
     let (fleet, text) = (Fleet::start(50).await, "\u{1f600}".repeat(24_000));

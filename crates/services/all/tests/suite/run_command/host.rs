@@ -14,6 +14,7 @@ use barque_service_kit::Services;
 use barque_state::Command;
 use barque_state::command::{ChangeTags, CreateCluster, RegisterInstance, SetInstancesConnected};
 use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_test_support::master::until_applied;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -158,17 +159,11 @@ impl Fleet {
 
     /// Waits until `observe` returns `expected`.
     pub(super) async fn wait_until(&self, expected: &str, observe: impl AsyncFn() -> String) {
-        let (mut applied, mut observed) = (self.master.operations.replica().applied(), String::new());
-        let wait = async {
-            while {
-                observed = observe().await;
-                observed != expected
-            } {
-                applied.changed().await.expect("the master is running");
-            }
-        };
-        let _ = timeout(TIMEOUT, wait).await;
-        assert_eq!(observed, expected);
+        until_applied(self.master.operations.replica(), expected, async || {
+            let observed = observe().await;
+            (observed == expected).then_some(()).ok_or(observed)
+        })
+        .await;
     }
 
     /// Waits for the `StatusDetails` of a command and its invocations, as in `InProgress: Success Pending`.

@@ -1,9 +1,9 @@
 //! Runs an unmodified AWS client against the endpoint on a socket. `tests/client.py` uses botocore, the
 //! library behind boto3 and the AWS CLI.
 
-use std::process::Stdio;
 use std::time::SystemTime;
 
+use barque_test_support::need::{self, Need, require};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
@@ -12,29 +12,18 @@ use super::master::Master;
 use crate::serve;
 use crate::testing::{KEY, SECRET};
 
-/// Returns a Python interpreter that has botocore: `BARQUE_TEST_PYTHON` or `python3`.
-async fn python() -> Option<String> {
-    let python = std::env::var("BARQUE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let imports = ["-c", "import botocore.session"];
-    let check = Command::new(&python).args(imports).stderr(Stdio::null()).status().await;
-    check.is_ok_and(|status| status.success()).then_some(python)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn botocore_works_with_only_endpoint_changed() {
-    let Some(python) = python().await else {
-        let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-        assert!(!required.split(',').any(|need| need == "python"), "python3 with botocore is required");
-        println!("skipped: no python3 with botocore (set BARQUE_TEST_PYTHON to one)");
-        return;
-    };
+    require(&[Need::AwsClients]);
+
     let master = Master::start(SystemTime::now).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let shutdown = CancellationToken::new();
     let acceptor = barque_identity::Security::plain().acceptor(barque_identity::Clients::Web).unwrap();
     let served = tokio::spawn(serve(master.gateway.clone(), listener, acceptor, shutdown.clone()));
-    let client = Command::new(python)
+    let client = Command::new(need::python())
         .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/client.py"))
         .env("AWS_ENDPOINT_URL", endpoint)
         .env("AWS_ACCESS_KEY_ID", KEY)

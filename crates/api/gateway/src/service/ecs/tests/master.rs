@@ -4,17 +4,17 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use barque_consensus::{ConsensusConfig, Node};
 use barque_identity::Sealer;
 use barque_model::{
     Attribute, ClusterName, DesiredStatus, InstanceId, Resources, Routing, Scope, TaskStatus, Verbatim,
 };
 use barque_operations::routing::{RoutingRequest, RoutingValidator};
 use barque_operations::{OperationError, Operations};
-use barque_replica::{Consistency, Replica, ReplicaConfig};
+use barque_replica::Replica;
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
-use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_streams::Streams;
+use barque_test_support::master::{NoAgents, start_single};
 use serde_json::Value;
 
 use crate::credentials::{StaticKey, UserKeys};
@@ -31,19 +31,6 @@ pub(crate) struct Master {
 }
 
 pub(super) const INSTANCE: InstanceId = InstanceId(0xa1);
-
-struct NoAgents;
-
-#[async_trait::async_trait]
-impl Streams for NoAgents {
-    async fn open(
-        &self,
-        instance: InstanceId,
-        _request: barque_proto::agent::v1::stream_open::StreamRequest,
-    ) -> Result<AgentStream, NotConnected> {
-        Err(NotConnected(instance))
-    }
-}
 
 /// Accepts every routing, except that no namespace is named `missing`.
 struct AnyRouting;
@@ -72,16 +59,11 @@ impl Master {
         agents: Arc<dyn Streams>,
     ) -> Self {
         let data = tempfile::tempdir().expect("temporary directory is created");
-        let node = Node {
-            name: "master-1".to_owned(),
-            zone: "us-east-1a".to_owned(),
-            aws_addr: "127.0.0.1:7030".to_owned(),
-            ..Node::default()
-        };
-        let config = ConsensusConfig::new(1, node.clone(), data.path().to_owned(), "test".to_owned());
-        let replica = Replica::start(ReplicaConfig::new(config)).await.expect("the replica starts");
-        replica.consensus().initialize([(1, node)].into()).await.expect("the cluster is initialized");
-        replica.ready(Consistency::Linearizable).await.expect("the only node becomes leader");
+        let replica = start_single(data.path(), |config| {
+            config.consensus.node.zone = "us-east-1a".to_owned();
+            config.consensus.node.aws_addr = "127.0.0.1:7030".to_owned();
+        })
+        .await;
         let scope = Scope { region: "us-east-1".to_owned(), account: ACCOUNT.to_owned() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
         let operations = Operations::new(replica.clone(), scope, agents)

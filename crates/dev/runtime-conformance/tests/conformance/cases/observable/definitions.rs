@@ -17,7 +17,7 @@ cases! {
     "as on Docker: init, capabilities and limits" => Reference, init_and_limits;
     "as on Docker: volumes, devices and name resolution" => Reference, volumes_and_names;
     "as on Docker: the host's namespaces" => Reference, host_namespaces;
-    "as on Docker: a privileged container" => Reference, privileged;
+    "as on Docker: a privileged container" => PrivilegedReference, privileged;
 }
 
 fn words(text: &str) -> Vec<String> {

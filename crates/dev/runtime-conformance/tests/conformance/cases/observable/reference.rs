@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::{Command, Stdio};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tar::EntryType;
@@ -22,14 +22,6 @@ pub(super) fn image_name() -> String {
     format!("barque.local/observer:{}", std::process::id())
 }
 
-/// Returns the reason why there is no reference on this host.
-pub(crate) fn skip_reason() -> Option<&'static str> {
-    static IS_AVAILABLE: LazyLock<bool> = LazyLock::new(|| docker(&["version"], &[]).is_ok());
-    let is_required =
-        std::env::var("BARQUE_REQUIRE").is_ok_and(|list| list.split(',').any(|name| name == "docker"));
-    (!is_required && !*IS_AVAILABLE).then_some("the reference needs Docker Engine and the docker command")
-}
-
 /// Removes the image from the Docker Engine.
 pub(crate) fn clean_up() {
     if ARCHIVE.get().is_some()
@@ -42,12 +34,6 @@ pub(crate) fn clean_up() {
 /// Returns the image archive, building the image on the first call.
 pub(super) async fn archive() -> &'static [u8] {
     blocking(|| ARCHIVE.get_or_init(build_image).as_slice()).await
-}
-
-/// Docker Engine 20.10 fails to start a privileged container if it lacks any capability itself.
-pub(super) async fn can_be_privileged() -> bool {
-    archive().await;
-    blocking(|| docker(&["run", "--rm", "--privileged", "--network=none", &image_name()], &[]).is_ok()).await
 }
 
 /// Runs the image with the space-separated options, and returns the observer's output.
@@ -75,7 +61,7 @@ pub(super) async fn observe(options: &str, command: &[String], is_exec: bool) ->
 }
 
 fn build_image() -> Vec<u8> {
-    let observer = tool::compile(OBSERVER).unwrap_or_else(|unavailable| panic!("{}", unavailable.reason));
+    let observer = tool::compile(OBSERVER);
     let (passwd, group) = (
         "root:x:0:0::/root:/\napp:x:1000:1001::/app:/\n",
         "root:x:0:\nwheel:x:10:root\napp:x:1001:\naudio:x:29:app\n",

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::metadata_listener::HostMetadataListener;
+use barque_test_support::wait;
 
 /// Equivalent to the `/etc/nftables.conf` that Debian ships.
 const DEBIAN_RELOAD: &str = "nft 'flush ruleset; table inet filter {
@@ -46,7 +47,7 @@ impl Fixture {
             let current = self.host.ruleset().await;
             tables.iter().all(|table| current.contains(table))
         };
-        wait_until(&format!("the rules are restored after `{after}`"), is_restored).await;
+        wait::until_true(&format!("the rules are restored after `{after}`"), is_restored).await;
     }
 }
 
@@ -56,15 +57,15 @@ async fn assert_restored_after(script: &str) {
     assert_eq!(tables.len(), 5, "{tables:#?}");
     fixture.host.shell(script).await;
     fixture.wait_for_tables(&tables, script).await;
-    wait_until("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
+    wait::until_true("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
     fixture.assert_containers_reach_the_outside().await;
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn restores_rules_after_each_kind_of_change() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let scripts = [
         DEBIAN_RELOAD,
         // vocabulary: an nftables table name
@@ -82,10 +83,10 @@ async fn restores_rules_after_each_kind_of_change() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn restarted_agent_restores_rules_without_task_or_master() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let log = tempfile::NamedTempFile::new().unwrap();
     let writer = std::fs::File::options().append(true).open(log.path()).unwrap();
     tracing_subscriber::fmt().with_writer(Arc::new(writer)).init();
@@ -104,7 +105,7 @@ async fn restarted_agent_restores_rules_without_task_or_master() {
     assert_eq!(Vec::from_iter(fixture.host.status().await.missing), missing);
 
     fixture.host.start_agent().await;
-    wait_until("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
+    wait::until_true("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
     fixture.assert_containers_reach_the_outside().await;
     let peers = fixture.host.shell("nft list set ip bqn0abe000016-vxlan peers").await;
     assert!(peers.contains("{ 192.0.2.1, 192.0.2.2 }"), "{peers}");
@@ -112,14 +113,14 @@ async fn restarted_agent_restores_rules_without_task_or_master() {
         let text = std::fs::read_to_string(log.path()).unwrap();
         text.lines().any(|line| line.contains("restored rules") && line.contains("rule of restarted0"))
     };
-    wait_until("the repair is logged", is_logged).await;
+    wait::until_true("the repair is logged", is_logged).await;
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn intact_rules_are_not_reported_as_missing() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let fixture = Fixture::new().await;
     // More addresses than fit in one netlink message.
     let peers: Vec<Ipv4Addr> = (0..3000).map(|n| Ipv4Addr::from_bits(0xc612_0000 + n)).collect();

@@ -88,10 +88,10 @@ async fn hosts() -> [Host; 2] {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn equal_addresses_in_two_vpcs_reach_only_their_own() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [host, peer] = hosts().await;
     host.apply(settings(&[(1, FIRST, false), (2, FIRST, false)])).await;
     peer.apply(settings(&[(1, PEER, false), (2, PEER, false)])).await;
@@ -119,10 +119,10 @@ async fn equal_addresses_in_two_vpcs_reach_only_their_own() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn egress_needs_a_route_and_excludes_the_default_vpc() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [host, peer] = hosts().await;
     let second = Ipv4Addr::new(192, 0, 2, 5);
     host.apply(settings(&[(1, FIRST, true), (1, second, false)])).await;
@@ -146,10 +146,10 @@ async fn egress_needs_a_route_and_excludes_the_default_vpc() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn managed_interface_is_filtered_and_outlives_the_agent() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [mut host, peer] = hosts().await;
     let with_groups = |groups: &[&str]| {
         let managed = ManagedInterface {
@@ -178,10 +178,10 @@ async fn managed_interface_is_filtered_and_outlives_the_agent() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn hosts_and_bridge_containers_reach_remote_tasks_as_groups_allow() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [host, peer] = hosts().await;
     let mut groups = settings(&[]);
     groups.rules.insert("vpc".to_owned(), [rule(false, NETWORK, 16)].into());

@@ -1,5 +1,6 @@
 //! Tests that forged VXLAN packets do not reach tasks.
 
+use barque_test_support::wait;
 use std::net::IpAddr;
 
 use super::*;
@@ -43,10 +44,10 @@ impl Target {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn only_current_members_can_send_even_after_a_flush() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [mut host, outside] = Host::pair().await;
     outside.shell(&format!("ip address add {FOREIGN}/24 dev wire")).await;
     let (member, foreign) = (bind(&outside.netns, PEER).await, bind(&outside.netns, FOREIGN).await);
@@ -63,15 +64,15 @@ async fn only_current_members_can_send_even_after_a_flush() {
     target.assert_rejects(&foreign, &member);
 
     host.shell("nft flush ruleset").await;
-    wait_until("no rule is missing", async || host.status().await.missing.is_empty()).await;
+    wait::until_true("no rule is missing", async || host.status().await.missing.is_empty()).await;
     target.assert_rejects(&foreign, &member);
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn containers_cannot_send_as_a_member() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [mut host, mut peer] = Host::pair().await;
     let absent_member = Ipv4Addr::new(198, 51, 100, 3);
     for node in [&mut host, &mut peer] {
@@ -94,10 +95,10 @@ async fn containers_cannot_send_as_a_member() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn multihomed_member_sends_from_registered_address() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let [mut host, mut peer] = Host::pair().await;
     let secondary = Ipv4Addr::new(192, 0, 2, 3);
     peer.shell(&format!("ip address add {secondary}/24 dev wire")).await;

@@ -77,10 +77,10 @@ async fn forge(netns: &Netns, address: Ipv4Addr) -> UdpSocket {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn pods_count_as_their_nodes_in_security_groups() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     for vpc in [None, Some(1)] {
         let cluster = Cluster::start(vpc).await;
         let (pods, client) = ([&cluster.pods[0].1, &cluster.pods[1].1], &cluster.client.1);
@@ -105,10 +105,10 @@ async fn pods_count_as_their_nodes_in_security_groups() {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
 async fn only_the_owner_sends_from_a_prefix_and_only_inside_the_vpc() {
-    if !is_supported() {
-        return;
-    }
+    require_firewall();
+
     let cluster = Cluster::start(None).await;
     let anyone = [TrafficPeer::Addresses(Ipv4Addr::UNSPECIFIED, 0)];
     cluster.admit(&anyone, &anyone).await;
