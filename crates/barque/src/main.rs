@@ -16,7 +16,6 @@ mod agent;
 mod authority;
 mod client;
 mod config;
-mod demo_web;
 mod descriptors;
 mod dev;
 mod doctor;
@@ -43,10 +42,10 @@ mod unlock;
 use authority::Authority;
 use options::{Command, Options};
 use std::process::ExitCode;
-use tikv_jemallocator::Jemalloc;
 
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     // Must come first, because the shim has to be single-threaded.
@@ -71,7 +70,6 @@ fn main() -> ExitCode {
         Command::Unlock(options) => unlock::run(&options),
         Command::Completions(options) => options.run(),
         Command::ManualPages(options) => options.run(),
-        Command::DemoWeb(options) => demo_web::run(options),
         Command::Doctor(options) => return doctor::run(options),
         Command::Client(command) => {
             let decode: barque_cli::DefinitionDecoder =

@@ -7,7 +7,6 @@ mod reference;
 
 use crate::agent::AgentOptions;
 use crate::authority::Authority;
-use crate::demo_web::DemoWebOptions;
 use crate::dev::DevOptions;
 use crate::doctor::DoctorOptions;
 use crate::proxy::ProxyOptions;
@@ -64,9 +63,6 @@ pub(crate) enum Command {
     /// Write the manual pages (for packaging)
     #[command(hide = true)]
     ManualPages(generate::ManualPages),
-    /// Serve the demo page (runs in the demo's containers)
-    #[command(hide = true)]
-    DemoWeb(DemoWebOptions),
     /// Serve load balancers and Service Connect (started by the agent)
     #[command(hide = true)]
     Proxy(ProxyOptions),

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use barque_identity::{CertificateAuthority, Credentials, Identity, Role, Security, root_cause};
+use barque_test_support::wait;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -21,8 +22,6 @@ use tonic_health::pb::health_client::HealthClient;
 
 const HOST: &str = "ecs.example.com";
 const HOUR: Duration = Duration::from_secs(60 * 60);
-/// Timeout after which the master is assumed to be stuck.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn barque(dir: &Path, arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_barque")).args(arguments).current_dir(dir).output().unwrap()
@@ -119,16 +118,6 @@ impl Master {
     }
 }
 
-async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !condition().await {
-            // polls: the master gives no signal when it reloads its files
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    assert!(tokio::time::timeout(TIMEOUT, wait).await.is_ok(), "{description}");
-}
-
 /// Returns the certificate of an external CA, and a PEM file with a certificate and key for [`HOST`] that it
 /// issued.
 fn external_certificate() -> (CertificateDer<'static>, String) {
@@ -145,7 +134,7 @@ fn external_certificate() -> (CertificateDer<'static>, String) {
 async fn master_reloads_certificate_files() {
     let ((first, file), (second, renewed)) = (external_certificate(), external_certificate());
     let master = Master::start(&file);
-    until("AWS clients get a response", async || master.status_line(&first).is_ok()).await;
+    wait::until_true("AWS clients get a response", async || master.status_line(&first).is_ok()).await;
     assert!(master.status_line(&first).unwrap().starts_with("HTTP/1.1 200"));
     assert!(master.plain_response("GET /livez").starts_with("HTTP/1.0 200"));
     assert!(master.plain_response("POST /").contains("requires TLS"), "the API is not served without TLS");
@@ -154,7 +143,7 @@ async fn master_reloads_certificate_files() {
         master.status_line(&CertificateDer::from_pem_slice(installation_ca.as_bytes()).unwrap()).unwrap_err();
     assert!(rejection.to_string().contains("UnknownIssuer"), "{rejection}");
     fs::write(master.dir.path().join("aws.pem"), renewed).unwrap();
-    until("the renewed certificate is served", async || master.status_line(&second).is_ok()).await;
+    wait::until_true("the renewed certificate is served", async || master.status_line(&second).is_ok()).await;
 
     let print_ann = || stdout_of(&barque(master.dir.path(), &["authority", "operator", "ann"]));
     let old_credentials = Credentials::from_pem(&print_ann()).unwrap();
@@ -162,7 +151,7 @@ async fn master_reloads_certificate_files() {
     assert_eq!(master.grpc_port_status(&old_credentials, "/healthz").await, 415);
     assert!(stdout_of(&master.rotate(&[])).contains("Copy the file to all masters"));
     let ann = Credentials::from_pem(&print_ann()).unwrap();
-    until("the new root is trusted", async || master.serves(&ann).await.is_ok()).await;
+    wait::until_true("the new root is trusted", async || master.serves(&ann).await.is_ok()).await;
     let agent = Identity::new(Role::Agent, "i-1").unwrap();
     let agent = master.authority().issue(&agent, &[], HOUR).unwrap();
 
@@ -171,11 +160,14 @@ async fn master_reloads_certificate_files() {
     assert!(!too_early.status.success() && stderr.contains("again in 48 hours"), "{stderr}");
     assert!(stdout_of(&master.rotate(&["--now"])).contains("The new root now signs certificates"));
     // These credentials trust only the old root.
-    until("the new root signs", async || master.serves(&old_credentials).await.is_err()).await;
+    wait::until_true("the new root signs", async || master.serves(&old_credentials).await.is_err()).await;
     master.serves(&ann).await.unwrap();
     master.serves(&agent).await.unwrap();
 
     assert!(stdout_of(&master.rotate(&["--now"])).contains("no longer trusted"));
-    until("the old root's certificates are rejected", async || master.serves(&agent).await.is_err()).await;
+    wait::until_true("the old root's certificates are rejected", async || {
+        master.serves(&agent).await.is_err()
+    })
+    .await;
     master.serves(&ann).await.unwrap();
 }

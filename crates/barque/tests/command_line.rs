@@ -199,7 +199,7 @@ fn support_bundle_redacts_planted_secrets_while_masters_are_down() {
 /// compresses on another thread.
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn c_libraries_do_not_allocate_with_glibc() {
+fn jemalloc_feature_selects_the_allocator_of_c_libraries() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_barque"));
     let output = command.arg("--version").env("LD_DEBUG", "bindings").output().unwrap();
     let bindings = String::from_utf8_lossy(&output.stderr);
@@ -209,5 +209,7 @@ fn c_libraries_do_not_allocate_with_glibc() {
         .filter_map(|line| Some(line.rsplit_once(" to ")?.1))
         .collect();
     assert!(!providers.is_empty(), "the dynamic linker reported no binding of malloc:\n{bindings}");
-    assert!(providers.iter().all(|provider| !provider.contains("libc.so")), "{providers:#?}");
+
+    let uses_glibc = providers.iter().any(|provider| provider.contains("libc.so"));
+    assert_eq!(uses_glibc, !cfg!(feature = "jemalloc"), "{providers:#?}");
 }

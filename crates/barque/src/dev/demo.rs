@@ -1,9 +1,10 @@
-//! `--demo`: deploys a web service of three tasks from an image built from this binary, behind a load
+//! `--demo`: deploys a web service of three tasks from a built-in image, behind a load
 //! balancer. Nothing is downloaded.
 
+use super::demo_image::{self, PORT};
 use super::layout::Layout;
 use super::options::RuntimeName;
-use super::{demo_image, ready};
+use super::ready;
 use crate::error::Error;
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::services_client::ServicesClient;
@@ -21,16 +22,11 @@ use tonic::transport::Channel;
 
 /// Name of the service and of its task definition family.
 const SERVICE: &str = "demo";
-/// Container port of the web server.
-const PORT: u16 = 8080;
 /// Offset of the load balancer's port from `--ports-from`, which makes it 7080 by default.
 const LISTENER_PORT_OFFSET: u16 = 70;
 /// Desired task count, one per zone.
 const DESIRED_COUNT: u32 = 3;
-/// Chunk size for uploading the image.
-const CHUNK_BYTES: usize = 256 * 1024;
-/// Timeout for uploading the image to one agent, and for the tasks to start. Generous, because the host may
-/// still be busy after a build.
+/// Timeout of the whole deployment. Generous, because the host may still be busy after a build.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The deployed demo service.
@@ -44,7 +40,19 @@ pub(super) struct Demo {
 /// Loads the image, registers the task definition, creates or updates the service and waits until its tasks
 /// are running.
 pub(super) async fn deploy(layout: &Layout, ports_from: u16) -> Result<Demo, Error> {
-    let channel = ready::channels(layout, TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
+    tokio::time::timeout(TIMEOUT, deploy_without_timeout(layout, ports_from)).await.map_err(|_| {
+        format!(
+            "its tasks were not running after {} s. Run `barque service show {SERVICE}` for the cause. If the \
+             host is overloaded, press Ctrl-C and repeat this command when it is less busy",
+            TIMEOUT.as_secs()
+        )
+    })?
+}
+
+async fn deploy_without_timeout(layout: &Layout, ports_from: u16) -> Result<Demo, Error> {
+    // The deployment's timeout must expire first, because a call's timeout does not say what to do.
+    let channel =
+        ready::channels(layout, 2 * TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
     if layout.runtime != RuntimeName::Sim {
         load_image(channel.clone()).await?;
     }
@@ -70,9 +78,7 @@ pub(super) async fn deploy(layout: &Layout, ports_from: u16) -> Result<Demo, Err
         )
     };
     create_or_update(channel.clone(), request).await?;
-    tokio::time::timeout(TIMEOUT, wait_until_running(channel))
-        .await
-        .map_err(|_| "the demo tasks did not start: run `barque service show demo` for details")??;
+    wait_until_running(channel).await?;
     Ok(Demo { service: SERVICE, url })
 }
 
@@ -100,23 +106,15 @@ fn definition(log: LogConfiguration) -> TaskDefinitionSpec {
 }
 
 async fn load_image(channel: Channel) -> Result<(), Error> {
-    let archive = tokio::task::spawn_blocking(|| demo_image::archive(PORT.into())).await??;
-    let archive = Bytes::from(archive);
+    let archive = Bytes::from(demo_image::archive()?);
     let mut client = InstancesClient::new(channel);
     let listed =
         client.list_instances(ListInstancesRequest::default()).await.map_err(status_error)?.into_inner();
     for view in listed.instances {
         let instance = view.instance.unwrap_or_default().id;
         let header = LoadImageRequest { cluster: String::new(), instance, chunk: Bytes::new() };
-        let chunks: Vec<LoadImageRequest> = (0..archive.len())
-            .step_by(CHUNK_BYTES)
-            .map(|offset| archive.slice(offset..(offset + CHUNK_BYTES).min(archive.len())))
-            .map(|chunk| LoadImageRequest { chunk, ..LoadImageRequest::default() })
-            .collect();
-        client
-            .load_image(tokio_stream::iter(std::iter::once(header).chain(chunks)))
-            .await
-            .map_err(status_error)?;
+        let contents = LoadImageRequest { chunk: archive.clone(), ..LoadImageRequest::default() };
+        client.load_image(tokio_stream::iter([header, contents])).await.map_err(status_error)?;
     }
     Ok(())
 }
