@@ -2,7 +2,6 @@
 ports of the instance `agent-1`. The arguments are a scratch directory and the first of nine free ports."""
 
 import base64
-import datetime
 import hashlib
 import itertools
 import os
@@ -20,8 +19,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import boto3
 import grpc
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
+from certificates import certificate
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from ecs_client import until
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
@@ -31,16 +29,6 @@ HOST, INSTANCE, TIMEOUT_S = "127.0.0.1", "agent-1", 60
 V2_SIGNATURE = b"\r\n\r\n\0\r\nQUIT\n"
 acm, ec2, elb, elbv2 = (boto3.client(name) for name in ["acm", "ec2", "elb", "elbv2"])
 socket.setdefaulttimeout(TIMEOUT_S)
-
-
-def certificate(key):
-    """Returns a self-signed certificate for `localhost` and its key, in PEM."""
-    name, now = x509.Name.from_rfc4514_string("CN=localhost"), datetime.datetime.now(datetime.timezone.utc)
-    day = datetime.timedelta(days=1)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), now - day, now + day)
-    signed = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName("localhost")]), False).sign(key, hashes.SHA256())
-    pem, traditional = serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL
-    return {"Certificate": signed.public_bytes(pem), "PrivateKey": key.private_bytes(pem, traditional, serialization.NoEncryption())}
 
 
 RSA = certificate(rsa.generate_private_key(65537, 2048))

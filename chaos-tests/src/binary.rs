@@ -6,7 +6,6 @@ use nix::fcntl::{Flock, FlockArg};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::LazyLock;
 
 static BINARY: LazyLock<PathBuf> = LazyLock::new(find);
@@ -103,8 +102,7 @@ fn build(profile_dir: &Path, binary: &Path, arguments: &[&str]) {
     if binary.exists() {
         return;
     }
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
+    let mut command = crate::cargo::command();
     command.arg("build").args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     if profile_dir.file_name().is_some_and(|name| name == "release") {
         command.arg("--release");

@@ -11,7 +11,7 @@
 //! - Everything that a test starts is stopped with it, even if it fails. The next run cleans up after a
 //!   killed test.
 //! - At most two installations run on a host at once, across all test processes.
-//! - A missing prerequisite is reported (`skipped: reason`), and is a failure if `BARQUE_REQUIRE` names it.
+//! - A missing prerequisite fails the test, so a test that has one is not in the default tier.
 //!
 //! **Not here**: tests of a single crate (they live in that crate), and simulated faults.
 //!
@@ -30,6 +30,7 @@
 pub mod agent;
 pub mod api;
 pub mod binary;
+mod cargo;
 pub mod command_line;
 pub mod command_timeout;
 pub mod conformance;
@@ -53,9 +54,9 @@ pub mod scenarios;
 pub mod slots;
 pub mod switch;
 pub mod terminal;
-pub mod wait;
 pub mod wire;
 pub mod workload;
 
+pub use barque_test_support::wait;
 pub use installation::Installation;
 pub use options::{CUSTOM_SCOPE, Options, Runtime};

@@ -24,6 +24,7 @@ pub use machine::{Failure, Machine};
 pub use package::package;
 
 use crate::command_timeout::CommandTimeout;
+use crate::need::Need;
 use crate::{need, report};
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -36,14 +37,6 @@ use std::sync::Arc;
 
 /// Mount point of the world-writable directory that all machines of a network share.
 pub const SHARED_DIR: &str = "/mnt/shared";
-
-/// Checks the prerequisites: root, and either a base file system or `mmdebstrap` to create one.
-#[must_use]
-pub fn available() -> bool {
-    need::root()
-        && need::programs(&["nft", "ip", "nsenter", "pgrep"])
-        && need::require("machines", "mmdebstrap is not installed", base::is_available)
-}
 
 /// The network 10.0.0.0/16. Its switch has the address 10.0.0.1, and is every machine's default gateway.
 #[derive(Debug, Clone)]
@@ -64,6 +57,8 @@ impl Network {
     /// Panics if the namespace cannot be created.
     #[must_use]
     pub fn start() -> Self {
+        need::require(&[Need::Root, Need::Programs(&["nft", "ip", "nsenter", "pgrep", "mmdebstrap"])]);
+
         let dir = tempfile::Builder::new().prefix("barque-machines-").tempdir();
         let dir = dir.expect("the temporary directory should be writable").keep();
         let (script, shared) = (dir.join("machine.sh"), dir.join("shared"));

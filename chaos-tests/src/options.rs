@@ -1,7 +1,6 @@
 //! Options of a test installation.
 
-/// The UID and GID of the conventional unprivileged account.
-pub const UNPRIVILEGED_ID: u32 = 65_534;
+pub use barque_test_support::need::UNPRIVILEGED_ID;
 
 /// Non-default region and account, for installations that use a custom scope.
 pub const CUSTOM_SCOPE: [&str; 2] = ["eu-west-1", "123456789012"];

@@ -7,11 +7,7 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Output, Stdio};
 
-/// Returns `BARQUE_TEST_PYTHON`, or `python3`.
-#[must_use]
-pub fn program() -> String {
-    std::env::var("BARQUE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned())
-}
+pub use barque_test_support::need::python as program;
 
 /// Returns the Python executable and the (host, container) directory pairs that a container must mount to run
 /// it.

@@ -28,8 +28,6 @@ pub struct Scenario {
 enum Outcome {
     Passed,
     Failed,
-    /// Skipped, with the missing prerequisite.
-    Skipped(String),
 }
 
 /// Returns all rows of the table.
@@ -68,8 +66,10 @@ pub fn run(parts: &[String]) -> anyhow::Result<bool> {
     let suite = suite()?;
     let logs = suite.with_file_name("scenarios");
     fs::create_dir_all(&logs).with_context(|| logs.display().to_string())?;
-    let (started, mut summary) = (Instant::now(), Vec::new());
-    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
+    let started = Instant::now();
+    let mut summary = Vec::new();
+    let mut passed = 0;
+    let mut failed = 0;
     for (number, scenario) in selected.iter().enumerate() {
         print(&format!("{} of {}: {}: {}", number + 1, selected.len(), scenario.fault, scenario.guarantee));
         let log = logs.join(format!("{}.log", scenario.test.replace("::", "-")));
@@ -77,22 +77,18 @@ pub fn run(parts: &[String]) -> anyhow::Result<bool> {
         let (status, remark) = match outcome {
             Outcome::Passed => (("ok", &mut passed), figures),
             Outcome::Failed => (("BROKEN", &mut failed), format!("see {}", log.display())),
-            Outcome::Skipped(reason) => (("skipped", &mut skipped), reason),
         };
         *status.1 += 1;
         summary.push(format!("{:7} {:4.0} s  {}  {remark}", status.0, elapsed.as_secs_f64(), scenario.test));
     }
     println!("\n{}\n", summary.join("\n"));
-    println!(
-        "{passed} passed, {failed} failed, {skipped} skipped in {:.0} s",
-        started.elapsed().as_secs_f64()
-    );
+    println!("{passed} passed, {failed} failed in {:.0} s", started.elapsed().as_secs_f64());
     Ok(failed == 0 && passed > 0)
 }
 
 /// Builds the test suite if necessary and returns its executable.
 fn suite() -> anyhow::Result<PathBuf> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut cargo = crate::cargo::command();
     cargo.args(["test", "--quiet", "--package", "chaos-tests", "--test", "suite", "--no-run"]);
     cargo.arg("--message-format=json").stderr(std::process::Stdio::inherit());
     let output = cargo.output().context("failed to run cargo")?;
@@ -115,11 +111,8 @@ fn run_test(suite: &Path, test: &str, log: &Path) -> anyhow::Result<(Outcome, Du
     let after = |marker: &'static str| {
         combined.lines().filter_map(move |line| line.split_once(marker).map(|(_, rest)| rest))
     };
-    let outcome = match after("skipped: ").next() {
-        _ if !output.status.success() || !combined.contains("1 passed") => Outcome::Failed,
-        Some(reason) => Outcome::Skipped(reason.to_owned()),
-        None => Outcome::Passed,
-    };
+    let has_passed = output.status.success() && combined.contains("1 passed");
+    let outcome = if has_passed { Outcome::Passed } else { Outcome::Failed };
     // Omit the individual samples of a distribution, which are in the log.
     let figures: Vec<&str> =
         after("figure: ").map(|figure| figure.split(" (").next().unwrap_or_default()).collect();

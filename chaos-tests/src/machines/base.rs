@@ -12,11 +12,6 @@ const SUITE: &str = "bookworm";
 const PACKAGES: &str = "systemd,dbus,passwd,iproute2,procps,nftables,curl";
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(540);
 
-/// Returns whether the base exists or can be created.
-pub(super) fn is_available() -> bool {
-    location().exists() || Command::new("mmdebstrap").arg("--version").output().is_ok()
-}
-
 /// Returns the base, and creates it if it does not exist.
 pub(super) fn path() -> PathBuf {
     let base = location();

@@ -13,7 +13,7 @@ use std::process::Command;
 #[must_use]
 pub fn package(artifact: &str, binary: &Path, dir: &Path) -> PathBuf {
     let cargo = || {
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        let mut cargo = crate::cargo::command();
         cargo.arg("xtask");
         cargo
     };

@@ -2,8 +2,9 @@
 
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, processes, workload};
 use std::path::Path;
 use std::process::Command;
 
@@ -46,15 +47,19 @@ async fn assert_copy_is_rejected(disguise: fn(&Path, &str)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn rejects_copy_of_running_agent_and_raises_alarm() {
-    if need::oci() {
-        assert_copy_is_rejected(|_, _| {}).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_copy_is_rejected(|_, _| {}).await;
 }
 
 /// A cloned disk passes the agent's own check, and its process records are from another boot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn master_rejects_copy_that_resembles_reboot() {
+    require(&[Need::Oci]);
+
     fn disguise(copy: &Path, task: &str) {
         std::fs::remove_file(copy.join("origin")).unwrap();
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
@@ -64,9 +69,7 @@ async fn master_rejects_copy_that_resembles_reboot() {
             std::fs::write(path, text.replace(boot_id.trim(), "another")).unwrap();
         }
     }
-    if need::oci() {
-        assert_copy_is_rejected(disguise).await;
-    }
+    assert_copy_is_rejected(disguise).await;
 }
 
 async fn assert_orphans_are_killed(runtime: Runtime) {
@@ -90,15 +93,17 @@ async fn assert_orphans_are_killed(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn kills_orphans_after_directory_loss() {
-    if need::oci() {
-        assert_orphans_are_killed(Runtime::Oci).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_orphans_are_killed(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs Docker"]
 async fn kills_docker_orphans_after_directory_loss() {
-    if need::docker() {
-        assert_orphans_are_killed(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_orphans_are_killed(Runtime::Docker).await;
 }

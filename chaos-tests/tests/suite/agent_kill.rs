@@ -2,8 +2,9 @@
 
 use barque_proto::control::v1::TaskView;
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, report, workload};
 use nix::sys::signal::Signal;
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -91,25 +92,26 @@ async fn assert_containers_are_adopted(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn restarted_agent_adopts_containers() {
-    if need::oci() {
-        assert_containers_are_adopted(Runtime::Oci).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_containers_are_adopted(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn restarted_agent_adopts_docker_containers() {
-    if need::docker() {
-        assert_containers_are_adopted(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_containers_are_adopted(Runtime::Docker).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn reports_exit_that_occurred_while_agent_was_down() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let installation = Installation::start(Options::new(Runtime::Oci)).await;
     let api = Api::first(&installation);
     let tasks = start_service(&installation, &api).await;
@@ -137,10 +139,10 @@ async fn reports_exit_that_occurred_while_agent_was_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn applies_stop_requested_while_agent_was_down() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let installation = Installation::start(Options::new(Runtime::Oci)).await;
     let api = Api::first(&installation);
     let tasks = start_service(&installation, &api).await;

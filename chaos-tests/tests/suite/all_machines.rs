@@ -3,19 +3,19 @@
 use crate::linearizable::assert_linearizable;
 use chaos_tests::api::Api;
 use chaos_tests::history::Clients;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, report, workload};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 const TASKS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios all_machines"]
+#[ignore = "full/faults: slow"]
 async fn service_recovers_without_duplicates_after_total_power_loss() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let installation = Installation::start(Options::new(Runtime::Oci)).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);

@@ -1,14 +1,14 @@
 //! Tests unmodified boto3 and the AWS CLI, configured only with an endpoint and an access key.
 
 use chaos_tests::installation::DevFile;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::python::{aws_ecs, aws_raw, aws_terminal, script};
-use chaos_tests::{Installation, Options, Runtime, image, need, workload};
+use chaos_tests::{Installation, Options, Runtime, image, workload};
 use serde_json::{Value, json};
 
 async fn boto3_scenario(runtime: Runtime) {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::new(runtime)).await;
     workload::load_image(&installation);
     script(
@@ -19,31 +19,33 @@ async fn boto3_scenario(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn boto3_runs_task_and_deploys_service() {
     boto3_scenario(need::best_runtime()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn boto3_runs_docker_task_and_deploys_service() {
-    if need::docker() {
-        boto3_scenario(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    boto3_scenario(Runtime::Docker).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn boto3_parses_errors_of_unsupported_operations() {
-    if need::python() {
-        let installation = Installation::start(Options::without_agents()).await;
-        script(&installation.file(), "unsupported.py", &[]);
-    }
+    require(&[Need::AwsClients]);
+
+    let installation = Installation::start(Options::without_agents()).await;
+    script(&installation.file(), "unsupported.py", &[]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn boto3_and_aws_cli_use_parameter_store() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::without_agents()).await;
     let file = installation.file();
     script(&file, "parameters.py", &[]);
@@ -55,11 +57,12 @@ async fn boto3_and_aws_cli_use_parameter_store() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn boto3_and_aws_cli_assume_roles() {
-    if need::python() {
-        let installation = Installation::start(Options::without_agents()).await;
-        script(&installation.file(), "sts.py", &[]);
-    }
+    require(&[Need::AwsClients]);
+
+    let installation = Installation::start(Options::without_agents()).await;
+    script(&installation.file(), "sts.py", &[]);
 }
 
 /// Returns the value at a JSON pointer in a response.
@@ -73,11 +76,10 @@ fn string_at(response: &Value, pointer: &str) -> String {
 
 /// Covers common AWS CLI workflows. `operations.py` covers every operation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "ci: needs the AWS clients"]
 async fn aws_cli_supports_common_workflows() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::new(need::best_runtime())).await;
     workload::load_image(&installation);
     let file = installation.file();

@@ -9,8 +9,9 @@ use chaos_tests::command_line::{json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::fault::{Disk, Machine, cut_power, flip_bit, kill_and_wait, lose_power};
 use chaos_tests::master::Master;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, binary, need, report};
+use chaos_tests::{Installation, Options, Runtime, binary, report};
 use std::process::Command;
 use std::time::Duration;
 use tonic::{Code, Status};
@@ -49,9 +50,8 @@ async fn leader_halts_on_failed_sync_without_losing_writes() {
 
 /// Cuts the power of all masters `rounds` times under write load.
 async fn run_power_cuts(rounds: usize) {
-    if !(need::root() && need::programs(&["mkfs.ext4"])) {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["mkfs.ext4"])]);
+
     let installation = start_masters().await;
     let mut machines = Machine::take_over(&installation, Some(DISK_MIB));
     let acknowledged = Acknowledged::default();
@@ -73,18 +73,19 @@ async fn run_power_cuts(rounds: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root and mkfs.ext4"]
 async fn acknowledged_writes_survive_power_cut() {
     run_power_cuts(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn acknowledged_writes_survive_twenty_power_cuts() {
     run_power_cuts(20).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn acknowledged_writes_survive_torn_record() {
     let installation = start_masters().await;
     let mut machines = Machine::take_over(&installation, None);
@@ -114,7 +115,7 @@ async fn acknowledged_writes_survive_torn_record() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn leader_with_slow_disk_steps_down() {
     let installation = start_masters().await;
     let machines = Machine::take_over(&installation, None);
@@ -186,11 +187,10 @@ async fn assert_full_disk_handling(installation: &Installation, machines: &[Mach
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn full_disks_reject_only_new_data_and_recover() {
-    if !(need::root() && need::programs(&["mkfs.ext4"])) {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["mkfs.ext4"])]);
+
     let options = Options { agents: 1, ..Options::new(Runtime::Sim).no_restart() };
     let installation = Installation::start(options).await;
     let machines = Machine::take_over(&installation, Some(DISK_MIB));
@@ -209,7 +209,7 @@ fn replace(installation: &Installation, old: &str, name: &str, number: u16) -> M
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn master_with_corrupt_log_halts_and_is_replaced() {
     let installation = start_masters().await;
     let mut machines = Machine::take_over(&installation, None);
@@ -232,7 +232,7 @@ async fn master_with_corrupt_log_halts_and_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn master_with_corrupt_snapshot_halts_and_is_replaced() {
     // A recovered cluster starts from a snapshot, which later members also receive.
     let installation = start_masters().await;
@@ -281,11 +281,10 @@ async fn master_with_corrupt_snapshot_halts_and_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios bad_disk"]
+#[ignore = "full/faults: slow"]
 async fn agent_keeps_identity_across_power_cuts() {
-    if !(need::root() && need::programs(&["mkfs.ext4"])) {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["mkfs.ext4"])]);
+
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim).no_restart() };
     let installation = Installation::start(options).await;
     let instance_ids = || {

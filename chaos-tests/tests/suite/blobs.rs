@@ -5,8 +5,9 @@ use chaos_tests::command_line::{self, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, binary, need, processes, python};
+use chaos_tests::{Installation, Options, binary, processes, python};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
@@ -58,11 +59,10 @@ pub(crate) async fn single_master(settings: impl FnOnce(&Installation) -> String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn push_survives_loss_of_its_master_and_is_repaired() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = &Installation::start(Options::without_agents().with_tls().no_restart()).await;
     let [first, second, third] = ["master-1", "master-2", "master-3"].map(|name| installation.master(name));
     // Only master-2 can have the other copy.
@@ -93,11 +93,10 @@ async fn push_survives_loss_of_its_master_and_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn master_is_removed_only_after_its_blobs_are_copied() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let (installation, mut first) = single_master(|_| String::new()).await;
     transfer(&installation, &first.aws, "push", "one");
     let cluster_id = Api::first(&installation).status().await.unwrap().cluster_id;
@@ -109,11 +108,10 @@ async fn master_is_removed_only_after_its_blobs_are_copied() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn restore_brings_back_images() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let (installation, mut master) = single_master(|installation| {
         let (to, key) = (installation.scratch_dir().join("backups"), installation.scratch_dir().join("key"));
         fs::write(&key, "a key that is long enough to skip stretching").unwrap();
@@ -168,11 +166,10 @@ impl Drop for SeaweedFs {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn stores_images_in_seaweedfs() {
-    if !(need::python() && need::full_tier_programs(&["weed"])) {
-        return;
-    }
+    require(&[Need::AwsClients, Need::Programs(&["weed"])]);
+
     let endpoint =
         |installation: &Installation| format!("http://127.0.0.1:{}", installation.ports().extra(0));
     let (installation, master) = single_master(|installation| {

@@ -2,7 +2,8 @@
 
 use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::{Installation, Options, Runtime, image, need, workload};
+use chaos_tests::need::{self, Need, require};
+use chaos_tests::{Installation, Options, Runtime, image, workload};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -281,15 +282,17 @@ async fn tasks_logs_and_exec(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn runs_tasks_with_logs_and_exec() {
-    if need::oci() {
-        tasks_logs_and_exec(Runtime::Oci).await;
-    }
+    require(&[Need::Oci]);
+
+    tasks_logs_and_exec(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs Docker"]
 async fn runs_docker_tasks_with_logs_and_exec() {
-    if need::docker() {
-        tasks_logs_and_exec(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    tasks_logs_and_exec(Runtime::Docker).await;
 }

@@ -31,7 +31,7 @@ fn history(installation: &Installation) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn clock_jumps_lose_no_instances_tasks_or_history() {
     let options = Options { agents: 2, ..Options::new(Runtime::Sim).no_restart() };
     let installation = Installation::start(options).await;
@@ -71,7 +71,7 @@ async fn clock_jumps_lose_no_instances_tasks_or_history() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios clocks"]
+#[ignore = "full/faults: slow"]
 async fn tls_master_recovers_after_clock_is_corrected() {
     let options = Options { agents: 2, ..Options::new(Runtime::Sim).no_restart().with_tls() };
     let installation = Installation::start(options).await;

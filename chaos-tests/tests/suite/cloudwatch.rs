@@ -2,18 +2,18 @@
 
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, api, command_line, need, python};
+use chaos_tests::{Installation, Options, Runtime, api, command_line, python};
 use std::process::Command;
 
 use crate::metrics::curl;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn alarm_rolls_back_deployment() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation =
         Installation::start(Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim) }).await;
     python::script(&installation.file(), "alarm_rollback.py", &[]);
@@ -24,11 +24,10 @@ async fn alarm_rolls_back_deployment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn leader_kill_causes_no_transition() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::without_agents()).await;
     let (file, leader) = (installation.file(), installation.master(&api::leader(&installation).await));
     let aws = file.masters.iter().find(|master| master.name != leader.name).unwrap().aws.clone();
@@ -36,11 +35,10 @@ async fn leader_kill_causes_no_transition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn export_needs_access_key_and_passes_promtool() {
-    if !need::python() || !need::full_tier_programs(&["curl", "promtool"]) {
-        return;
-    }
+    require(&[Need::AwsClients, Need::Programs(&["curl", "promtool"])]);
+
     let installation = Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
     let file = installation.file();
     let url = format!("{}/metrics/cloudwatch?namespace=Shop", file.aws.trim_end_matches('/'));

@@ -3,8 +3,9 @@
 use chaos_tests::agent::Agent;
 use chaos_tests::command_line::{self, text};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, python};
+use chaos_tests::{Installation, Options, Runtime, processes, python};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
@@ -82,14 +83,14 @@ fn connects(project: &Project<'_>, service: &str, address: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn example_keeps_its_data() {
-    if !(need::root()
-        && need::docker()
-        && need::programs(&["curl", "nsenter", "psql", "/usr/sbin/nginx", "/usr/bin/python3"]))
-    {
-        return;
-    }
+    require(&[
+        Need::Root,
+        Need::Docker,
+        Need::Programs(&["curl", "nsenter", "psql", "/usr/sbin/nginx", "/usr/bin/python3"]),
+    ]);
+
     let installation =
         Installation::start(Options { masters: 1, agents: 2, ..Options::new(Runtime::Oci) }.no_restart())
             .await;

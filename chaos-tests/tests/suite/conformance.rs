@@ -1,18 +1,20 @@
 //! Runs the conformance suite on both runtimes. `cargo xtask conformance` runs it manually.
 
-use chaos_tests::{Runtime, conformance, need};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Runtime, conformance};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
 async fn oci_runtime_conforms() {
-    if need::oci() && need::root() {
-        conformance::run(Runtime::Oci, &[]).await.assert_all_passed();
-    }
+    require(&[Need::Root]);
+
+    conformance::run(Runtime::Oci, &[]).await.assert_all_passed();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_runtime_conforms() {
-    if need::docker() && need::root() {
-        conformance::run(Runtime::Docker, &[]).await.assert_all_passed();
-    }
+    require(&[Need::Docker, Need::Root]);
+
+    conformance::run(Runtime::Docker, &[]).await.assert_all_passed();
 }

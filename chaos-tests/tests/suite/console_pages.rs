@@ -1,55 +1,56 @@
 //! Tests of the console's resource pages and actions, in Chromium.
 
-use chaos_tests::{Installation, Options, Runtime, need, python};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Installation, Options, Runtime, python};
 
 async fn run(scenario: &str, runtime: Runtime) {
-    if need::browser() {
-        let installation = Installation::start(Options { masters: 1, ..Options::new(runtime) }).await;
-        let port = installation.ports().extra(0).to_string();
-        python::script(&installation.file(), "console_pages.py", &[scenario, &port]);
-    }
+    require(&[Need::Browser]);
+
+    let installation = Installation::start(Options { masters: 1, ..Options::new(runtime) }).await;
+    let port = installation.ports().extra(0).to_string();
+    python::script(&installation.file(), "console_pages.py", &[scenario, &port]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn every_page_shows_its_data() {
     run("every_page", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn lists_are_filtered_and_paged() {
     run("lists", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "ci: needs a browser"]
 async fn services_are_scaled_redeployed_and_rolled_back() {
     run("service_actions", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn actions_on_capacity_are_confirmed_and_authorized() {
     run("capacity_actions", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn hostile_names_tags_and_log_lines_are_text() {
     run("hostile_input", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn waiting_task_shows_the_reason_per_instance() {
     run("waiting_task", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn canary_weights_and_live_logs_of_real_containers() {
-    if need::root() && need::oci() && need::full_tier_programs(&["busybox"]) {
-        run("real_containers", Runtime::Oci).await;
-    }
+    require(&[Need::Root, Need::Programs(&["busybox"])]);
+
+    run("real_containers", Runtime::Oci).await;
 }

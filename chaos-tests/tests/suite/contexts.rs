@@ -2,8 +2,9 @@
 
 use chaos_tests::api::{self, Api};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, binary, need, python};
+use chaos_tests::{Installation, Options, binary, python};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -28,7 +29,10 @@ fn shell(file: &Path, script: &str) -> Result<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn imported_context_fails_over_to_a_master_with_quorum() {
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::without_agents().with_tls().with_switch()).await;
     api::leader(&installation).await;
     let (file, dir) = (installation.file(), installation.scratch_dir());
@@ -64,10 +68,8 @@ async fn imported_context_fails_over_to_a_master_with_quorum() {
     })
     .await;
     shell(&on_laptop, "barque cluster create after-failover").unwrap();
-    if need::python() {
-        let listed = shell(&on_laptop, "eval \"$(barque env)\"; aws ecs list-clusters").unwrap();
-        assert!(listed.contains("cluster/after-failover"), "{listed}");
-    }
+    let listed = shell(&on_laptop, "eval \"$(barque env)\"; aws ecs list-clusters").unwrap();
+    assert!(listed.contains("cluster/after-failover"), "{listed}");
 }
 
 #[test]

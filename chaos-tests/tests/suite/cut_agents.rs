@@ -3,8 +3,9 @@
 use barque_proto::control::v1::CreateServiceRequest;
 use barque_proto::types::v1::{PlacementStrategy, Tag};
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, report, workload};
+use chaos_tests::{Installation, Options, Runtime, report, workload};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -71,11 +72,10 @@ async fn wait_until_converged(installation: &Installation, api: &Api, services: 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute: cargo xtask chaos scenarios cut_agents"]
+#[ignore = "full/faults: slow"]
 async fn partitioned_agent_stops_only_fenced_tasks() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let (installation, api) = start_with_web_service(Runtime::Oci).await;
     create_fenced_service(&api).await;
     workload::steady(&api, "web", TASKS).await;
@@ -102,11 +102,10 @@ async fn partitioned_agent_stops_only_fenced_tasks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios cut_agents"]
+#[ignore = "full/faults: slow"]
 async fn agents_keep_tasks_when_all_are_partitioned() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let (installation, api) = start_with_web_service(Runtime::Oci).await;
     workload::steady(&api, "web", TASKS).await;
     let before = installation.containers();

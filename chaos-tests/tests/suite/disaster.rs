@@ -6,10 +6,11 @@ use chaos_tests::command_line::{self, failure, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::runbook::Operator;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, binary, need, processes, workload};
+use chaos_tests::{Installation, Options, binary, processes, workload};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -137,7 +138,10 @@ async fn wait_for_task_status(installation: &Installation, task: &str, status: &
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn restores_old_backup_under_running_agents() {
+    require(&[Need::AwsClients]);
+
     let options = Options { masters: 1, agents: 1, ..Options::new(need::best_runtime()).with_tls() };
     let installation = Installation::start(options.no_restart()).await;
     let inst = &installation;
@@ -150,13 +154,11 @@ async fn restores_old_backup_under_running_agents() {
     operator.follow("Create the backup key");
     operator.start_server();
     let (kept, ended) = (run(inst), run(inst));
-    let ssm = need::python().then_some(|arguments: &[&str]| {
+    let ssm = |arguments: &[&str]| {
         let file = inst.file();
         output_text(&aws_raw(&file, &file.aws, &[&["ssm"], arguments, &["--name", "password"]].concat()))
-    });
-    if let Some(ssm) = ssm {
-        ssm(&["put-parameter", "--type", "SecureString", "--value", "from-backup"]);
-    }
+    };
+    ssm(&["put-parameter", "--type", "SecureString", "--value", "from-backup"]);
     let (access_key_id, secret_access_key) = crate::users::create_user(inst, "ann", "ecs:ListClusters");
     let dry_run = operator.follow("Create and verify a backup");
     let listed = json(inst, &["backup", "ls"]);
@@ -205,13 +207,11 @@ async fn restores_old_backup_under_running_agents() {
         failure(inst, &["task", "show", &later]).contains("barque task ls"),
         "the restored state does not know the task"
     );
-    if let Some(ssm) = ssm {
-        let parameter = ssm(&["get-parameter", "--with-decryption"]);
-        assert!(parameter.contains("from-backup"), "the restored CA should decrypt secrets: {parameter}");
-        let ann = DevFile { access_key_id, secret_access_key, ..inst.file() };
-        let clusters = output_text(&aws_raw(&ann, &ann.aws, &["ecs", "list-clusters"]));
-        assert!(clusters.contains("clusterArns"), "the restored user should keep its key: {clusters}");
-    }
+    let parameter = ssm(&["get-parameter", "--with-decryption"]);
+    assert!(parameter.contains("from-backup"), "the restored CA should decrypt secrets: {parameter}");
+    let ann = DevFile { access_key_id, secret_access_key, ..inst.file() };
+    let clusters = output_text(&aws_raw(&ann, &ann.aws, &["ecs", "list-clusters"]));
+    assert!(clusters.contains("clusterArns"), "the restored user should keep its key: {clusters}");
     assert_cursor_expired(&Api::first(inst), before.applied_index).await;
 }
 
@@ -248,11 +248,10 @@ async fn wait_until_unlocked(installation: &Installation, passphrase: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn backs_up_to_s3_and_requires_passphrase() {
-    if !need::cloud_watch() {
-        return;
-    }
+    require(&[Need::Python("awscli, moto.server")]);
+
     let installation =
         Installation::start(Options { masters: 1, ..Options::without_agents() }.no_restart()).await;
     let inst = &installation;

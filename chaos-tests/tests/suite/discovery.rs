@@ -7,8 +7,9 @@ use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
 use chaos_tests::command_line::text;
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, workload};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -20,14 +21,13 @@ struct World {
 }
 
 impl World {
-    async fn start(network_mode: &'static str) -> Option<Self> {
-        if !(need::oci() && need::root()) {
-            return None;
-        }
+    async fn start(network_mode: &'static str) -> Self {
+        require(&[Need::Root]);
+
         let options = Options { masters: 1, agents: 2, ..Options::new(Runtime::Oci) }.no_restart();
         let installation = Installation::start(options).await;
         workload::load_image(&installation);
-        Some(Self { api: Api::first(&installation), installation, network_mode })
+        Self { api: Api::first(&installation), installation, network_mode }
     }
 
     async fn cloud_map(&self, operation: &str, input: Value) -> Value {
@@ -132,17 +132,19 @@ impl World {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn built_in_name_survives_deployment() {
-    let Some(world) = World::start("awsvpc").await else { return };
+    let world = World::start("awsvpc").await;
     let client = world.connect("api.default.barque.internal", "", [None, None]).await;
     world.deploy(&client, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn cloud_map_name_survives_scale_in_and_loss_of_masters() {
-    let Some(world) = World::start("awsvpc").await else { return };
+    require(&[Need::Programs(&["dig", "nsenter"])]);
+
+    let world = World::start("awsvpc").await;
     let (installation, routing) = (&world.installation, world.registry(&world.default_vpc().await).await);
     let other = workload::invoke(&world.api, "ec2:CreateVpc", json!({"CidrBlock": "10.0.0.0/16"})).await;
     let hidden = world.registry(&other["Vpc"]).await.registries.remove(0).registry_arn;
@@ -152,9 +154,6 @@ async fn cloud_map_name_survives_scale_in_and_loss_of_masters() {
     let client = world.connect("api.shop.internal", "", [Some(routing), None]).await;
     world.scale_out_and_in(&client).await;
 
-    if !need::programs(&["dig", "nsenter"]) {
-        return;
-    }
     let server =
         workload::steady(&world.api, "api", 1).await.remove(0).task.unwrap().interface.unwrap().address;
     let agent = world.api.task(&client).await.unwrap().instance_name;
@@ -173,12 +172,11 @@ async fn cloud_map_name_survives_scale_in_and_loss_of_masters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn short_names_and_addresses_resolve_in_a_task() {
-    if !need::programs(&["dig", "nsenter"]) {
-        return;
-    }
-    let Some(world) = World::start("awsvpc").await else { return };
+    require(&[Need::Programs(&["dig", "nsenter"])]);
+
+    let world = World::start("awsvpc").await;
     world.register("shop-api", &["web", "80", "1"], "").await;
     let server = world.create("shop-api", 1, None).await.remove(0);
     let address = world.api.task(&server).await.unwrap().task.unwrap().interface.unwrap().address;
@@ -214,9 +212,11 @@ fn dig(command: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn load_balancer_name_resolves_in_tasks_and_by_delegation() {
-    let Some(world) = World::start("awsvpc").await.filter(|_| need::programs(&["dig"])) else { return };
+    require(&[Need::Programs(&["dig"])]);
+
+    let world = World::start("awsvpc").await;
     let installation = &world.installation;
     let [port, dns_port] = [0, 1].map(|number| installation.ports().extra(number).to_string());
     let file = installation.data_dir().join("agents/agent-2.toml");
@@ -254,7 +254,7 @@ async fn load_balancer_name_resolves_in_tasks_and_by_delegation() {
 
 /// The alias has the port on which the servers themselves listen.
 async fn check_service_connect(network_mode: &'static str, protocol: &str) {
-    let Some(world) = World::start(network_mode).await else { return };
+    let world = World::start(network_mode).await;
     world.cloud_map("CreateHttpNamespace", json!({"Name": "shop"})).await;
     let client_aliases = vec![ClientAlias { port: 80, dns_name: "api".into() }];
     let offer = ServiceConnectService { port_name: "http".into(), client_aliases, ..Default::default() };
@@ -269,13 +269,13 @@ async fn check_service_connect(network_mode: &'static str, protocol: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn service_connect_proxies_http_between_awsvpc_tasks() {
     check_service_connect("awsvpc", "http").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn service_connect_proxies_tcp_between_bridge_tasks() {
     check_service_connect("bridge", "").await;
 }

@@ -94,7 +94,7 @@ async fn default_timing_tolerates_150_ms_round_trip() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios wan_timing"]
+#[ignore = "full/faults: slow"]
 async fn wan_timing_tolerates_400_ms_round_trip() {
     let options = Options::without_agents().with_tls().with_switch().no_restart();
     let installation = Installation::start(options).await;
@@ -104,7 +104,7 @@ async fn wan_timing_tolerates_400_ms_round_trip() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios badly_connected"]
+#[ignore = "full/faults: slow"]
 async fn badly_connected_leader_is_replaced_and_reports_unready() {
     let installation = Installation::start(Options::without_agents().with_switch()).await;
     let blocked = Link { blocks_connections: true, ..Link::default() };
@@ -142,7 +142,7 @@ async fn until_connected(api: &Api, agent: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios agent_joins"]
+#[ignore = "full/faults: slow"]
 async fn agent_joins_and_stays_connected_at_600_ms_round_trip() {
     let options = Options { agents: 1, ..Options::new(Runtime::Sim) };
     let installation = Installation::start(options.with_tls().with_switch()).await;
@@ -156,7 +156,7 @@ async fn agent_joins_and_stays_connected_at_600_ms_round_trip() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute: cargo xtask chaos scenarios name_server"]
+#[ignore = "full/faults: slow"]
 async fn tolerates_name_server_with_6_s_latency() {
     let options = Options { agents: 1, ..Options::new(Runtime::Sim) };
     let installation = Installation::start(options.with_tls().no_restart()).await;

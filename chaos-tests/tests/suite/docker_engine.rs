@@ -9,8 +9,9 @@ use chaos_tests::agent::{Agent, Settings};
 use chaos_tests::api::Api;
 use chaos_tests::engine::{Engine, VOLUME_PLUGIN};
 use chaos_tests::fault::Faults;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, workload};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -46,11 +47,10 @@ fn guest(installation: &Installation, task: &str, args: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn tasks_use_docker_extensions_and_time_out_on_hung_daemon() {
-    if !(need::root() && need::programs(&["dockerd", "docker", "runc"])) {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["dockerd", "docker", "runc"])]);
+
     let engine = Engine::start(false).await;
     engine.install_volume_plugin();
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Docker) };

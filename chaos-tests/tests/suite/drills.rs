@@ -120,7 +120,7 @@ async fn partition_is_real_exclusive_and_interruptible() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios drills"]
+#[ignore = "full/faults: slow"]
 async fn fault_expires_without_its_caller_and_respects_quorum() {
     let installation = &Installation::start(Options::without_agents().no_restart()).await;
     let leader = api::leader(installation).await;
@@ -140,7 +140,7 @@ async fn fault_expires_without_its_caller_and_respects_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute: cargo xtask chaos scenarios drills"]
+#[ignore = "full/faults: slow"]
 async fn agent_and_zone_loss_report_restarted_tasks() {
     let installation = &Installation::start(Options::new(Runtime::Sim).with_tls()).await;
     let file = installation.scratch_dir().join("web.json");
@@ -171,7 +171,7 @@ async fn agent_and_zone_loss_report_restarted_tasks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios drills"]
+#[ignore = "full/faults: slow"]
 async fn autopilot_keeps_the_affected_master() {
     let installation = &Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
     until_rejected(installation, "drill leader-loss --yes", "would break quorum").await;
@@ -203,7 +203,7 @@ async fn autopilot_keeps_the_affected_master() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn support_bundle_describes_the_installation() {
     let secrets = "[values]\n\"db/password\" = \"planted-secret\"\n";
     let options = Options { masters: 1, agents: 1, secrets, ..Options::new(Runtime::Sim).with_tls() };

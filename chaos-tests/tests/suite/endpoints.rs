@@ -11,8 +11,9 @@ use barque_proto::types::v1::{
 };
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, python, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, python, workload};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -169,7 +170,8 @@ async fn check_task(installation: &Installation, api: &Api, task: &str, facts: &
         let check = |route: &table::Route| table.check(route, &http_get(&address, &route.get), facts);
         mismatches.extend(table.introspection.iter().flat_map(check));
     }
-    if facts.contains(&"service") && need::python() {
+    if facts.contains(&"service") {
+        require(&[Need::AwsClients]);
         let described = python::aws_ecs(&installation.file(), &["describe-tasks", "--tasks", task]);
         assert_eq!(neighbour["ContainerARN"], described["tasks"][0]["containers"][1]["containerArn"]);
     }
@@ -251,18 +253,19 @@ async fn assert_fargate_routes_logs(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
 async fn log_router_works_below_long_data_directory() {
-    if need::oci() && need::root() {
-        assert_fargate_routes_logs(Runtime::Oci).await;
-    }
+    require(&[Need::Root]);
+
+    assert_fargate_routes_logs(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_log_router_works_below_long_data_directory() {
-    if need::docker() && need::root() {
-        assert_fargate_routes_logs(Runtime::Docker).await;
-    }
+    require(&[Need::Docker, Need::Root]);
+
+    assert_fargate_routes_logs(Runtime::Docker).await;
 }
 
 /// Waits for the agent's introspection API, as scripts do. An agent that started while another held the port
@@ -279,11 +282,10 @@ aws ecs start-task --cluster $cluster --region $region --task-definition web --c
     --started-by $instance";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn user_data_starts_task_on_new_instance() {
-    if !need::python() || !need::programs(&["curl", "jq", "awk"]) {
-        return;
-    }
+    require(&[Need::AwsClients, Need::Programs(&["curl", "jq", "awk"])]);
+
     let installation = Installation::start(Options::new(need::best_runtime())).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
@@ -305,16 +307,17 @@ async fn user_data_starts_task_on_new_instance() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root and the AWS clients"]
 async fn metadata_matches_ecs_documentation() {
-    if need::oci() && need::root() {
-        assert_documented_fields(Runtime::Oci).await;
-    }
+    require(&[Need::Root]);
+
+    assert_documented_fields(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_metadata_matches_ecs_documentation() {
-    if need::docker() && need::root() {
-        assert_documented_fields(Runtime::Docker).await;
-    }
+    require(&[Need::Docker, Need::Root]);
+
+    assert_documented_fields(Runtime::Docker).await;
 }

@@ -40,7 +40,7 @@ async fn join(installation: &Installation) -> Agent {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn fleet_stays_connected_through_leader_change() {
     let installation = Installation::start(Options::without_agents()).await;
     let api = Api::first(&installation);
@@ -67,7 +67,7 @@ async fn fleet_stays_connected_through_leader_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios storm"]
+#[ignore = "full/load: slow"]
 async fn restarted_masters_survive_reconnect_storm() {
     let installation = Installation::start(Options::without_agents()).await;
     let fleet = join(&installation).await;

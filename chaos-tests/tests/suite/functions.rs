@@ -1,6 +1,7 @@
 //! Tests of Lambda functions, with boto3 and AWS's runtime client in real containers.
 
-use chaos_tests::{Installation, Options, Runtime, need, processes, python, wait};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Installation, Options, Runtime, processes, python, wait};
 
 async fn assert_functions_run(options: Options) {
     let installation = Installation::start(Options { has_function_runtime: true, ..options }).await;
@@ -26,17 +27,17 @@ async fn assert_functions_run(options: Options) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn functions_run_on_oci() {
-    if need::oci() && need::runtime_client() {
-        assert_functions_run(Options { agents: 2, ..Options::new(Runtime::Oci) }).await;
-    }
+    require(&[Need::Oci, Need::Python("awscli, awslambdaric")]);
+
+    assert_functions_run(Options { agents: 2, ..Options::new(Runtime::Oci) }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn functions_run_on_docker() {
-    if need::docker() && need::runtime_client() {
-        assert_functions_run(Options { masters: 1, agents: 1, ..Options::new(Runtime::Docker) }).await;
-    }
+    require(&[Need::Docker, Need::Python("awscli, awslambdaric")]);
+
+    assert_functions_run(Options { masters: 1, agents: 1, ..Options::new(Runtime::Docker) }).await;
 }

@@ -4,8 +4,9 @@ use chaos_tests::api::{self, Api};
 use chaos_tests::command_line::{json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::MasterEntry;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, binary, need, processes, python, workload};
+use chaos_tests::{Installation, Options, Runtime, binary, processes, python, workload};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -84,12 +85,13 @@ async fn wait_for_spread(installation: &Installation, scheduler: &str, except: &
 
 /// Runs all examples while `fail` disables the first master, to which they connect.
 async fn check_examples(fail: impl FnOnce(&Installation, &MasterEntry)) {
+    require(&[Need::Python("grpc_tools, grpc_health")]);
+
     let options = Options::new(Runtime::Sim).with_tls().with_switch().no_restart();
     let installation = &Installation::start(options).await;
     workload::register_web(installation, "web", "1").await;
-    let languages = if need::python() { &["rust", "python"][..] } else { &["rust"] };
     let mut running = Vec::new();
-    for language in languages {
+    for language in &["rust", "python"] {
         let runner = Example::start(installation, language, "run_task", &["web"]);
         running.push((
             language,
@@ -121,13 +123,14 @@ async fn check_examples(fail: impl FnOnce(&Installation, &MasterEntry)) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs Python packages"]
 async fn examples_resume_when_their_master_is_killed() {
     check_examples(|_, master| processes::kill_now(master.pid)).await;
 }
 
 /// The master keeps its client connections, so only it can end their watches.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: waits for the agents' sessions to move"]
+#[ignore = "full/clients: slow"]
 async fn examples_resume_when_their_master_loses_quorum() {
     check_examples(|installation, master| {
         let others: Vec<String> =
@@ -138,11 +141,10 @@ async fn examples_resume_when_their_master_loses_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: needs grpcurl"]
+#[ignore = "ci: needs grpcurl"]
 async fn grpcurl_uses_reflection() {
-    if !need::grpcurl() {
-        return;
-    }
+    require(&[Need::Programs(&["grpcurl"])]);
+
     let installation =
         Installation::start(Options { masters: 1, ..Options::without_agents().with_tls() }).await;
     api::leader(&installation).await;

@@ -113,7 +113,7 @@ async fn failed_masters_are_visible_at_every_master() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios agent_readiness"]
+#[ignore = "full/faults: slow"]
 async fn agent_readiness_and_logs_follow_its_session() {
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim).no_restart() };
     let installation = &Installation::start(options).await;
@@ -149,7 +149,7 @@ async fn until_ready(master: &MasterEntry, is_ready: bool) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios minority_is_not_ready"]
+#[ignore = "full/faults: slow"]
 async fn minority_is_not_ready_in_any_partition() {
     let options = Options { masters: 5, ..Options::without_agents().with_switch() };
     let installation = &Installation::start(options).await;
@@ -177,7 +177,7 @@ async fn minority_is_not_ready_in_any_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios failed_backup"]
+#[ignore = "full/faults: slow"]
 async fn failed_backup_raises_an_alarm_at_every_master() {
     let installation = &Installation::start(Options::without_agents().with_tls().no_restart()).await;
     let (store, key) = (installation.scratch_dir().join("backups"), installation.scratch_dir().join("key"));

@@ -2,9 +2,10 @@
 
 use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{Need, require};
 use chaos_tests::terminal::Terminal;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, image, need, report, workload};
+use chaos_tests::{Installation, Options, Runtime, image, report, workload};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
@@ -259,22 +260,23 @@ async fn ports(installation: &Installation, task: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn cp_port_forward_and_terminal_on_oci() {
-    if need::oci() {
-        run_checks(Runtime::Oci).await;
-    }
+    require(&[Need::Oci]);
+
+    run_checks(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn cp_port_forward_and_terminal_on_docker() {
-    if need::docker() {
-        run_checks(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    run_checks(Runtime::Docker).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn cp_and_port_forward_on_sim() {
     run_checks(Runtime::Sim).await;
 }

@@ -1,66 +1,115 @@
 //! Tests of EKS with upstream Kubernetes, the AWS CLI and kubectl.
 
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::{Installation, Options, Runtime, binary, need, python, report};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Installation, Options, Runtime, binary, python, report};
+use std::fs::File;
+use std::process::Command;
 use std::time::Duration;
 
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
-/// Starts an installation that allows nodes, or returns `None` if a prerequisite is missing.
-async fn start() -> Option<Installation> {
-    if !(need::root() && need::python() && need::kubernetes()) {
-        return None;
-    }
-    Some(Installation::start(Options { allows_kubernetes_nodes: true, ..Options::new(Runtime::Oci) }).await)
+const GUIDE: &str = include_str!("../../../deploy/docs/how-to/kubernetes.md");
+const BUILD_IMAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/kubernetes/images.sh");
+const CACHED_IMAGES: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/kubernetes-images");
+
+const NEEDS: &[Need] = &[
+    Need::Root,
+    Need::AwsClients,
+    Need::Programs(&["aws", "kubectl", "busybox", "curl", "openssl", "mmdebstrap", "micromamba"]),
+];
+
+fn with_nodes() -> Options {
+    Options { allows_kubernetes_nodes: true, ..Options::new(Runtime::Oci) }
+}
+
+/// Returns a command whose environment directs `aws`, boto3 and `barque` to the installation.
+fn client(installation: &Installation, program: &str) -> Command {
+    let file = installation.file();
+    let python = python::command(&file, &file.aws);
+
+    let mut command = Command::new(program);
+    command.envs(python.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command.env("BARQUE", binary::path()).env("BARQUE_ENDPOINT", file.grpc.join(","));
+    command
+}
+
+/// Runs a command that must succeed, and prints and returns its output.
+fn run(command: &mut Command) -> String {
+    let output = command.output_within(SCRIPT_TIMEOUT).unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+
+    report::print(&stdout);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    stdout
 }
 
 /// Runs a script with the path of `dev.json`, a scratch directory and a free port as its arguments.
-fn script(installation: &Installation, name: &str) {
-    let file = installation.file();
-    let output = python::command(&file, &file.aws)
-        .env("BARQUE", binary::path())
-        .env("BARQUE_ENDPOINT", file.grpc.join(","))
+async fn run_script(options: Options, name: &str) {
+    require(NEEDS);
+
+    let lock = File::create(format!("{CACHED_IMAGES}.lock")).unwrap();
+    lock.lock().unwrap();
+    run(Command::new("bash").args([BUILD_IMAGES, "--no-push", "--output", CACHED_IMAGES]));
+    drop(lock);
+
+    let installation = Installation::start(options).await;
+    run(client(&installation, &python::program())
+        .env("BARQUE_TEST_KUBERNETES_IMAGES", CACHED_IMAGES)
         .arg(format!("{}/python/{name}", env!("CARGO_MANIFEST_DIR")))
         .arg(installation.file_path())
         .arg(installation.scratch_dir())
-        .arg(installation.ports().extra(0).to_string())
-        .output_within(SCRIPT_TIMEOUT)
-        .unwrap();
-    String::from_utf8_lossy(&output.stdout).lines().for_each(report::print);
-    assert!(output.status.success(), "{name} failed:\n{}", String::from_utf8_lossy(&output.stderr));
+        .arg(installation.ports().extra(0).to_string()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/kubernetes: builds the images and runs Kubernetes"]
+async fn guide_works_without_cached_images() {
+    require(NEEDS);
+
+    let mut blocks = GUIDE.split("```sh\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
+    assert_eq!(blocks.next().map(str::trim), Some("sudo barque dev --kubernetes-nodes"));
+    let installation = Installation::start(with_nodes()).await;
+
+    let script = blocks
+        .collect::<String>()
+        .replace("cargo xtask kubernetes-images", &format!("bash '{BUILD_IMAGES}'"))
+        .replace("8080", &installation.ports().extra(0).to_string());
+    let output = run(client(&installation, "bash")
+        .args(["-euxc", &script])
+        .current_dir(installation.scratch_dir())
+        .env("KUBECONFIG", installation.scratch_dir().join("kubeconfig")));
+
+    for version in [" v1.33.", " v1.34."] {
+        let nodes = output.lines().filter(|line| line.contains(" Ready ") && line.contains(version));
+        assert_eq!(nodes.count(), 2, "two nodes should be ready at{version}");
+    }
+    let is_response = |line: &str| line.starts_with("web-") && !line.contains(' ');
+    assert!(output.lines().any(is_response), "the load balancer should return the name of a pod");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/kubernetes-faults: runs Kubernetes"]
 async fn cluster_serves_through_a_lost_zone_and_an_upgrade() {
-    if let Some(installation) = start().await {
-        script(&installation, "eks_lifecycle.py");
-    }
+    run_script(with_nodes(), "eks_lifecycle.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/kubernetes: runs Kubernetes"]
 async fn users_and_roles_log_in_with_their_access_entries() {
-    if let Some(installation) = start().await {
-        script(&installation, "eks_logins.py");
-    }
+    run_script(with_nodes(), "eks_logins.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/kubernetes: runs Kubernetes"]
 async fn terraform_creates_updates_and_destroys_a_cluster() {
-    if need::terraform().is_some()
-        && let Some(installation) = start().await
-    {
-        script(&installation, "eks_terraform.py");
-    }
+    require(&[Need::Terraform]);
+
+    run_script(with_nodes(), "eks_terraform.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/kubernetes-faults: runs Kubernetes"]
 async fn control_plane_is_repaired_restored_and_upgraded() {
-    if need::root() && need::python() && need::kubernetes() {
-        let installation = Installation::start(Options { agents: 4, ..Options::new(Runtime::Oci) }).await;
-        script(&installation, "eks_control_plane.py");
-    }
+    run_script(Options { agents: 4, ..Options::new(Runtime::Oci) }, "eks_control_plane.py").await;
 }

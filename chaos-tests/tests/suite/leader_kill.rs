@@ -2,8 +2,9 @@
 
 use barque_proto::control::v1::CreateClusterRequest;
 use chaos_tests::api::{self, Api};
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, report, workload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -172,9 +173,9 @@ async fn leader_kill_does_not_affect_containers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn leader_kill_does_not_affect_docker_containers() {
-    if need::docker() {
-        assert_containers_unaffected(Runtime::Docker, 2).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_containers_unaffected(Runtime::Docker, 2).await;
 }

@@ -7,15 +7,16 @@ mod site;
 mod stops;
 
 use chaos_tests::command_line::{failure, text};
-use chaos_tests::{Options, Runtime, need, workload};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Options, Runtime, workload};
 use serde_json::json;
 use site::Site;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root, wrk and curl"]
 async fn published_service_serves_through_a_deployment_and_is_cleaned_up() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let options = Options { masters: 1, agents: 2, ..Options::new(Runtime::Oci) };
     let site = Site::start(options, "awsvpc", &["--count", "2"]).await;
     let load = site.load().await;
@@ -32,14 +33,14 @@ async fn published_service_serves_through_a_deployment_and_is_cleaned_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn serves_without_root() {
-    if need::user_namespaces() && need::programs(&["wrk", "curl"]) {
-        let options = Options { masters: 1, ..Options::new(Runtime::Oci) }.as_unprivileged_user();
-        let site = Site::start(options, "bridge", &["--count", "2"]).await;
-        let load = site.load().await;
-        site.deploy("2", &[]).await;
-        site.wait_for_versions(&load, &["2"]).await;
-        load.finish().await.assert_no_failures("a rolling deployment without root");
-    }
+    require(&[Need::UserNamespaces, Need::Programs(&["wrk", "curl"])]);
+
+    let options = Options { masters: 1, ..Options::new(Runtime::Oci) }.as_unprivileged_user();
+    let site = Site::start(options, "bridge", &["--count", "2"]).await;
+    let load = site.load().await;
+    site.deploy("2", &[]).await;
+    site.wait_for_versions(&load, &["2"]).await;
+    load.finish().await.assert_no_failures("a rolling deployment without root");
 }

@@ -4,9 +4,10 @@ use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest, S
 use barque_proto::types::v1::LogConfiguration;
 use chaos_tests::api::Api;
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, processes, workload};
 use serde_json::Value;
 
 const GROUP: &str = "ship";
@@ -125,19 +126,19 @@ async fn assert_lossless_delivery(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn awslogs_delivers_every_line_across_agent_kills() {
-    if need::oci() && need::cloud_watch() {
-        assert_lossless_delivery(Runtime::Oci).await;
-    }
+    require(&[Need::Oci, Need::Python("awscli, moto.server")]);
+
+    assert_lossless_delivery(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_awslogs_delivers_every_line_across_agent_kills() {
-    if need::docker() && need::cloud_watch() {
-        assert_lossless_delivery(Runtime::Docker).await;
-    }
+    require(&[Need::Docker, Need::Python("awscli, moto.server")]);
+
+    assert_lossless_delivery(Runtime::Docker).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

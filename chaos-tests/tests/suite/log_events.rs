@@ -4,8 +4,9 @@ use chaos_tests::command_line::text;
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, binary, need, python};
+use chaos_tests::{Installation, Options, binary, python};
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
@@ -19,11 +20,10 @@ pub(crate) fn script(installation: &Installation, address: &str, arguments: &[&s
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn events_reach_other_masters_and_survive_a_lost_disk() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = &Installation::start(Options::without_agents().no_restart()).await;
     let [first, second, third] = ["master-1", "master-2", "master-3"].map(|name| installation.master(name));
     script(installation, &first.aws, &["write", &second.aws]);
@@ -33,11 +33,10 @@ async fn events_reach_other_masters_and_survive_a_lost_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn restore_brings_back_events_or_forgets_them() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let (installation, mut master) = single_master(|installation| {
         let (to, key) = (installation.scratch_dir().join("backups"), installation.scratch_dir().join("key"));
         fs::write(&key, "a key that is long enough to skip stretching").unwrap();
@@ -60,11 +59,10 @@ async fn restore_brings_back_events_or_forgets_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn exports_events_by_otlp() {
-    if !(need::python() && need::programs(&["curl"]) && need::otlp()) {
-        return;
-    }
+    require(&[Need::AwsClients, Need::Programs(&["curl"]), Need::Python("opentelemetry.proto")]);
+
     let receiver = python::Server::start("otlp_receiver.py");
     let url = format!("http://{}/v1/logs", receiver.address);
     let (installation, master) = single_master(|installation| {

@@ -2,8 +2,9 @@
 
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, report, workload};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
@@ -80,16 +81,17 @@ async fn assert_tasks_are_replaced(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn replaces_tasks_of_lost_instance() {
-    if need::oci() {
-        assert_tasks_are_replaced(Runtime::Oci).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_tasks_are_replaced(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn replaces_docker_tasks_of_lost_instance() {
-    if need::docker() {
-        assert_tasks_are_replaced(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_tasks_are_replaced(Runtime::Docker).await;
 }

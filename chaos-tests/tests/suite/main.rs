@@ -6,6 +6,7 @@ mod agent_directory;
 mod agent_kill;
 mod all_machines;
 mod aws_clients;
+mod aws_services;
 mod bad_disk;
 mod bad_input;
 mod blobs;

@@ -19,7 +19,7 @@ fn run_cli(installation: &Installation, masters: &[String], arguments: &[&str]) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios grows_and_shrinks"]
+#[ignore = "full/faults: slow"]
 async fn membership_grows_and_shrinks_under_load() {
     let installation = Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
     let first = Api::first(&installation);
@@ -52,7 +52,7 @@ async fn membership_grows_and_shrinks_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios replaced_while"]
+#[ignore = "full/faults: slow"]
 async fn master_replaced_while_partitioned_causes_no_disruption() {
     let installation = Installation::start(Options::without_agents().with_switch()).await;
     let leader = api::leader(&installation).await;

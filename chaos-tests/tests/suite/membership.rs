@@ -3,8 +3,9 @@
 use barque_proto::control::v1::CreateClusterRequest;
 use chaos_tests::api::{self, Api};
 use chaos_tests::master::Master;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, processes, workload};
 
 /// Returns the name and role of each member, from `barque status`.
 fn members(installation: &Installation) -> Vec<(String, String)> {
@@ -156,11 +157,10 @@ async fn rejects_invalid_membership_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn five_masters_deploy_demo_and_survive_two_failures() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let options = Options { masters: 5, demo: true, ..Options::new(Runtime::Oci).no_restart() };
     let installation = Installation::start(options).await;
     wait::until("the URL that `barque dev` prints serves a page", TIMEOUT, async || {

@@ -3,8 +3,9 @@
 use chaos_tests::api::{self, Api};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, report, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, report, workload};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -156,19 +157,19 @@ async fn check_queries(prometheus: &Prometheus) {
 }
 
 #[test]
+#[ignore = "ci: needs promtool"]
 fn alert_rules_pass_their_unit_tests() {
-    if need::programs(&["promtool"]) {
-        promtool(&["check", "config", "prometheus.yml"], None);
-        promtool(&["test", "rules", "alerts_test.yml"], None);
-    }
+    require(&[Need::Programs(&["promtool"])]);
+
+    promtool(&["check", "config", "prometheus.yml"], None);
+    promtool(&["test", "rules", "alerts_test.yml"], None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored metrics::"]
+#[ignore = "full/services: slow"]
 async fn prometheus_scrapes_all_roles_and_alerts_on_stopped_master() {
-    if !need::programs(&["prometheus", "promtool", "curl"]) {
-        return;
-    }
+    require(&[Need::Programs(&["prometheus", "promtool", "curl"])]);
+
     let options = Options { agents: 1, ..Options::new(Runtime::Sim) };
     let installation = Installation::start(options.with_tls().no_restart()).await;
     let (file, prometheus, api) =
@@ -210,10 +211,10 @@ async fn prometheus_scrapes_all_roles_and_alerts_on_stopped_master() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs curl"]
 async fn client_input_does_not_become_label_values() {
-    if !need::programs(&["curl"]) {
-        return;
-    }
+    require(&[Need::Programs(&["curl"])]);
+
     let installation = Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
     let file = installation.file();
     let (endpoint, grpc) = (&file.masters[0].aws, address(&file.masters[0].grpc));

@@ -3,8 +3,9 @@
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest, TaskView};
 use barque_proto::types::v1::{NetworkConfiguration, PlacementConstraint};
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, workload};
 
 fn address(target: &TaskView) -> String {
     target.task.as_ref().unwrap().interface.as_ref().unwrap().address.clone()
@@ -23,18 +24,19 @@ async fn page(installation: &Installation, from: &TaskView, target: &TaskView) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
 async fn awsvpc_tasks_connect_across_instances() {
-    if need::oci() && need::root() {
-        assert_tasks_are_reachable(Runtime::Oci).await;
-    }
+    require(&[Need::Root]);
+
+    assert_tasks_are_reachable(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_awsvpc_tasks_connect_across_instances() {
-    if need::docker() && need::root() {
-        assert_tasks_are_reachable(Runtime::Docker).await;
-    }
+    require(&[Need::Docker, Need::Root]);
+
+    assert_tasks_are_reachable(Runtime::Docker).await;
 }
 
 async fn assert_tasks_are_reachable(runtime: Runtime) {

@@ -3,10 +3,11 @@
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::processes::Process;
 use chaos_tests::python::aws_ecs;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, binary, need, report, workload};
+use chaos_tests::{Installation, Options, Runtime, binary, report, workload};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
@@ -90,11 +91,10 @@ fn check_collect_logs(installation: &Installation) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn updates_agents_in_waves_without_stopping_tasks() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci, Need::AwsClients]);
+
     let installation = Installation::start(Options::new(Runtime::Oci)).await;
     let inst = &installation;
     let api = Api::first(inst);
@@ -122,15 +122,13 @@ async fn updates_agents_in_waves_without_stopping_tasks() {
         agents.iter().map(|agent| agent.pid).collect::<Vec<_>>()
     };
     assert_eq!(pids(&inst.file().agents), pids(&agents), "the agents keep their PIDs");
-    if need::python() {
-        let file = inst.file();
-        let listed = aws_ecs(&file, &["list-container-instances"]);
-        let arn = listed["containerInstanceArns"][0].as_str().unwrap();
-        let described = aws_ecs(&file, &["describe-container-instances", "--container-instances", arn]);
-        let instance = &described["containerInstances"][0];
-        assert_eq!(instance["versionInfo"]["agentVersion"], "0.1.7", "{instance}");
-        assert_eq!(instance["agentUpdateStatus"], "UPDATED", "{instance}");
-    }
+    let file = inst.file();
+    let listed = aws_ecs(&file, &["list-container-instances"]);
+    let arn = listed["containerInstanceArns"][0].as_str().unwrap();
+    let described = aws_ecs(&file, &["describe-container-instances", "--container-instances", arn]);
+    let instance = &described["containerInstances"][0];
+    assert_eq!(instance["versionInfo"]["agentVersion"], "0.1.7", "{instance}");
+    assert_eq!(instance["agentUpdateStatus"], "UPDATED", "{instance}");
     let repeated = update(&next, "3");
     assert_eq!(
         String::from_utf8_lossy(&repeated.stdout).matches("already running this binary").count(),

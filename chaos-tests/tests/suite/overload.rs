@@ -1,4 +1,4 @@
-//! Tests one minute of load far above the API rate limits.
+//! Tests load far above the API rate limits, and a host whose processors are overloaded.
 
 use barque_proto::control::v1::policies_client::PoliciesClient;
 use barque_proto::control::v1::users_client::UsersClient;
@@ -7,17 +7,21 @@ use barque_proto::control::v1::{
     ListClustersRequest, PutPolicyRequest,
 };
 use chaos_tests::api::{self, Api};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wire::{HttpResponse, Wire};
 use chaos_tests::{Installation, Options, Runtime, report, workload};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 const LOAD_DURATION: Duration = Duration::from_secs(60);
 /// Number of concurrent callers for the user and for the administrator.
 const CALLERS: (usize, usize) = (36, 6);
-/// Minimum factor by which the user's load must exceed the rate limit.
-const OVERLOAD_FACTOR: usize = 10;
+/// Minimum number of calls by each of the user's callers. In total, that is ten times the rate limit for a minute.
+const USER_CALLS_MIN: usize = 350;
+/// Number of threads per processor that compete with the masters on an overloaded host.
+const BUSY_THREADS: usize = 25;
 
 /// Operations that the user calls in rotation, with their ECS burst size and sustained rate per second.
 static CALLS: [(&str, usize, usize); 3] =
@@ -36,15 +40,16 @@ fn input(operation: &str, name: &str) -> String {
 /// A call's operation, resource name and response.
 type CallRecord = (&'static str, String, HttpResponse);
 
-/// Makes calls continuously for the duration of the test.
+/// Makes calls continuously for [`LOAD_DURATION`], and on a slow host until it has made `calls_min`.
 async fn generate_load(
     wire: Wire,
     name_prefix: String,
     calls: &'static [(&'static str, usize, usize)],
+    calls_min: usize,
 ) -> Vec<CallRecord> {
     let started = Instant::now();
     let mut records = Vec::new();
-    while started.elapsed() < LOAD_DURATION {
+    while started.elapsed() < LOAD_DURATION || records.len() < calls_min {
         let (operation, ..) = calls[records.len() % calls.len()];
         let name = format!("{name_prefix}-{}", records.len());
         let response = wire.call(operation, input(operation, &name).as_bytes()).await;
@@ -91,30 +96,35 @@ fn outcomes(records: &[CallRecord]) -> BTreeMap<(&str, String), usize> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs an otherwise idle host: cargo xtask chaos scenarios overload"]
+#[ignore = "full/load: slow"]
 async fn overload_causes_no_election_or_data_loss() {
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
     let api = Api::first(&installation);
     workload::register_web(&installation, "web", "1").await;
     workload::create_service(&api, "web", "web", 6).await;
     workload::steady(&api, "web", 6).await;
-    let (key, file) = (create_limited_user(&api).await, installation.file());
-    let (leader, connected) = (api::leader(&installation).await, api.connected_since().await.unwrap());
+    let key = create_limited_user(&api).await;
+    let file = installation.file();
+    let leader = api::leader(&installation).await;
+    let connected = api.connected_since().await.unwrap();
     let term = api.status().await.unwrap().term;
 
-    let (mut user_calls, mut admin_calls) = (JoinSet::new(), JoinSet::new());
+    let started = Instant::now();
+    let mut user_calls = JoinSet::new();
+    let mut admin_calls = JoinSet::new();
     let wire = |number: usize| Wire::new(&file, &file.masters[number % file.masters.len()].aws);
     for number in 0..CALLERS.0 {
         let wire = wire(number).with_key(&key.access_key_id, &key.secret_access_key);
-        user_calls.spawn(generate_load(wire, format!("eager-{number}"), &CALLS));
+        user_calls.spawn(generate_load(wire, format!("eager-{number}"), &CALLS, USER_CALLS_MIN));
     }
     for number in 0..CALLERS.1 {
-        admin_calls.spawn(generate_load(wire(number), format!("root-{number}"), &CALLS[..1]));
+        admin_calls.spawn(generate_load(wire(number), format!("root-{number}"), &CALLS[..1], 1));
     }
     let user_calls: Vec<CallRecord> = user_calls.join_all().await.into_iter().flatten().collect();
     let admin_calls: Vec<CallRecord> = admin_calls.join_all().await.into_iter().flatten().collect();
+    let seconds = started.elapsed().as_secs() as usize + 1;
     report::print(&format!(
-        "figure: outcomes in {LOAD_DURATION:?}: {:?} {:?}",
+        "figure: outcomes in {seconds} s: {:?} {:?}",
         outcomes(&user_calls),
         outcomes(&admin_calls)
     ));
@@ -123,19 +133,12 @@ async fn overload_causes_no_election_or_data_loss() {
     assert_eq!((status.leader, status.term), (leader, term), "the leader has changed");
     assert_eq!(api.connected_since().await.unwrap(), connected, "an agent was lost");
     workload::steady(&api, "web", 6).await;
-    // Each master has its own token buckets.
-    let (masters, seconds) = (file.masters.len(), LOAD_DURATION.as_secs() as usize);
-    let rated: usize = CALLS.iter().map(|(.., per_second)| masters * per_second * seconds).sum();
-    assert!(
-        user_calls.len() > OVERLOAD_FACTOR * rated,
-        "{} calls do not sufficiently exceed the rated {rated}",
-        user_calls.len()
-    );
+
     for (operation, burst, per_second) in CALLS {
         let accepted =
             user_calls.iter().filter(|(called, _, response)| *called == operation && response.status == 200);
-        // Allow two extra seconds for the last calls.
-        let limit = masters * (burst + per_second * (seconds + 2));
+        // Each master has its own token buckets.
+        let limit = file.masters.len() * (burst + per_second * seconds);
         assert!((1..=limit).contains(&accepted.count()), "{operation}: {:?}", outcomes(&user_calls));
     }
     assert!(user_calls.iter().any(|(.., response)| response.error_type() == "ThrottlingException"));
@@ -153,4 +156,32 @@ async fn overload_causes_no_election_or_data_loss() {
             assert!(response.status != 400 || !exists, "{name} was rejected but exists");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/load: overloads the host"]
+async fn busy_host_causes_no_election() {
+    // Only root may raise the priority of a thread.
+    require(&[Need::Root]);
+
+    let installation = Installation::start(Options::without_agents()).await;
+    let api = Api::first(&installation);
+    let term = api.status().await.unwrap().term;
+
+    let load = Arc::new(());
+    for _ in 0..BUSY_THREADS * std::thread::available_parallelism().unwrap().get() {
+        let load = Arc::downgrade(&load);
+        std::thread::spawn(move || while load.strong_count() > 0 {});
+    }
+
+    let file = installation.file();
+    let wire = Wire::new(&file, &file.aws);
+    for number in 0..20 {
+        let response =
+            wire.call("CreateCluster", input("CreateCluster", &format!("busy-{number}")).as_bytes()).await;
+        assert_eq!(response.status, 200, "{}", response.error_type());
+    }
+    drop(load);
+
+    assert_eq!(api.status().await.unwrap().term, term, "the leader has changed");
 }

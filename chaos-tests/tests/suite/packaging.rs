@@ -5,9 +5,10 @@ mod compose;
 mod proxy;
 mod units;
 
+use chaos_tests::binary;
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::machines::{Machine, Network};
-use chaos_tests::{binary, need};
+use chaos_tests::need::{Need, require};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -33,11 +34,10 @@ fn boot(network: &Network, name: &str, address: &str) -> Machine {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/machines: slow"]
 fn deb_is_clean_under_lintian() {
-    if !need::programs(&["lintian", "dpkg-shlibdeps"]) {
-        return;
-    }
+    require(&[Need::Programs(&["lintian", "dpkg-shlibdeps"])]);
+
     let dir = tempfile::tempdir().unwrap();
     let deb = package("deb", dir.path());
     run(Command::new("lintian").args(["--allow-root", "--fail-on", "error,warning"]).arg(&deb));
@@ -53,7 +53,7 @@ fn deb_is_clean_under_lintian() {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/machines: slow"]
 fn tarball_has_binary_and_completes_all_commands() {
     let dir = tempfile::tempdir().unwrap();
     let tarball = package("tarball", dir.path());

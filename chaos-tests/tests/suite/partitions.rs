@@ -85,7 +85,7 @@ pub(crate) async fn hold_for(time: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios isolated_leader"]
+#[ignore = "full/faults: slow"]
 async fn isolated_leader_does_not_expire_agents() {
     let fixture = Fixture::start(Options::new(Runtime::Sim)).await;
     let first = Api::first(&fixture.installation);
@@ -133,7 +133,7 @@ async fn replaces_leader_after_one_way_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios partial_partition"]
+#[ignore = "full/faults: slow"]
 async fn partial_partition_causes_no_election() {
     let fixture = Fixture::start(Options::without_agents()).await;
     for includes_leader in [true, false] {
@@ -160,7 +160,7 @@ async fn leader_is_stable(fixture: &Fixture, includes_leader: bool) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios ring"]
+#[ignore = "full/faults: slow"]
 async fn ring_of_five_masters_accepts_writes() {
     let fixture = Fixture::start(Options { masters: 5, ..Options::without_agents() }).await;
     let masters = fixture.installation.file().masters;
@@ -178,7 +178,7 @@ async fn ring_of_five_masters_accepts_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios degraded_links"]
+#[ignore = "full/faults: slow"]
 async fn stays_linearizable_on_degraded_links() {
     let fixture = Fixture::start(Options::without_agents()).await;
     let masters = fixture.installation.file().masters;
@@ -206,7 +206,7 @@ async fn stays_linearizable_on_degraded_links() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "half a minute: cargo xtask chaos scenarios repeated_leader_partitions"]
+#[ignore = "full/faults: slow"]
 async fn repeated_leader_partitions_do_not_affect_tasks() {
     let fixture = Fixture::start(Options::new(Runtime::Sim)).await;
     let first = Api::first(&fixture.installation);

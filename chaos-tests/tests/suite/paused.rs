@@ -2,9 +2,10 @@
 
 use barque_proto::control::v1::{CreateClusterRequest, GetClusterRequest};
 use chaos_tests::api::{self, Api};
+use chaos_tests::need::{Need, require};
 use chaos_tests::processes::Process;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, report, workload};
+use chaos_tests::{Installation, Options, Runtime, report, workload};
 use nix::sys::signal::Signal;
 use std::time::{Duration, Instant};
 
@@ -45,11 +46,10 @@ async fn paused_leader_serves_no_stale_reads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn resumed_agent_stops_replaced_tasks() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let installation = Installation::start(Options::new(Runtime::Oci)).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);

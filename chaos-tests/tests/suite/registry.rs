@@ -1,15 +1,12 @@
 //! Tests the image registry with unmodified clients.
 
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::{Installation, Options, command_line, need, python};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Installation, Options, command_line, python};
 
 async fn push_and_pull(options: Options) {
-    if !(need::python()
-        && need::docker()
-        && need::full_tier_programs(&["crane", "skopeo", "docker-registry"]))
-    {
-        return;
-    }
+    require(&[Need::AwsClients, Need::Docker, Need::Programs(&["crane", "skopeo", "docker-registry"])]);
+
     let installation = Installation::start(options).await;
     let (file, barque) = (installation.file(), command_line::command(&installation));
     let output = python::command(&file, &file.aws)
@@ -24,13 +21,13 @@ async fn push_and_pull(options: Options) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "ci: needs Docker and other registry clients"]
 async fn clients_push_and_pull_over_tls() {
     push_and_pull(Options::without_agents().with_tls()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn clients_push_and_pull_without_tls() {
     push_and_pull(Options { masters: 1, ..Options::without_agents() }).await;
 }

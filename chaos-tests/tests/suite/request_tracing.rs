@@ -3,8 +3,9 @@
 use crate::metrics::{aws, curl};
 use barque_proto::control::v1::{CreateServiceRequest, RunTaskRequest, UpdateServiceRequest};
 use chaos_tests::api::Api;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, python, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, python, workload};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fs;
@@ -45,10 +46,10 @@ async fn wait_for_log(installation: &Installation, process: &str, words: &[&str]
 
 /// The agent has a session with one master, so at least two of the three calls are served by another.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs curl"]
 async fn request_id_reaches_agent_log_from_every_master() {
-    if !need::programs(&["curl"]) {
-        return;
-    }
+    require(&[Need::Programs(&["curl"])]);
+
     let installation = Installation::start(Options { agents: 1, ..Options::new(Runtime::Sim) }).await;
     let file = installation.file();
     workload::register_web(&installation, "web", "1").await;
@@ -105,11 +106,10 @@ async fn span(receiver: &python::Server, request: &str, trace: &str, name: &str)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ten seconds: cargo test -p chaos-tests -- --ignored request_tracing::"]
+#[ignore = "full/services: slow"]
 async fn exports_spans_from_api_to_agent() {
-    if !need::programs(&["curl"]) || !need::otlp() {
-        return;
-    }
+    require(&[Need::Programs(&["curl"]), Need::Python("opentelemetry.proto")]);
+
     let receiver = python::Server::start("otlp_receiver.py");
     let otlp_port = Some(processes::port_of(&receiver.address));
     let installation =

@@ -4,8 +4,9 @@ use barque_proto::control::v1::{CreateClusterRequest, RegisterTaskDefinitionRequ
 use barque_proto::types::v1::{ContainerDefinition, ContainerDependency};
 use chaos_tests::api::Api;
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{CUSTOM_SCOPE, Installation, Options, Runtime, need, processes, workload};
+use chaos_tests::{CUSTOM_SCOPE, Installation, Options, Runtime, processes, workload};
 use nix::sys::signal::Signal;
 use std::collections::BTreeSet;
 use std::fs;
@@ -95,22 +96,23 @@ async fn assert_resumes_after_stop(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn resumes_after_stop_on_oci() {
-    if need::oci() {
-        assert_resumes_after_stop(Runtime::Oci).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_resumes_after_stop(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn resumes_after_stop_on_docker() {
-    if need::docker() {
-        assert_resumes_after_stop(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_resumes_after_stop(Runtime::Docker).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn resumes_after_stop_on_sim() {
     assert_resumes_after_stop(Runtime::Sim).await;
 }
@@ -173,7 +175,7 @@ async fn rejects_restart_with_different_options() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn two_installations_run_concurrently() {
     let first = start_with_service(Options::new(need::best_runtime())).await;
     let second = Installation::start_beside(&first, Options::new(need::best_runtime()).custom_scope()).await;
@@ -229,10 +231,10 @@ async fn start_task(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn no_process_outlives_its_task() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci) };
     let mut installation = Installation::start(options).await;
     workload::load_image(&installation);

@@ -2,8 +2,9 @@
 
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{json, run, text};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, image, need, processes, report, workload};
+use chaos_tests::{Installation, Options, Runtime, image, processes, report, workload};
 use nix::sys::signal::Signal;
 use std::os::unix::fs::MetadataExt;
 use std::time::Instant;
@@ -15,10 +16,10 @@ fn owner(pid: i32) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs user namespaces"]
 async fn unprivileged_installation_runs_and_recovers_tasks() {
-    if !need::user_namespaces() {
-        return;
-    }
+    require(&[Need::UserNamespaces]);
+
     let mut installation = Installation::start(Options::new(Runtime::Oci).as_unprivileged_user()).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);

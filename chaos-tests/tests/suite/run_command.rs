@@ -1,16 +1,17 @@
 //! Tests SSM Run Command with real clients, and across the loss of a leader and of an agent.
 
+use chaos_tests::need::{Need, require};
 use chaos_tests::python::{script, user_data};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::wire::Wire;
-use chaos_tests::{Installation, Options, Runtime, api, need, processes};
+use chaos_tests::{Installation, Options, Runtime, api, processes};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn boto3_runs_cancels_and_rate_controls_commands() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
     let (file, dir) = (installation.file(), installation.scratch_dir().display().to_string());
     let endpoints = file.masters.iter().map(|master| master.aws.as_str());
@@ -18,11 +19,10 @@ async fn boto3_runs_cancels_and_rate_controls_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn aws_cli_waits_for_command_over_tls() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::new(Runtime::Sim).with_tls()).await;
     let commands = r#"
         id=$(aws ssm send-command --document-name AWS-RunShellScript --instance-ids agent-1 \
@@ -45,7 +45,7 @@ async fn wait_for_status(ssm: &Wire, id: &Value, instance: &str, status: &str) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn scripts_run_once_although_leader_and_agent_are_killed() {
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
     let (file, dir) = (installation.file(), installation.scratch_dir());

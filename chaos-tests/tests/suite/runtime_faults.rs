@@ -4,8 +4,9 @@ use barque_proto::control::v1::{RegisterTaskDefinitionRequest, TaskView};
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
 use chaos_tests::engine::Engine;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, processes, workload};
 use nix::mount::{MsFlags, mount};
 use nix::sys::signal::Signal;
 use std::collections::BTreeSet;
@@ -30,9 +31,8 @@ fn ids(tasks: &[TaskView]) -> BTreeSet<String> {
 /// Kills and restarts the Docker daemon under a service. Without `live-restore`, the new daemon stops the
 /// existing containers.
 async fn kill_and_restart_daemon(live_restore: bool) {
-    if !(need::root() && need::programs(&["dockerd", "docker"])) {
-        return;
-    }
+    require(&[Need::Root, Need::Programs(&["dockerd", "docker"])]);
+
     let mut engine = Engine::start(live_restore).await;
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Docker) };
     let installation = Installation::start_with_engine(options, engine.host()).await;
@@ -70,21 +70,22 @@ async fn kill_and_restart_daemon(live_restore: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root, dockerd and docker"]
 async fn tasks_survive_daemon_restart_with_live_restore() {
     kill_and_restart_daemon(true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root, dockerd and docker"]
 async fn replaces_tasks_after_daemon_restart_without_live_restore() {
     kill_and_restart_daemon(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn full_disk_does_not_stop_tasks() {
-    if !(need::oci() && need::root()) {
-        return;
-    }
+    require(&[Need::Root]);
+
     let installation =
         Installation::start(Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci) }).await;
     let api = Api::first(&installation);

@@ -16,7 +16,7 @@ fn now() -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/services: slow"]
 async fn ten_slots_start_ten_tasks_although_leader_is_killed_at_each() {
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
     let api = Api::first(&installation);

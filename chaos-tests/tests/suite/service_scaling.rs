@@ -3,7 +3,8 @@
 use barque_proto::control::v1::RegisterTaskDefinitionRequest;
 use chaos_tests::api::Api;
 use chaos_tests::command_line::text;
-use chaos_tests::{Installation, Options, Runtime, need, report, wait, workload};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Installation, Options, Runtime, report, wait, workload};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -79,11 +80,10 @@ async fn create_service(installation: &Installation, api: &Api, port: u16) {
 
 /// Writes the timeline to `service-scaling.csv` in Cargo's directory for the files of tests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn load_step_adds_tasks() {
-    if !need::root() {
-        return;
-    }
+    require(&[Need::Root]);
+
     let installation =
         Installation::start(Options { masters: 3, agents: 2, ..Options::new(Runtime::Oci) }).await;
     let (api, port) = (Api::first(&installation), installation.ports().extra(0));

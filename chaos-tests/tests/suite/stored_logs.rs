@@ -4,8 +4,9 @@ use barque_proto::control::v1::RegisterTaskDefinitionRequest;
 use barque_proto::types::v1::LogConfiguration;
 use chaos_tests::api::{self, Api};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, need, processes, python, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, processes, python, workload};
 use serde_json::json;
 
 /// Waits until `barque` succeeds with these arguments and its output satisfies `is_complete`.
@@ -75,19 +76,18 @@ async fn logs_outlive_task_instance_and_disk_of_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_logs_outlive_task_instance_and_disk_of_leader() {
-    if need::docker() {
-        assert_logs_outlive_machines(Runtime::Docker).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_logs_outlive_machines(Runtime::Docker).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn stores_each_line_once_across_agent_and_master_kills() {
-    if !need::oci() {
-        return;
-    }
+    require(&[Need::Oci]);
+
     let installation = Installation::start(Options { agents: 1, ..Options::new(Runtime::Oci) }).await;
     let (api, file) = (Api::first(&installation), installation.data_dir().join("agents/agent-1.toml"));
     let settings = std::fs::read_to_string(&file).unwrap();
@@ -147,10 +147,10 @@ async fn stores_each_line_once_across_agent_and_master_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn botocore_speaks_every_protocol() {
-    if need::python() {
-        let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim) };
-        python::script(&Installation::start(options).await.file(), "protocols.py", &[]);
-    }
+    require(&[Need::AwsClients]);
+
+    let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim) };
+    python::script(&Installation::start(options).await.file(), "protocols.py", &[]);
 }

@@ -4,8 +4,9 @@
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest};
 use barque_proto::types::v1::{MountPoint, TaskDefinitionSpec, Volume, volume};
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, processes, python, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, processes, python, workload};
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
 
@@ -43,7 +44,9 @@ fn document(line: &str) -> Value {
 }
 
 async fn assert_task_environment(runtime: Runtime) {
-    let options = Options { mounts_python: need::python(), ..Options::new(runtime) };
+    require(&[Need::AwsClients]);
+
+    let options = Options { mounts_python: true, ..Options::new(runtime) };
     let installation = Installation::start(options).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
@@ -123,9 +126,6 @@ fn check_task_isolation(installation: &Installation, task: &str, other: &str) {
 /// Checks that boto3 finds credentials, region and endpoint without configuration, in a container that itself
 /// listens on port 80.
 async fn check_boto3_defaults(installation: &Installation, api: &Api) {
-    if !need::python() {
-        return;
-    }
     let (program, directories) = python::for_containers();
     let mut spec = workload::definition(&installation.image(), "python", &["serve", "80"]);
     ROLE.clone_into(&mut spec.task_role_arn);
@@ -169,16 +169,17 @@ async fn check_service_discovery(installation: &Installation, api: &Api, task: &
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root and the AWS clients"]
 async fn task_gets_metadata_and_credentials() {
-    if need::oci() && need::root() {
-        assert_task_environment(Runtime::Oci).await;
-    }
+    require(&[Need::Root]);
+
+    assert_task_environment(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_task_gets_metadata_and_credentials() {
-    if need::docker() && need::root() {
-        assert_task_environment(Runtime::Docker).await;
-    }
+    require(&[Need::Docker, Need::Root]);
+
+    assert_task_environment(Runtime::Docker).await;
 }

@@ -2,8 +2,9 @@
 
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{self, failure, text};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, image, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, image, processes, workload};
 use serde_json::json;
 use std::process::Command;
 
@@ -82,15 +83,11 @@ async fn assert_file_and_volume(options: Options) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn secret_file_stays_in_memory_and_volume_is_deleted_after_use() {
-    if need::oci() {
-        assert_file_and_volume(Options::new(Runtime::Oci)).await;
-    }
-    if need::user_namespaces() {
-        assert_file_and_volume(Options::new(Runtime::Oci).as_unprivileged_user()).await;
-    }
-    if need::docker() {
-        assert_file_and_volume(Options::new(Runtime::Docker)).await;
-    }
+    require(&[Need::Oci, Need::UserNamespaces, Need::Docker]);
+
+    assert_file_and_volume(Options::new(Runtime::Oci)).await;
+    assert_file_and_volume(Options::new(Runtime::Oci).as_unprivileged_user()).await;
+    assert_file_and_volume(Options::new(Runtime::Docker)).await;
 }

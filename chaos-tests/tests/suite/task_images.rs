@@ -2,8 +2,9 @@
 
 use barque_proto::control::v1::RegisterTaskDefinitionRequest;
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, processes, workload};
 use serde_json::json;
 
 const PULL: [&str; 3] = ["ecr:GetAuthorizationToken", "ecr:BatchGetImage", "ecr:GetDownloadUrlForLayer"];
@@ -88,16 +89,17 @@ async fn assert_tasks_pull_with_roles(options: Options) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn oci_tasks_pull_with_roles() {
-    if need::oci() {
-        assert_tasks_pull_with_roles(Options::new(Runtime::Oci).with_tls()).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_tasks_pull_with_roles(Options::new(Runtime::Oci).with_tls()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_tasks_pull_with_roles() {
-    if need::docker() {
-        assert_tasks_pull_with_roles(Options::new(Runtime::Docker)).await;
-    }
+    require(&[Need::Docker]);
+
+    assert_tasks_pull_with_roles(Options::new(Runtime::Docker)).await;
 }

@@ -3,8 +3,9 @@
 use barque_proto::control::v1::RegisterTaskDefinitionRequest;
 use barque_proto::types::v1::{HealthCheck, LogConfiguration, Secret};
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, processes, workload};
 use serde_json::json;
 use std::path::Path;
 use std::process::Command;
@@ -84,12 +85,10 @@ async fn assert_secret_stays_in_memory(options: Options, has_metadata: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn secret_reaches_no_disk_or_record() {
-    if need::oci() {
-        assert_secret_stays_in_memory(Options::new(Runtime::Oci).with_tls(), true).await;
-    }
-    if need::user_namespaces() {
-        assert_secret_stays_in_memory(Options::new(Runtime::Oci).as_unprivileged_user(), false).await;
-    }
+    require(&[Need::Oci, Need::UserNamespaces]);
+
+    assert_secret_stays_in_memory(Options::new(Runtime::Oci).with_tls(), true).await;
+    assert_secret_stays_in_memory(Options::new(Runtime::Oci).as_unprivileged_user(), false).await;
 }

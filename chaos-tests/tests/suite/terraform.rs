@@ -4,7 +4,8 @@
 mod production;
 
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::{Installation, Options, need};
+use chaos_tests::need::{self, Need, require};
+use chaos_tests::{Installation, Options};
 use nix::sys::signal::Signal;
 use std::fs;
 use std::path::Path;
@@ -15,9 +16,9 @@ use std::time::Duration;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(9 * 60);
 
 /// Runs Terraform in the installation's scratch directory, asserts that it exits with 0, and returns its output.
-fn terraform(prefix: &Path, installation: &Installation, arguments: &[&str]) -> String {
+fn terraform(installation: &Installation, arguments: &[&str]) -> String {
     let file = installation.file();
-    let output = Command::new(prefix.join("bin/terraform"))
+    let output = Command::new(need::terraform_dir().join("bin/terraform"))
         .args(arguments)
         .arg("-no-color")
         .current_dir(installation.scratch_dir())
@@ -37,14 +38,17 @@ fn terraform(prefix: &Path, installation: &Installation, arguments: &[&str]) -> 
 }
 
 /// Copies the configuration in a directory, relative to `chaos-tests`, to the scratch directory and initializes it.
-fn initialize(prefix: &Path, installation: &Installation, directory: &str) {
+fn initialize(installation: &Installation, directory: &str) {
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(directory)).unwrap() {
         let entry = entry.unwrap();
         if entry.path().extension().is_some_and(|extension| extension == "tf") {
             fs::copy(entry.path(), installation.scratch_dir().join(entry.file_name())).unwrap();
         }
     }
-    terraform(prefix, installation, &["init", &format!("-plugin-dir={}", prefix.join("plugins").display())]);
+    terraform(
+        installation,
+        &["init", &format!("-plugin-dir={}", need::terraform_dir().join("plugins").display())],
+    );
 }
 
 /// Applies two releases of the configuration in a directory of `chaos-tests`, restarts the masters and destroys it.
@@ -55,38 +59,39 @@ async fn assert_converges(directory: &str) {
 
 /// Like [`assert_converges`], with `files` as pairs of a name and a content beside the configuration.
 async fn assert_converges_with(options: Options, directory: &str, files: &[(String, String)]) {
-    let Some(prefix) = need::terraform() else { return };
+    require(&[Need::Terraform]);
+
     let mut installation = Installation::start(options).await;
     for (name, content) in files {
         fs::write(installation.scratch_dir().join(name), content).unwrap();
     }
-    initialize(&prefix, &installation, directory);
+    initialize(&installation, directory);
 
     // With `-detailed-exitcode`, a plan that has changes exits with 2.
     for release in ["-var=release=1", "-var=release=2"] {
-        terraform(&prefix, &installation, &["apply", "-auto-approve", release]);
-        terraform(&prefix, &installation, &["plan", "-detailed-exitcode", release]);
+        terraform(&installation, &["apply", "-auto-approve", release]);
+        terraform(&installation, &["plan", "-detailed-exitcode", release]);
     }
     installation.stop(Signal::SIGTERM).await;
     installation.restart().await;
-    terraform(&prefix, &installation, &["plan", "-detailed-exitcode", "-var=release=2"]);
-    terraform(&prefix, &installation, &["destroy", "-auto-approve", "-var=release=2"]);
+    terraform(&installation, &["plan", "-detailed-exitcode", "-var=release=2"]);
+    terraform(&installation, &["destroy", "-auto-approve", "-var=release=2"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
+#[ignore = "full/clients: slow"]
 async fn plan_is_empty_after_apply_and_restart() {
     assert_converges("terraform").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "two minutes: cargo test -p chaos-tests -- --ignored terraform::"]
+#[ignore = "full/clients: slow"]
 async fn default_resources_and_data_sources_of_a_vpc_converge() {
     assert_converges("terraform/vpc").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn load_balancers_of_all_types_converge() {
     let files = [1, 2].map(|release| {
         let issued = rcgen::generate_simple_self_signed(["www.example.com".to_owned()]).unwrap();
@@ -99,13 +104,13 @@ async fn load_balancers_of_all_types_converge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn auto_scaling_groups_converge() {
     assert_converges("terraform/groups").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "ci: needs Terraform"]
 async fn functions_converge() {
     // Zip files that hold one empty file, which is named after the release.
     let files = [1, 2].map(|release| {

@@ -5,14 +5,18 @@ use chaos_tests::command_line::{command, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
+use chaos_tests::need::{self, Need, require};
 use chaos_tests::python::aws_ecs;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, image, need, processes, workload};
+use chaos_tests::{Installation, Options, image, processes, workload};
 use std::fs;
 use std::time::{Duration, SystemTime};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs the AWS clients"]
 async fn tls_installation_works_and_rejects_unauthorized_callers() {
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::new(need::best_runtime()).with_tls()).await;
     let inst = &installation;
     workload::load_image(inst);
@@ -26,10 +30,8 @@ async fn tls_installation_works_and_rejects_unauthorized_callers() {
     if inst.runtime().is_real() {
         assert!(text(inst, &["exec", task, "--", image::PROGRAM, "say", "hello"]).contains("hello"));
     }
-    if need::python() {
-        let listed = aws_ecs(&file, &["list-tasks"]);
-        assert_eq!(listed["taskArns"].as_array().map(Vec::len), Some(1), "{listed}");
-    }
+    let listed = aws_ecs(&file, &["list-tasks"]);
+    assert_eq!(listed["taskArns"].as_array().map(Vec::len), Some(1), "{listed}");
 
     let rejection_for = |identity: Option<&std::path::Path>, endpoint: &str| {
         let mut command = command(inst);
@@ -49,9 +51,7 @@ async fn tls_installation_works_and_rejects_unauthorized_callers() {
 
     check_expired_certificate_renewal(inst, task).await;
     check_master_join_token(inst).await;
-    if need::python() {
-        check_administrator_key_is_not_logged(inst).await;
-    }
+    check_administrator_key_is_not_logged(inst).await;
 }
 
 /// Checks that a master without the CA file can join with a token.

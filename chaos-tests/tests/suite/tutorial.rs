@@ -5,12 +5,10 @@
 //! omitted lines.
 
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, binary, command_line, need, python};
+use chaos_tests::{Installation, Options, Runtime, binary, command_line, python};
 use std::process::Command;
-
-/// The first step waits until three agents have loaded the demo image, which contains the large debug binary.
-const STEP_TIMEOUT: std::time::Duration = TIMEOUT.saturating_mul(4);
 
 const TUTORIAL: &str = include_str!("../../../deploy/docs/tutorial.md");
 const README: &str = include_str!("../../../README.md");
@@ -109,10 +107,10 @@ fn run(installation: &Installation, step: &Step) -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "ci: needs root, the AWS clients, bash, curl and jq"]
 async fn documented_commands_print_the_documented_output() {
-    if !(need::root() && need::python() && need::programs(&["bash", "curl", "jq"])) {
-        return;
-    }
+    require(&[Need::Root, Need::AwsClients, Need::Programs(&["bash", "curl", "jq"])]);
+
     let installation = Installation::start(Options { demo: true, ..Options::new(Runtime::Oci) }).await;
     for page in [TUTORIAL, README] {
         assert!(
@@ -123,7 +121,7 @@ async fn documented_commands_print_the_documented_output() {
         assert!(steps.iter().any(|step| !step.expected.is_empty()), "the page shows no output");
         for step in steps {
             if QUERIES.iter().any(|query| step.command.starts_with(query)) {
-                wait::until(&step.command, STEP_TIMEOUT, async || run(&installation, &step)).await;
+                wait::until(&step.command, TIMEOUT, async || run(&installation, &step)).await;
             } else {
                 run(&installation, &step).unwrap();
             }

@@ -4,9 +4,10 @@ use barque_identity::{CertificateAuthority, Identity, Role};
 use chaos_tests::command_line::{command, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
+use chaos_tests::need::{Need, require};
 use chaos_tests::python::aws_raw;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, need};
+use chaos_tests::{Installation, Options};
 use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
@@ -62,11 +63,10 @@ async fn policies_restrict_aws_operations_of_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/clients: slow"]
 async fn aws_cli_manages_users_groups_and_keys() {
-    if !need::python() {
-        return;
-    }
+    require(&[Need::AwsClients]);
+
     let installation = Installation::start(Options::without_agents()).await;
     let file = installation.file();
     let iam = |arguments: &str| {

@@ -3,8 +3,9 @@
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest};
 use barque_proto::types::v1::NetworkConfiguration;
 use chaos_tests::api::Api;
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, workload};
 use serde_json::{Value, json};
 use std::net::TcpListener;
 
@@ -12,19 +13,19 @@ use std::net::TcpListener;
 const OUTSIDE: &str = "169.254.192.1";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn vpcs_are_isolated_and_need_routes() {
-    if need::oci() && need::root() {
-        check(Runtime::Oci).await;
-    }
+    require(&[Need::Root]);
+
+    check(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/runtimes: slow"]
 async fn docker_vpcs_are_isolated_and_need_routes() {
-    if need::docker() && need::root() {
-        check(Runtime::Docker).await;
-    }
+    require(&[Need::Docker, Need::Root]);
+
+    check(Runtime::Docker).await;
 }
 
 struct World {

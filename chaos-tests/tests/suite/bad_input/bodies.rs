@@ -86,7 +86,7 @@ async fn rejects_oversized_bodies_early() {
 
 /// Clients that send their requests slowly do not block other clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn slow_clients_do_not_block_others() {
     let fixture = Fixture::start().await;
     let wire = fixture.wire();

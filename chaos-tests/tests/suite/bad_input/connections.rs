@@ -108,7 +108,7 @@ async fn wait_until_closed(connections: Vec<TcpStream>, description: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn closes_idle_connections_without_blocking_others() {
     let target = Target::start().await;
     for (port, address) in [("AWS", &target.leader.aws), ("gRPC", &target.leader.grpc)] {
@@ -124,7 +124,7 @@ async fn closes_idle_connections_without_blocking_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn slow_requests_do_not_delay_others() {
     let target = Target::start().await;
     let aws = Wire::new(&target.fixture.installation.file(), &target.leader.aws);

@@ -2,6 +2,7 @@
 
 use super::site::{self, Site, elb};
 use chaos_tests::load::{self, Load};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, api, binary, processes, report, workload};
 use serde_json::json;
@@ -11,11 +12,10 @@ const DEPLOYMENTS: u32 = 20;
 
 /// The application exits at SIGTERM without finishing its requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn rolling_deployments_fail_no_request() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let site = Site::start(Options::new(Runtime::Oci), "awsvpc", &["--count", "3"]).await;
     let load = site.load().await;
     for version in (2..2 + DEPLOYMENTS).map(|version| version.to_string()) {
@@ -27,11 +27,10 @@ async fn rolling_deployments_fail_no_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn shifting_and_rolling_back_fails_no_request() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let arguments = ["--count", "2", "--rollout", "blue-green", "--bake", "0"];
     let site = Site::start(Options::new(Runtime::Oci), "awsvpc", &arguments).await;
     let load = site.load().await;
@@ -66,11 +65,10 @@ async fn weights(site: &Site) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn maintenance_fails_no_request() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let dir = tempfile::tempdir().unwrap();
     let old = binary::relabeled(dir.path(), "0.0.9", *barque_codec::FEATURE_LEVEL.end());
     let installation = Installation::start_with_binary(old, Options::new(Runtime::Oci)).await;

@@ -3,16 +3,16 @@
 use super::site::{self, Site, fetch};
 use chaos_tests::agent::Agent;
 use chaos_tests::load::{self, Outcome};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Options, Runtime, processes, report};
 use nix::sys::signal::Signal;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn serves_while_all_masters_are_down() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let site = Site::start(Options::new(Runtime::Oci).no_restart(), "awsvpc", &["--count", "3"]).await;
     let (load, proxies) = (site.load().await, site.proxies("agent-1"));
     site.installation.file().masters.iter().for_each(|master| processes::kill_now(master.pid));
@@ -34,22 +34,21 @@ async fn serves_while_all_masters_are_down() {
 
 /// The machine's processes die, so their peers see closed and refused connections at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn recovers_from_a_crashed_machine() {
     lose_machine("a crashed machine", Signal::SIGKILL).await;
 }
 
 /// The machine's processes freeze, so requests to them get no answer, as after a loss of power.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn recovers_from_a_silent_machine() {
     lose_machine("a silent machine", Signal::SIGSTOP).await;
 }
 
 async fn lose_machine(scenario: &str, signal: Signal) {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let site = Site::start(Options::new(Runtime::Oci).no_restart(), "awsvpc", &["--count", "3"]).await;
     let (load, agent) = (site.load().await, site.installation.agent("agent-2"));
     let containers = processes::oci_containers(&agent.data_dir);

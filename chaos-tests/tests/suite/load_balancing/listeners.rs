@@ -2,19 +2,19 @@
 
 use super::site::{self, Site};
 use chaos_tests::command_line::{json, text};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, need, python, workload};
+use chaos_tests::{Installation, Options, Runtime, python, workload};
 use nix::sys::signal::Signal;
 use std::fs;
 use std::path::PathBuf;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn every_listener_protocol_serves_real_clients() {
+    require(&[Need::Root, site::CLIENTS, Need::AwsClients, Need::Python("cryptography, grpc_health")]);
+
     // The script uses `cryptography`, which moto depends on.
-    if !(site::is_available() && need::python() && need::cloud_watch()) {
-        return;
-    }
     let installation =
         Installation::start(Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci) }).await;
     let (scratch, first_port) = (installation.scratch_dir().display(), installation.ports().extra(0));
@@ -25,11 +25,10 @@ async fn every_listener_protocol_serves_real_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn confined_proxy_serves_docker_tasks_under_masters_with_tls() {
-    if !(site::is_available() && need::docker()) {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS, Need::Docker]);
+
     let options = Options { agents: 2, ..Options::new(Runtime::Docker) }.with_tls();
     let mut site = Site::start(options, "awsvpc", &["--count", "2"]).await;
     let load = site.load().await;

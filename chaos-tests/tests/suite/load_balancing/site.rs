@@ -6,9 +6,10 @@ use chaos_tests::api::Api;
 use chaos_tests::command_line::{json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::load::Load;
+use chaos_tests::need::Need;
 use chaos_tests::processes::{self, Process};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, need, workload};
+use chaos_tests::{Installation, Options, workload};
 use std::collections::BTreeSet;
 use std::process::Command;
 
@@ -19,9 +20,8 @@ pub(super) struct Site {
     network_mode: &'static str,
 }
 
-pub(super) fn is_available() -> bool {
-    need::root() && need::programs(&["wrk", "curl"])
-}
+/// The clients that send requests to a site.
+pub(super) const CLIENTS: Need = Need::Programs(&["wrk", "curl"]);
 
 /// Returns the name of an ELBv2 operation.
 pub(super) fn elb(operation: &str) -> String {

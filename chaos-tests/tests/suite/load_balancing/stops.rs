@@ -1,6 +1,7 @@
 //! What happens to a target's traffic when its task stops, and to a task when its target fails.
 
 use super::site::{self, Site, elb, fetch};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Options, Runtime, workload};
 use serde_json::json;
@@ -10,11 +11,10 @@ fn one_machine() -> Options {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn stopped_task_finishes_its_request_before_sigterm() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let site = Site::start(one_machine(), "bridge", &[]).await;
     let (task, url) = (workload::id(&site.steady().await[0]), format!("{}sleep/8", site.url));
     let request = std::thread::spawn(move || fetch(&url));
@@ -33,11 +33,10 @@ async fn stopped_task_finishes_its_request_before_sigterm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn reused_host_port_receives_no_request_of_its_previous_service() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let site = Site::start(one_machine(), "bridge", &["--count", "2"]).await;
     let (task, load) = (site.steady().await.remove(0), site.load().await);
     let (port, mut other) = (workload::host_port(&task).unwrap(), site.definition("other", "other"));
@@ -57,11 +56,10 @@ async fn reused_host_port_receives_no_request_of_its_previous_service() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn unhealthy_task_is_replaced() {
-    if !site::is_available() {
-        return;
-    }
+    require(&[Need::Root, site::CLIENTS]);
+
     let site = Site::start(Options::new(Runtime::Oci), "awsvpc", &["--health-path", "/"]).await;
     let task = workload::id(&site.steady().await[0]);
     let groups = workload::invoke(&site.api, &elb("DescribeTargetGroups"), json!({})).await;

@@ -2,7 +2,8 @@
 
 use super::{package, run};
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::{image, need, report, wait};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{image, report, wait};
 use std::process::Command;
 
 const PROJECT: &str = "barque-test";
@@ -61,11 +62,10 @@ impl Drop for Project {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/machines: slow"]
 fn runs_service_and_survives_recreation() {
-    if !need::docker() || !need::compose() || !need::programs(&["curl"]) {
-        return;
-    }
+    require(&[Need::Docker, Need::Compose, Need::Programs(&["curl"])]);
+
     let dir = tempfile::tempdir().unwrap();
     let project = Project { task_image: image::name(dir.path()) };
     for archive in [package("image", dir.path()), image::archive(dir.path())] {

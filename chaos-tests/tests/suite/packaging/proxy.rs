@@ -1,8 +1,9 @@
 //! An agent whose only way to the master is tinyproxy.
 
 use super::{boot, package};
+use chaos_tests::image;
 use chaos_tests::machines::{self, Network};
-use chaos_tests::{image, need};
+use chaos_tests::need::{Need, require};
 use std::fs;
 use std::process::{Child, Stdio};
 
@@ -39,11 +40,10 @@ impl Drop for Tinyproxy {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/machines: slow"]
 fn agent_works_through_proxy() {
-    if !machines::available() || !need::programs(&["tinyproxy"]) {
-        return;
-    }
+    require(&[Need::Programs(&["tinyproxy"])]);
+
     let network = Network::start();
     package("deb", &network.shared_dir());
     let (master, agent) = (boot(&network, "master-1", "10.0.1.10"), boot(&network, "agent-1", "10.0.1.20"));

@@ -28,8 +28,8 @@ fn assert_survives_watchdog(machine: &Machine, unit: &str) {
 }
 
 /// Returns a machine that is a master and an agent.
-fn start() -> Option<(Network, Machine)> {
-    let network = machines::available().then(Network::start)?;
+fn start() -> (Network, Machine) {
+    let network = Network::start();
     package("deb", &network.shared_dir());
     let machine = boot(&network, "host-1", "10.0.1.10");
     for unit in UNITS {
@@ -40,13 +40,13 @@ fn start() -> Option<(Network, Machine)> {
         ));
     }
     machine.run("barque init --agent");
-    Some((network, machine))
+    (network, machine)
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/machines: slow"]
 fn systemd_restarts_only_failed_processes() {
-    let Some((network, machine)) = start() else { return };
+    let (network, machine) = start();
 
     // A hung process is restarted.
     let pids = UNITS.map(|unit| property(&machine, unit, "MainPID"));
@@ -86,9 +86,9 @@ fn systemd_restarts_only_failed_processes() {
 }
 
 #[test]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/machines: slow"]
 fn package_upgrade_and_removal_keep_master_and_data() {
-    let Some((network, machine)) = start() else { return };
+    let (network, machine) = start();
     machine.run(
         "printf '\\n[operators]\\nupdates = true\\ncommands = true\\n' >>/etc/barque/agent.toml
         systemctl restart barque-agent",

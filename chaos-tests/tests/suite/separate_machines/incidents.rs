@@ -18,11 +18,8 @@ pub(super) const PAGES: [&str; 4] = [
 const KEY_COPY: &str = "/mnt/shared/backup.key";
 
 #[test]
-#[ignore = "several minutes: cargo xtask machines"]
+#[ignore = "full/machines: slow"]
 fn installation_survives_a_series_of_incidents() {
-    if !machines::available() {
-        return;
-    }
     let guide = &Guide::read(&[&PAGES[..], &["how-to/install.md"]].concat());
     let site = &mut Site::new(binary::path());
     site.install(guide);
@@ -203,11 +200,8 @@ fn move_and_remove_masters(guide: &Guide, site: &mut Site) {
 
 /// Uses a hand-written configuration and the shipped unit, with backups in directories that hardening could hide.
 #[test]
-#[ignore = "a minute: cargo xtask machines"]
+#[ignore = "full/machines: slow"]
 fn restores_as_root_with_hand_written_configuration() {
-    if !machines::available() {
-        return;
-    }
     let configure = |to: &str| {
         format!(
             "id barque || useradd --system --home-dir /var/lib/barque --shell /usr/sbin/nologin barque

@@ -14,11 +14,8 @@ const SNAPSHOT: &str = "find /etc/barque /var/lib/barque /run/barque /usr/local/
     ip -brief -4 address; pgrep --full '^/guest' || true";
 
 #[test]
-#[ignore = "boots four machines: cargo xtask machines"]
+#[ignore = "full/machines: slow"]
 fn hosts_join_and_leave() {
-    if !machines::available() {
-        return;
-    }
     let network = Network::start();
     std::fs::copy(binary::path(), network.shared_dir().join("barque")).unwrap();
     let [mut first, second, third, worker] =

@@ -20,11 +20,8 @@ const NEW_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The earlier release is a relabeled copy of the current binary, so this tests procedures and not compatibility.
 #[test]
-#[ignore = "several minutes: cargo xtask machines"]
+#[ignore = "full/machines: slow"]
 fn installation_is_upgraded_and_maintained() {
-    if !machines::available() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let guide = &Guide::read(&PAGES);
     let site = &mut Site::new(&binary::relabeled(dir.path(), OLD_VERSION, FEATURE_LEVEL.end() - 1));

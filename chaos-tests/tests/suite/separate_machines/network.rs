@@ -5,11 +5,8 @@ use chaos_tests::{binary, image, machines};
 use serde_json::json;
 
 #[test]
-#[ignore = "boots two machines: cargo xtask machines"]
+#[ignore = "full/machines: slow"]
 fn hosts_and_bridge_tasks_reach_remote_tasks() {
-    if !machines::available() {
-        return;
-    }
     let mut site = Site::new(binary::path());
     site.add("near", "10.0.1.10");
     site.add("far", "10.0.2.10");
@@ -49,11 +46,8 @@ fn hosts_and_bridge_tasks_reach_remote_tasks() {
 }
 
 #[test]
-#[ignore = "boots two machines: cargo xtask machines"]
+#[ignore = "ci: needs root and mmdebstrap"]
 fn load_balancer_has_a_node_on_each_machine() {
-    if !machines::available() {
-        return;
-    }
     let mut site = Site::new(binary::path());
     site.add("near", "10.0.1.10");
     site.add("far", "10.0.2.10");

@@ -2,19 +2,18 @@
 
 use super::{COMMAND_TIMEOUT, initialize, terraform};
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::{Installation, Options, Runtime, command_line, image, need, python, report};
+use chaos_tests::need::{Need, require};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, python, report};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/load: slow"]
 async fn stack_serves_logs_scales_and_runs_its_schedule() {
-    let Some(prefix) = need::terraform() else { return };
-    if !need::root() || !need::python() || !need::programs(&["wrk", "curl"]) {
-        return;
-    }
+    require(&[Need::Terraform, Need::Root, Need::AwsClients, Need::Programs(&["wrk", "curl"])]);
+
     let installation = Installation::start(Options::new(Runtime::Oci)).await;
-    initialize(&prefix, &installation, "../deploy/examples/terraform");
+    initialize(&installation, "../deploy/examples/terraform");
     let run = |arguments: &[&str]| {
-        let output = terraform(&prefix, &installation, arguments);
+        let output = terraform(&installation, arguments);
         let is_summary = |line: &&str| line.contains(" complete! ") || line.starts_with("No changes.");
         let summary = output.lines().find(is_summary).unwrap_or_default();
         report::print(&format!("terraform {}: {summary}", arguments.join(" ")));
@@ -27,7 +26,7 @@ async fn stack_serves_logs_scales_and_runs_its_schedule() {
     run(&["apply", "-auto-approve"]);
     run(&["plan", "-detailed-exitcode"]);
     let outputs: serde_json::Value =
-        serde_json::from_str(&terraform(&prefix, &installation, &["output", "-json"])).unwrap();
+        serde_json::from_str(&terraform(&installation, &["output", "-json"])).unwrap();
     let url = outputs["url"]["value"].as_str().unwrap();
     check(&installation, &["serves", url, "1"]);
     check(&installation, &["scales", url, "1"]);
