@@ -22,8 +22,13 @@ jobs:
       options: --privileged --init --volume /var/lib/docker --volume /tmp
     steps:
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
         with:
-          fetch-depth: 0
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: dependencies
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bash .ci/run
 

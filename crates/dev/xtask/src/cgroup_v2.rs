@@ -10,8 +10,10 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use cargo_metadata::Message;
+
+use crate::verify::libtest;
 
 /// The test executables, as package and test target.
 const SUITES: [(&str, &str); 2] =
@@ -31,8 +33,7 @@ const QEMU_ARGUMENTS: &str = "-accel tcg -smp 1 -m 1536 -nodefaults -nic none -d
 const KERNEL_ARGUMENTS: &str = "console=ttyS0 loglevel=1 panic=-1 cgroup_no_v1=all mitigations=off";
 
 /// Returns whether this host has the programs that the run needs.
-#[must_use]
-pub fn is_available() -> bool {
+fn is_available() -> bool {
     let is_installed = |program: &str| Command::new(program).arg("--help").output().is_ok();
     cfg!(target_arch = "x86_64") && [QEMU, "busybox", "apt-cache"].into_iter().all(is_installed)
 }
@@ -41,7 +42,7 @@ pub fn is_available() -> bool {
 ///
 /// # Errors
 ///
-/// Fails if a prerequisite is missing, the guest does not use cgroup v2 alone, or a test fails or is skipped.
+/// Fails if a prerequisite is missing, the guest does not use cgroup v2 alone, or a test fails or is ignored.
 pub fn run(root: &Path) -> anyhow::Result<()> {
     ensure!(is_available(), "an x86-64 Debian host with qemu-system-x86 and busybox-static is required");
     let dir = root.join("target/cgroup-v2");
@@ -63,7 +64,7 @@ fn test_script(root: &Path) -> anyhow::Result<String> {
     }
     let output = cargo.current_dir(root).stderr(Stdio::inherit()).output()?;
     ensure!(output.status.success(), "failed to build the tests");
-    let mut script = "export BARQUE_TEST_CGROUP_V2_GUEST=1 BARQUE_REQUIRE=root,rootless,cc\n".to_owned();
+    let mut script = "export BARQUE_TEST_CGROUP_V2_GUEST=1\n".to_owned();
     for message in Message::parse_stream(output.stdout.as_slice()) {
         if let Message::CompilerArtifact(artifact) = message?
             && let Some(executable) = artifact.executable.filter(|_| artifact.target.is_test())
@@ -108,18 +109,12 @@ fn check(console: &[String]) -> anyhow::Result<()> {
     for (_, suite) in SUITES {
         ensure!(value(&format!("guest: {suite} exited with ")) == "0", "the suite {suite} failed");
     }
-    if let Some(reason) = console.iter().find_map(|line| crate::steps::skip_reason(line)) {
-        bail!("a test did not run: {reason}");
-    }
-    // The conformance suite has its own summary. The other has libtest's, once as root and once rootless.
-    for (prefix, rest, expected) in
-        [("oci: ", ", 0 failed, 0 skipped", 1), ("test result: ok. ", "; 0 failed; 0 ignored", 2)]
-    {
-        let summaries = console.iter().filter_map(|line| line.strip_prefix(prefix)?.split_once(" passed"));
-        let complete =
-            summaries.filter(|(passed, others)| *passed != "0" && others.starts_with(rest)).count();
-        ensure!(complete == expected, "a suite ran no tests, or not all of them; see its summary above");
-    }
+
+    // The `oci` suite runs twice: as root, and rootless.
+    let summaries = console.chunks(1).map(libtest::totals);
+    let complete =
+        summaries.filter(|totals| totals.passed > 0 && totals.failed + totals.ignored == 0).count();
+    ensure!(complete == SUITES.len() + 1, "a suite ran no tests, or not all of them; see its summary above");
     Ok(())
 }
 
@@ -129,7 +124,7 @@ mod tests {
 
     const PASSED: &str = "guest: cgroup file systems: cgroup2
 guest: cgroup controllers: cpuset cpu io memory pids
-oci: 4 passed, 0 failed, 0 skipped
+test result: ok. 4 passed; 0 failed; 0 ignored
 guest: conformance exited with 0
 test result: ok. 41 passed; 0 failed; 0 ignored; 0 measured
 test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured
@@ -147,12 +142,10 @@ guest: oci exited with 0";
             (" cpu ", " "),
             ("4 passed", "0 passed"),
             ("41 passed", "0 passed"),
-            ("0 skipped", "1 skipped"),
             ("0 ignored", "1 ignored"),
-            ("0 measured", "0 measured\nskipped: no C compiler"),
             ("oci exited with 0", "oci exited with 101"),
             ("guest: oci exited with 0", ""),
-            ("oci: 4 passed, 0 failed, 0 skipped", ""),
+            ("test result: ok. 4 passed; 0 failed; 0 ignored", ""),
         ] {
             assert!(check_text(&PASSED.replace(from, to)).is_err(), "{from} -> {to}");
         }

@@ -21,21 +21,16 @@ const PATHS: [(&str, &str); 3] = [
 /// cancels out setup and teardown.
 const ITERATIONS: u64 = 100;
 
-/// Text contained in every table row, by which the step runner recognizes the rows.
-pub(crate) const MARK: &str = " instructions ";
-
-/// Returns whether valgrind is installed.
-#[must_use]
-pub fn can_count() -> bool {
-    Command::new("valgrind").arg("--version").output().is_ok_and(|output| output.status.success())
-}
+/// Largest accepted increase over the baseline. It leaves room for the differences between compiler versions.
+const INCREASE_PERCENT_MAX: u64 = 10;
 
 /// Counts the instructions and returns a table that compares them with the baseline. If `record` is set,
 /// saves the counts as the new baseline.
 ///
 /// # Errors
 ///
-/// Returns an error if the example fails to build, valgrind fails, or the baseline cannot be written.
+/// Returns an error if the example fails to build, valgrind fails, the baseline cannot be written, or a count
+/// exceeds its baseline by more than a tenth.
 pub fn compare(root: &Path, record: bool) -> anyhow::Result<String> {
     let build_status = Command::new("cargo")
         .args(["build", "--quiet", "--release", "--package", "barque-reconcile", "--example", "hot_paths"])
@@ -49,22 +44,35 @@ pub fn compare(root: &Path, record: bool) -> anyhow::Result<String> {
     let binary = target.join("release/examples/hot_paths");
     let baseline = std::fs::read_to_string(root.join(BASELINE_PATH)).unwrap_or_default();
     let baseline = parse_baseline(&baseline);
-    let (mut table, mut recorded) = (String::new(), String::new());
+
+    let mut table = String::new();
+    let mut recorded = String::new();
+    let mut has_regressed = false;
     for (path, description) in PATHS {
         let count = |iterations| count_instructions(binary.as_std_path(), path, iterations);
         let current = count(2 * ITERATIONS)?.saturating_sub(count(ITERATIONS)?) / ITERATIONS;
+        has_regressed |= baseline.get(description).is_none_or(|baseline| is_regression(*baseline, current));
+
         // Writing to a String cannot fail.
         let _ = writeln!(recorded, "{current} {description}");
         let _ = writeln!(
             table,
-            "{current:>6}{MARK}({}): {description}",
+            "{current:>6} instructions ({}): {description}",
             format_change(baseline.get(description).copied(), current)
         );
     }
     if record {
         std::fs::write(root.join(BASELINE_PATH), recorded).context(BASELINE_PATH)?;
+    } else if has_regressed {
+        bail!(
+            "a count exceeds its baseline; if that is intended, run `cargo xtask counts --record`\n{table}"
+        );
     }
     Ok(table)
+}
+
+fn is_regression(baseline: u64, current: u64) -> bool {
+    current * 100 > baseline * (100 + INCREASE_PERCENT_MAX)
 }
 
 fn parse_baseline(recorded: &str) -> BTreeMap<&str, u64> {
@@ -107,6 +115,8 @@ mod tests {
         assert_eq!(recorded.get("a life"), Some(&200));
         assert_eq!(format_change(recorded.get("a life").copied(), 190), "-5.0 %");
         assert_eq!(format_change(recorded.get("a place").copied(), 190), "new");
+        assert!(!is_regression(200, 220));
+        assert!(is_regression(200, 221));
         assert_eq!(parse_instruction_count("==7== \n==7== Collected : 4567\n"), Some(4567));
         assert_eq!(parse_instruction_count("valgrind: no such file"), None);
     }

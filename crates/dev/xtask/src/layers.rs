@@ -10,8 +10,11 @@ use crate::Finding;
 /// The crate that unifies features. The tests of any crate may depend on it.
 pub const WORKSPACE_HACK: &str = "workspace-hack";
 
+/// The crate of shared test helpers. The tests of any crate may depend on it.
+const TEST_SUPPORT: &str = "barque-test-support";
+
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 84] = [
+pub const LAYERS: [(&str, u8); 85] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -33,6 +36,7 @@ pub const LAYERS: [(&str, u8); 84] = [
     ("barque-aws-protocol", 3),
     ("base2histogram", 3),
     (WORKSPACE_HACK, 10),
+    (TEST_SUPPORT, 10),
     ("barque-storage", 4),
     ("barque-records", 4),
     ("barque-consensus", 4),
@@ -246,10 +250,14 @@ fn dependency_path<'a>(
     Some(format!("{from} -> {rest}"))
 }
 
+fn serves_all_tests(name: &str) -> bool {
+    [WORKSPACE_HACK, TEST_SUPPORT].contains(&name)
+}
+
 fn check_groups(importer: &Crate, imported: &Crate) -> Option<String> {
     let position = |each: &Crate| GROUPS.iter().position(|group| *group == each.group);
-    // `check_workspace_dependency` has already restricted the workspace hack to tests and to the top layer.
-    (imported.name != WORKSPACE_HACK && position(imported)? > position(importer)?).then(|| {
+    // `check_workspace_dependency` has already restricted these crates to tests and to the top layer.
+    (!serves_all_tests(&imported.name) && position(imported)? > position(importer)?).then(|| {
         format!(
             "group {} imports {} of the later group {}: move the shared code to an earlier group",
             importer.group, imported.name, imported.group
@@ -259,7 +267,7 @@ fn check_groups(importer: &Crate, imported: &Crate) -> Option<String> {
 
 fn check_workspace_dependency(layer: u8, import: &Import) -> Option<String> {
     let name = &import.name;
-    if name == WORKSPACE_HACK && import.is_dev_dependency {
+    if serves_all_tests(name) && import.is_dev_dependency {
         return None;
     }
     let dependency_layer = layer_of(name)?;

@@ -1,7 +1,7 @@
 //! Developer commands, and the repository's rules as automated checks.
 //!
 //! ```text
-//! cargo xtask verify      read-only: format, clippy, the README's test command, a subset of the slow tests; `--full` runs all
+//! cargo xtask verify      the CI tier of the tests; `--full` runs everything, and `--shard NAME` a part of it
 //! cargo xtask fix         applies fixes: format, clippy --fix, generated files
 //! cargo xtask tidy        only the repository rules, with file size statistics
 //! cargo xtask bench       benchmarks, alone and compared with other systems
@@ -18,7 +18,7 @@
 //! - Each rule is a function of paths and text, and is tested with a fixture that violates it. A rule that
 //!   cannot fail is a defect.
 //! - Each finding states the remedy.
-//! - `verify` modifies no tracked file and stops at the first failure.
+//! - `verify` modifies no tracked file and never counts a test that did not run as passed.
 //! - CI runs what the README documents: the test command is read from the README.
 //!
 //! # Not here
@@ -28,13 +28,14 @@
 //! - [`tidy`] checks files, [`layers`] checks dependencies between crates, and [`readme`] reads commands from
 //!   the README.
 //! - [`proto`] freezes the protocol and [`golden`] freezes golden files.
-//! - [`steps`] runs commands with a summary, and [`panics`] extracts why tests failed.
+//! - [`verify`] runs the tiers, [`steps`] runs and logs commands, and [`panics`] extracts why tests failed.
 //! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
 //!   runs fuzzers.
 //! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] runs tests in a virtual machine.
-//! - [`package`] builds the release artifacts.
+//! - [`package`] builds the release artifacts, and [`mod@bench`] runs the benchmarks.
 //! - [`earlier`] builds the binary of another commit, and [`scratch`] builds copies of the sources.
 
+pub mod bench;
 pub mod cgroup_v2;
 pub mod counts;
 pub mod earlier;

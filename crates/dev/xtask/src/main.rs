@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
-use xtask::{cgroup_v2, counts, earlier, fuzz, golden, mutants, package, proto, tidy, verify, worlds};
+use xtask::{bench, cgroup_v2, counts, earlier, fuzz, golden, mutants, package, proto, tidy, verify, worlds};
 
 /// Development commands for Barque.
 #[derive(Parser)]
@@ -17,13 +17,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check format, lints, tests and a rotating share of the slow tests; `--full` runs everything. Changes nothing.
+    /// Run the CI tier of the tests, the full tier, or some of its shards. Changes nothing.
     Verify(verify::Options),
-    /// Run the slow scenarios of one round of `verify`.
-    SlowShare {
-        /// The round; `verify` prints the one that it uses.
-        round: usize,
-    },
     /// Apply automatic fixes for formatting and lints, and update generated files.
     Fix,
     /// Check the repository rules and print file size statistics.
@@ -105,11 +100,12 @@ fn main() -> ExitCode {
     }
     let succeeded = match Arguments::parse().command {
         Task::Verify(options) => verify::run(&options),
-        Task::SlowShare { round } => verify::run_slow_share(round),
         Task::Fix => fix(),
         Task::Tidy => check_tidy(),
         Task::Shapes => run_all("shapes", &[shapes()]),
-        Task::Bench { arguments } => bench(&arguments),
+        Task::Bench { arguments } => {
+            bench::run(&arguments).inspect_err(|error| println!("bench: {error:#}")).is_ok()
+        }
         Task::CgroupV2 => {
             cgroup_v2::run(&xtask::root()).inspect_err(|error| println!("cgroup-v2: {error:#}")).is_ok()
         }
@@ -119,7 +115,7 @@ fn main() -> ExitCode {
         Task::KubernetesImages { arguments } => kubernetes_images(&arguments)
             .inspect_err(|error| println!("kubernetes-images: {error:#}"))
             .is_ok(),
-        Task::Machines { prefix } => verify::run_machine_tests(&prefix.unwrap_or_default()),
+        Task::Machines { prefix } => run_machine_tests(&prefix.unwrap_or_default()),
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
         Task::Conformance { arguments } => run_suite("conformance", &arguments, &[]),
@@ -163,31 +159,21 @@ fn fix() -> bool {
     run_all("fix", &steps) && lock_proto(false)
 }
 
-fn shapes() -> Step {
-    Step::new("shapes", "cargo run --quiet --package barque-shapegen")
+/// Builds the binary, and runs the tests on separate machines whose names start with `prefix`.
+fn run_machine_tests(prefix: &str) -> bool {
+    let test = format!(
+        "test --package chaos-tests --test suite -- --ignored --nocapture --test-threads 1 separate_machines::{prefix}"
+    );
+
+    ["build", &test].into_iter().all(|arguments| {
+        let mut cargo = std::process::Command::new("cargo");
+        cargo.args(arguments.split(' ')).current_dir(xtask::root());
+        cargo.status().is_ok_and(|status| status.success())
+    })
 }
 
-/// Builds and runs the benchmarks, whose output goes directly to the terminal.
-fn bench(arguments: &[String]) -> bool {
-    let run = || -> Result<bool, Box<dyn std::error::Error>> {
-        // Benchmarks measure the distributed binary, but `--quick` avoids its long build.
-        let profile = if arguments.iter().any(|argument| argument == "--quick") { "release" } else { "dist" };
-        // Build both together so that the measured binary is never stale and shared dependencies are built
-        // once.
-        let build = ["build", "--profile", profile, "--package", "barque", "--package", "barque-bench"];
-        if !std::process::Command::new("cargo").args(build).status()?.success() {
-            return Ok(false);
-        }
-        let target = cargo_metadata::MetadataCommand::new().no_deps().exec()?.target_directory;
-        Ok(std::process::Command::new(target.join(profile).join("barque-bench"))
-            .args(arguments)
-            .status()?
-            .success())
-    };
-    run().unwrap_or_else(|error| {
-        println!("bench: {error}");
-        false
-    })
+fn shapes() -> Step {
+    Step::new("shapes", "cargo run --quiet --package barque-shapegen")
 }
 
 /// Runs the script that builds the images. It pushes them with `$BARQUE`, or else with the development build.

@@ -8,6 +8,7 @@ mod patch;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -38,12 +39,12 @@ pub struct Selection {
     /// Run only the mutants of this simulator.
     #[arg(long)]
     pub simulator: Option<World>,
-    /// Run only this many of the selected mutants.
-    #[arg(long)]
-    pub count: Option<usize>,
-    /// Start at this position among the selected mutants, wrapping around at the end.
-    #[arg(long, default_value_t = 0)]
-    pub offset: usize,
+    /// Divide the selected mutants into this many parts.
+    #[arg(long, requires = "part")]
+    pub parts: Option<NonZeroUsize>,
+    /// Run only this part, counted from 1.
+    #[arg(long, requires = "parts")]
+    pub part: Option<usize>,
 }
 
 /// Why mutants could not be run, or why one was not killed.
@@ -124,11 +125,15 @@ impl Selection {
         }
         mutants.retain(|mutant| self.names.is_empty() || self.names.contains(&mutant.name));
         mutants.retain(|mutant| self.simulator.is_none_or(|simulator| simulator == mutant.simulator));
-        let start = self.offset.checked_rem(mutants.len()).unwrap_or(0);
-        mutants.rotate_left(start);
-        mutants.truncate(self.count.unwrap_or(usize::MAX));
+
         // Consecutive patches to one simulator and crate need the smallest rebuilds.
         mutants.sort_by(|a, b| (a.simulator, a.first_path()).cmp(&(b.simulator, b.first_path())));
+
+        if let Some((part, parts)) = self.part.zip(self.parts) {
+            let mut numbers = (1..=parts.get()).cycle();
+            mutants.retain(|_| numbers.next() == Some(part));
+        }
+
         if mutants.is_empty() { Err(MutantError::NoneSelected) } else { Ok(mutants) }
     }
 }
@@ -174,6 +179,7 @@ fn violation(line: &str) -> Option<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verify::shard::{self, Content};
 
     #[test]
     fn only_invariant_violations_kill_mutant() {
@@ -196,15 +202,20 @@ mod tests {
     }
 
     #[test]
-    fn consecutive_shares_cover_every_mutant() {
+    fn shards_run_every_mutant_once() {
         let all = load(&scratch::read_checkout(&crate::root()).unwrap()).unwrap();
-        let share = |round: usize| {
-            let selection = Selection { count: Some(5), offset: round * 5, ..Selection::default() };
-            let share = selection.pick(all.clone()).unwrap();
-            assert_eq!(share.len(), 5);
-            share.into_iter().map(|mutant| mutant.name)
-        };
-        let covered: BTreeSet<String> = (1000..).take(all.len().div_ceil(5)).flat_map(share).collect();
+
+        let mut covered = Vec::new();
+        for shard in shard::ALL {
+            if let Content::Commands([(_, command)]) = shard.content
+                && command.starts_with("cargo xtask chaos mutants")
+            {
+                let selection = Selection::parse_from(command.split(' ').skip(3));
+                covered.extend(selection.pick(all.clone()).unwrap().into_iter().map(|mutant| mutant.name));
+            }
+        }
+
         assert_eq!(covered.len(), all.len());
+        assert_eq!(BTreeSet::from_iter(covered).len(), all.len());
     }
 }

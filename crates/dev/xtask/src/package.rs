@@ -81,7 +81,8 @@ pub fn run(options: &Options) -> Result<()> {
 }
 
 fn build() -> Result<PathBuf> {
-    let arguments = ["build", "--locked", "--profile", "dist", "--package", "barque"];
+    let arguments =
+        ["build", "--locked", "--profile", "dist", "--package", "barque", "--features", "jemalloc"];
     let status = Command::new("cargo").args(arguments).current_dir(crate::root()).status()?;
     ensure!(status.success(), "failed to build the binary");
     Ok(target_dir()?.join("dist/barque"))

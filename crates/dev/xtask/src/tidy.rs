@@ -12,6 +12,7 @@ pub mod size;
 mod source_file;
 pub mod test_references;
 pub mod test_sleeps;
+pub mod tiers;
 pub mod vocabulary;
 pub mod words;
 
@@ -26,7 +27,7 @@ pub use source_file::SourceFile;
 pub type Rule = fn(&SourceFile) -> Vec<Finding>;
 
 /// All single-file rules, with their names.
-pub const RULES: [(&str, Rule); 15] = [
+pub const RULES: [(&str, Rule); 16] = [
     ("size", size::check),
     ("page-length", markdown::check_length),
     ("header", docs::check_header),
@@ -37,6 +38,7 @@ pub const RULES: [(&str, Rule); 15] = [
     ("allow", words::check_allow),
     ("typed-errors", errors::check),
     ("waiting", test_sleeps::check),
+    ("tier", tiers::check_labels),
     ("no-std", purity::check_no_std),
     ("extern-std", purity::check_extern_std),
     ("reason", manifest::check_reasons),
@@ -103,5 +105,6 @@ pub fn check_files(files: &[SourceFile]) -> Vec<Finding> {
     findings.extend(deploy::check(files));
     findings.extend(markdown::check_links(files));
     findings.extend(test_references::check(files));
+    findings.extend(tiers::check_disabled_targets(files));
     findings
 }

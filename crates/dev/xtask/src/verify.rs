@@ -1,139 +1,158 @@
-//! `cargo xtask verify`: the checks that CI runs, in two tiers.
+//! `cargo xtask verify`: runs the CI tier, the full tier, or shards of the full tier.
 //!
-//! The default tier runs the README's test command, the lints, and a share of the slow scenarios. The share rotates
-//! daily, so a local run checks the same share as the CI run that follows it. The full tier runs everything.
+//! The CI tier is the shards `default`, `lints` and `ci`, followed by other labelled tests while its time lasts.
+//! Their order rotates daily, so a local run checks the same tests as the CI run that follows it.
 
-use std::io;
-use std::process::Command;
-use std::time::{Duration, UNIX_EPOCH};
+mod inventory;
+pub(crate) mod libtest;
+mod runner;
+pub mod shard;
+mod tally;
+
+use std::thread;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
 
-use crate::steps::{Step, run_with_background};
-use crate::{cgroup_v2, counts, readme};
-
-/// The default tier runs one in this many slow scenarios.
-const SCENARIO_SHARES: usize = 12;
-
-/// Maximum time without output. Even the longest test or build prints something within two minutes.
-const TEST_SILENCE_MAX: Duration = Duration::from_secs(10 * 60);
-
-/// Slow scenarios are the ignored tests of `chaos-tests`. One skipped test needs the binary that `chaos upgrade-from` builds, and
-/// the others belong to `cargo xtask machines` and to [`PACKAGING_TESTS`].
-const SLOW_SCENARIOS: &str = "cargo test --package chaos-tests --test suite -- --ignored \
-                              --skip upgrade::from_an_earlier_commit --skip separate_machines:: --skip packaging::";
-
-/// Scenarios that wait several minutes for Kubernetes, schedules and alarms. Only the full tier runs them.
-const LONG_SCENARIOS: [&str; 4] =
-    ["kubernetes::", "schedules::", "service_scaling::", "terraform::production::"];
-
-/// Tests of the packages, which need tools that only the full tier installs.
-const PACKAGING_TESTS: &str =
-    "cargo test --package chaos-tests --test suite -- --ignored --test-threads 1 packaging::";
-
-/// Runs the tests whose names contain the text that is appended to this command.
-const MACHINE_TESTS: &str = "cargo test --package chaos-tests --test suite -- --ignored --nocapture --test-threads 1 separate_machines::";
+use self::runner::Runner;
+use self::shard::{Content, Shard};
+use self::tally::Tally;
+use crate::steps::format_duration;
 
 /// Options of `cargo xtask verify`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Run everything: all slow scenarios and mutants, cgroup v2 under QEMU, the runbooks on separate machines, the upgrade from the pinned commit, long simulations and rustdoc.
-    #[arg(long)]
+    /// Run the full tier, which is every shard.
+    #[arg(long, group = "selection")]
     full: bool,
-    /// Select the share of slow scenarios [default: days since 1970 in UTC].
-    #[arg(long, conflicts_with = "full")]
+    /// Run only these shards of the full tier.
+    #[arg(long, group = "selection", value_delimiter = ',')]
+    #[arg(value_parser = PossibleValuesParser::new(shard::ALL.iter().map(|shard| shard.name)))]
+    shard: Vec<String>,
+    /// After the fixed part of the CI tier, start tests in rotation until the run has taken this many minutes.
+    #[arg(long, value_name = "MINUTES", default_value_t = 0, conflicts_with = "selection")]
+    rotate_until_minute: u16,
+    /// Select where the rotation starts. The default is the number of days since 1970 in UTC.
+    #[arg(long, conflicts_with = "selection")]
     round: Option<usize>,
+    /// Count a test of a container runtime that is ignored with `needs NEED` as not run instead of failed.
+    #[arg(long, value_name = "NEED", env = "BARQUE_TEST_WAIVE", value_delimiter = ',')]
+    waive: Vec<String>,
 }
 
-/// Runs the selected tier and prints a summary. Returns whether every step passed.
+impl Options {
+    fn is_ci_tier(&self) -> bool {
+        !self.full && self.shard.is_empty()
+    }
+}
+
+/// The result of one shard.
+struct Row {
+    shard: &'static Shard,
+    elapsed: Duration,
+    tally: Tally,
+}
+
+/// Runs the selection, and ends with the numbers of tests that passed, failed and did not run. Returns whether no
+/// test failed.
 #[must_use]
 pub fn run(options: &Options) -> bool {
-    let text = std::fs::read_to_string(crate::root().join("README.md")).unwrap_or_default();
-    let Some(mut test_command) = readme::test_command(&text) else {
-        println!("verify: FAILED: README.md contains no command that starts with `cargo test`");
-        return false;
-    };
-    test_command.insert(2, "--no-fail-fast".to_owned());
-    let mut test = tests(Step::of("test", test_command));
-    if options.full {
-        test.env.push(("PROPTEST_CASES", "512"));
-    }
-    let mut steps = vec![Step::new("fmt", "cargo fmt --all --check"), test];
-    // Tests mostly wait, so builds run concurrently with them, at the lowest priority to keep test timeouts
-    // meaningful.
-    let mut background_steps =
-        vec![Step::new("clippy", "nice -n 19 cargo clippy --quiet --workspace --all-targets -- -D warnings")];
-    if options.full {
-        add_full_tier(&mut steps, &mut background_steps);
-    } else {
-        let round = options.round.unwrap_or_else(today);
-        steps.push(xtask("slow-share", &format!("slow-share {round}")));
-    }
-    run_with_background("verify", &steps, &background_steps)
-}
+    let started = Instant::now();
+    let shards: Vec<&Shard> = shard::ALL
+        .iter()
+        .filter(|shard| options.shard.is_empty() || options.shard.iter().any(|name| name == shard.name))
+        .collect();
 
-fn add_full_tier(steps: &mut Vec<Step>, background_steps: &mut Vec<Step>) {
-    let mut doc = Step::new("doc", "nice -n 19 cargo doc --workspace --no-deps --quiet");
-    doc.env.push(("RUSTDOCFLAGS", "-D warnings"));
-    background_steps.push(doc);
-    let required = std::env::var("BARQUE_REQUIRE").unwrap_or_default();
-    if cgroup_v2::is_available() || required.split(',').any(|requirement| requirement == "qemu") {
-        steps.push(xtask("cgroup-v2", "cgroup-v2"));
-    } else {
-        println!("verify: skipped: QEMU or BusyBox is not installed, so cgroup v2 is not tested");
-    }
-    steps.extend([
-        tests(Step::new("slow-scenarios", &format!("{SLOW_SCENARIOS} --test-threads 1"))),
-        tests(Step::new("packaging", PACKAGING_TESTS)),
-        xtask("machines", "machines"),
-        xtask("upgrade", "chaos upgrade-from"),
-        xtask("logic-simulation", "chaos run --seeds 2000"),
-        xtask("full-stack-simulation", "chaos run --full-stack --seeds 200 --seconds 60"),
-        xtask("mutants", "chaos mutants"),
-    ]);
-    if counts::can_count() {
-        steps.push(xtask("counts", "counts"));
-    } else {
-        println!("verify: skipped: valgrind is not installed, so instructions are not counted");
-    }
-}
-
-/// Runs the slow scenarios of one round, after the test command has built them. Returns whether they passed.
-#[must_use]
-pub fn run_slow_share(round: usize) -> bool {
-    let run = || -> io::Result<bool> {
-        let listing = command(SLOW_SCENARIOS).arg("--list").output()?;
-        let names = String::from_utf8_lossy(&listing.stdout).into_owned();
-        let mut names: Vec<&str> = names.lines().filter_map(|line| line.strip_suffix(": test")).collect();
-        names.retain(|name| !LONG_SCENARIOS.iter().any(|prefix| name.starts_with(prefix)));
-        let selected = share(&names, round);
-        // Without a name, libtest would run every test.
-        if selected.is_empty() {
-            return Err(io::Error::other(format!(
-                "no scenario was selected; {}",
-                String::from_utf8_lossy(&listing.stderr)
-            )));
+    let mut tests = Vec::new();
+    if shards.iter().any(|shard| !matches!(shard.content, Content::Commands(_))) {
+        println!("verify: building the tests");
+        match inventory::build() {
+            Ok(built) => tests = built,
+            Err(error) => {
+                println!("verify: FAILED, and no test was run: {error:#}");
+                return false;
+            }
         }
-        Ok(command(SLOW_SCENARIOS).args(["--nocapture", "--exact"]).args(selected).status()?.success())
+        println!("verify: built in {}; every test is in a tier", format_duration(started.elapsed()));
+    }
+
+    let runner = Runner { options, tests };
+    let rows = if options.is_ci_tier() {
+        run_ci_tier(runner, started + Duration::from_mins(options.rotate_until_minute.into()))
+    } else {
+        shards.into_iter().map(|shard| run_shard(&runner, shard, None)).collect()
     };
-    run().unwrap_or_else(|error| {
-        println!("failed to run the slow scenarios of round {round}: {error}");
-        false
-    })
+    summarize(rows)
 }
 
-/// Builds the binary and runs the tests on separate machines whose names start with `prefix`. Returns whether
-/// they passed.
-#[must_use]
-pub fn run_machine_tests(prefix: &str) -> bool {
-    ["cargo build", &format!("{MACHINE_TESTS}{prefix}")]
-        .into_iter()
-        .all(|line| command(line).status().is_ok_and(|status| status.success()))
+fn run_ci_tier(mut runner: Runner<'_>, deadline: Instant) -> Vec<Row> {
+    let mut rows = vec![run_shard(&runner, &shard::DEFAULT, None)];
+
+    // Process tests mostly wait, which leaves processor time for the lints.
+    let mut lints = None;
+    thread::scope(|scope| {
+        scope.spawn(|| lints = Some(run_shard(&runner, &shard::LINTS, None)));
+        rows.push(run_shard(&runner, &shard::CI, None));
+    });
+    rows.extend(lints);
+
+    let round = runner.options.round.unwrap_or_else(today);
+    println!("verify: rotation of round {round}");
+    runner.tests.retain(|test| *test.label.shard != shard::CI);
+    rotate(&mut runner.tests, round);
+
+    // The shard of the round's first test runs first.
+    let rotating = runner.tests.iter().map(|test| test.label.shard);
+    for shard in rotating.chain(shard::ALL) {
+        if rows.iter().any(|row| row.shard == shard) {
+            continue;
+        }
+        rows.push(match shard.content {
+            Content::Tests { .. } if Instant::now() < deadline => run_shard(&runner, shard, Some(deadline)),
+            Content::Tests { .. } | Content::DefaultTier | Content::Commands(_) => {
+                Row { shard, elapsed: Duration::ZERO, tally: Tally::not_run(runner.size(shard)) }
+            }
+        });
+    }
+    rows
 }
 
-/// Every `SCENARIO_SHARES`th name, so that a round samples several files.
-fn share<'a>(names: &[&'a str], round: usize) -> Vec<&'a str> {
-    names.iter().copied().skip(round % SCENARIO_SHARES).step_by(SCENARIO_SHARES).collect()
+/// Moves the first test of `round` to the front. Every test is first once in `tests.len()` rounds, however
+/// little time the rotation has.
+fn rotate<T>(tests: &mut [T], round: usize) {
+    // A prime that exceeds the number of tests has no factor in common with it.
+    const STRIDE: usize = 7919;
+
+    if let Some(round) = round.checked_rem(tests.len()) {
+        tests.rotate_left(round * STRIDE % tests.len());
+    }
+}
+
+fn run_shard(runner: &Runner<'_>, shard: &'static Shard, deadline: Option<Instant>) -> Row {
+    println!("verify: shard {}", shard.name);
+
+    let started = Instant::now();
+    let tally = runner.run(shard, deadline);
+    Row { shard, elapsed: started.elapsed(), tally }
+}
+
+fn summarize(rows: Vec<Row>) -> bool {
+    let mut total = Tally::default();
+
+    println!();
+    for Row { shard, elapsed, tally } in rows {
+        println!("{:18} {:>7}  {tally}", shard.name, format_duration(elapsed));
+        total.add(tally);
+    }
+
+    println!();
+    for remark in &total.remarks {
+        println!("{remark}");
+    }
+
+    println!("verify: {total}");
+    total.failed == 0
 }
 
 fn today() -> usize {
@@ -141,35 +160,21 @@ fn today() -> usize {
     usize::try_from(days).unwrap_or(0)
 }
 
-fn command(line: &str) -> Command {
-    let mut words = line.split(' ');
-    let mut command = Command::new(words.next().unwrap_or_default());
-    command.args(words).current_dir(crate::root());
-    command
-}
-
-fn tests(mut step: Step) -> Step {
-    // Tests print why they were skipped, and libtest would capture that for passing tests.
-    step.env.push(("RUST_TEST_NOCAPTURE", "1"));
-    step.silence_max = TEST_SILENCE_MAX;
-    step
-}
-
-fn xtask(name: &'static str, arguments: &str) -> Step {
-    Step::new(name, &format!("cargo xtask {arguments}"))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn consecutive_rounds_run_every_scenario_once() {
-        let names: Vec<String> = (0..30).map(|number| format!("scenario_{number:02}")).collect();
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut run: Vec<&str> =
-            (100..100 + SCENARIO_SHARES).flat_map(|round| share(&names, round)).collect();
-        run.sort_unstable();
-        assert_eq!(run, names);
+    fn consecutive_rounds_start_with_every_test() {
+        for count in [1, 12, 140] {
+            let first = |round| {
+                let mut tests: Vec<usize> = (0..count).collect();
+                rotate(&mut tests, round);
+                tests[0]
+            };
+            assert_eq!((20_000..20_000 + count).map(first).collect::<BTreeSet<_>>().len(), count);
+        }
     }
 }

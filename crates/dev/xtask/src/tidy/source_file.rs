@@ -28,6 +28,16 @@ impl SourceFile {
         self.text.lines().take(10).any(|line| line.contains("@generated"))
     }
 
+    /// Returns the names of the functions that have a test attribute, except those that a macro names.
+    pub fn test_functions(&self) -> impl Iterator<Item = &str> {
+        let mut lines = self.text.lines().map(str::trim_start);
+        let names = std::iter::from_fn(move || {
+            lines.find(|line| *line == "#[test]" || line.starts_with("#[tokio::test"))?;
+            lines.find_map(|line| line.split_once("fn ")?.1.split('(').next())
+        });
+        names.filter(|name| !name.starts_with('$'))
+    }
+
     /// Returns the lines with their 1-based numbers.
     pub fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         (1..).zip(self.text.lines())

@@ -36,17 +36,9 @@ pub fn check(files: &[SourceFile]) -> Vec<Finding> {
 
 fn test_exists(files: &[SourceFile], name: &str) -> bool {
     let Some((module_path, test)) = name.rsplit_once("::") else { return false };
-    let signature = format!("fn {test}(");
-    files.iter().filter(|file| module_of(&file.path).is_some_and(|module| module == module_path)).any(
-        |file| {
-            let lines: Vec<&str> = file.text.lines().map(str::trim_start).collect();
-            let start =
-                lines.iter().position(|line| line.trim_start_matches("async ").starts_with(&signature));
-            let above = start.and_then(|start| lines.get(..start)).unwrap_or_default();
-            let mut attributes = above.iter().rev().take_while(|line| line.starts_with("#["));
-            attributes.any(|line| line.starts_with("#[test]") || line.starts_with("#[tokio::test"))
-        },
-    )
+    let mut in_module =
+        files.iter().filter(|file| module_of(&file.path).is_some_and(|module| module == module_path));
+    in_module.any(|file| file.test_functions().any(|function| function == test))
 }
 
 /// Returns the module path of a file, such as `agent::endpoint::relay` for

@@ -454,12 +454,6 @@ fn reads_test_command_from_readme() {
 }
 
 #[test]
-fn parses_skip_reason() {
-    assert_eq!(steps::skip_reason("test a::b ... skipped: no Engine answers "), Some("no Engine answers"));
-    assert_eq!(steps::skip_reason("test skipped ... ok"), None);
-}
-
-#[test]
 fn reports_failed_tests_with_panic_messages() {
     let output = "\
 test a::holds ... ok
@@ -491,17 +485,6 @@ fn failed_step_fails_run() {
     assert!(steps::run_all("self-test", &[step("cargo --version")]));
     assert!(!steps::run_all("self-test", &[step("cargo --version"), step("cargo no-such-command")]));
     assert!(!steps::run_all("self-test", &[step("no-such-program-at-all")]));
-
-    let (tests, failing_steps) = ([step("echo Running tests")], [step("no-such-program-at-all")]);
-    assert!(steps::run_with_background("self-test", &tests, &[step("cargo --version")]));
-    assert!(
-        !steps::run_with_background("self-test", &tests, &failing_steps),
-        "a failed background step should fail the run"
-    );
-    assert!(
-        steps::run_with_background("self-test", &[step("cargo --version")], &failing_steps),
-        "background steps should start only when the tests do"
-    );
 }
 
 #[test]
