@@ -21,7 +21,7 @@ pub fn path() -> &'static Path {
 /// `level_max`.
 ///
 /// The copy runs the current code. It exercises the procedures that replace a binary, and shows nothing about
-/// compatibility with other releases: use [`earlier`] for that.
+/// compatibility with other releases.
 ///
 /// # Panics
 /// If `version` or `level_max` has a different length than the text that it replaces.
@@ -37,17 +37,6 @@ pub fn relabeled(dir: &Path, version: &str, level_max: u32) -> PathBuf {
     let expected = Release { version: version.to_owned(), levels: *FEATURE_LEVEL.start()..=level_max };
     assert_eq!(release(&copy), expected);
     copy
-}
-
-/// Returns the binary of an earlier commit, from `BARQUE_TEST_EARLIER_BINARY`. Reports the test as skipped if
-/// that is unset.
-#[must_use]
-pub fn earlier() -> Option<PathBuf> {
-    let binary = std::env::var_os("BARQUE_TEST_EARLIER_BINARY").map(PathBuf::from);
-    if binary.is_none() {
-        crate::report::print("skipped: no binary of an earlier commit; run `cargo xtask chaos upgrade-from`");
-    }
-    binary
 }
 
 /// Reads the version and the feature levels of a binary.

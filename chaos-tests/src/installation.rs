@@ -79,8 +79,7 @@ pub struct AgentEntry {
     pub zone: String,
     /// Introspection endpoint.
     pub introspection: String,
-    /// Monitoring endpoint; empty for an earlier release.
-    #[serde(default)]
+    /// Monitoring endpoint.
     pub monitoring: String,
     /// Data directory.
     pub data_dir: PathBuf,

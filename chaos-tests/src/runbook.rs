@@ -6,6 +6,7 @@ use crate::master::Master;
 use crate::wait::{self, TIMEOUT};
 use crate::{Installation, binary, command_line, processes};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
 
 const PAGES: [&str; 3] = [
@@ -20,13 +21,15 @@ pub struct Operator<'a> {
     installation: &'a Installation,
     /// The emulated `barque-server` service, while it is running.
     pub server: Option<Master>,
+    /// The operator's CLI, a file named `barque`.
+    pub binary: &'a Path,
 }
 
 impl<'a> Operator<'a> {
     /// Creates an operator on a host whose master is stopped.
     #[must_use]
     pub fn new(installation: &'a Installation) -> Self {
-        Self { installation, server: None }
+        Self { installation, server: None, binary: binary::path() }
     }
 
     /// Runs the commands in the first code block of the section `title` and returns their output.
@@ -68,7 +71,7 @@ impl<'a> Operator<'a> {
         let home = self.installation.scratch_dir();
         let line = line.replace("/mnt/shared/barque", &home.join("backups").display().to_string());
         let bin_dir =
-            binary::path().parent().expect("the binary should have a parent directory").display().to_string();
+            self.binary.parent().expect("the binary should have a parent directory").display().to_string();
         let client = command_line::command(self.installation);
         let mut shell = Command::new("sh");
         shell.args(["-euc", &line]).envs(client.get_envs().filter_map(|(name, value)| Some((name, value?))));

@@ -2,16 +2,15 @@
 //! upgraded and finalized.
 
 use barque_codec::FEATURE_LEVEL;
-use barque_codec::feature_level::NON_VOTERS;
+use barque_codec::feature_level::NEXT_LEVEL_CLUSTER;
 use barque_model_codec::Release;
 use barque_proto::control::v1::{CreateClusterRequest, GetClusterRequest};
-use barque_state::store::STORE_LEVEL;
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{failure, json, run, text};
 use chaos_tests::master::Master;
+use chaos_tests::need::{Need, require};
 use chaos_tests::runbook::Operator;
-use chaos_tests::wire::Wire;
-use chaos_tests::{Installation, Options, Runtime, binary, need, report, workload};
+use chaos_tests::{Installation, Options, Runtime, binary, report, workload};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -83,21 +82,12 @@ fn versions(installation: &Installation, program: &str) -> String {
 
 /// Tests the upgrade procedure only: both binaries run the current code.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: run by `cargo xtask verify --full`"]
+#[ignore = "full/faults: slow"]
 async fn from_a_relabeled_copy_of_the_current_binary() {
-    if need::oci() {
-        let dir = tempfile::tempdir().unwrap();
-        rolling_upgrade(&binary::relabeled(dir.path(), "0.0.9", FEATURE_LEVEL.end() - 1)).await;
-    }
-}
+    require(&[Need::Oci]);
 
-/// Tests that this code works with the protocols, data directories and containers of an earlier commit.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "builds an earlier commit: cargo xtask chaos upgrade-from"]
-async fn from_an_earlier_commit() {
-    if let Some(earlier) = binary::earlier().filter(|_| need::oci()) {
-        rolling_upgrade(&earlier).await;
-    }
+    let old_dir = tempfile::tempdir().unwrap();
+    rolling_upgrade(&binary::relabeled(old_dir.path(), "0.0.9", *FEATURE_LEVEL.end())).await;
 }
 
 async fn rolling_upgrade(old: &Path) {
@@ -105,7 +95,13 @@ async fn rolling_upgrade(old: &Path) {
     let to = env!("CARGO_PKG_VERSION");
     let installation = Installation::start_with_binary(old.to_owned(), Options::new(Runtime::Oci)).await;
     let (inst, old) = (&installation, old.display().to_string());
-    let new = binary::path().display().to_string();
+    let new_dir = tempfile::tempdir().unwrap();
+    let new_binary = new_dir.path().join("barque");
+    fs::rename(binary::relabeled(new_dir.path(), to, levels.end() + 1), &new_binary).unwrap();
+    let new = new_binary.display().to_string();
+    let mut operator = Operator::new(inst);
+    operator.binary = &new_binary;
+
     let api = Api::first(inst);
     workload::load_image(inst);
     workload::register_web(inst, "web", "1").await;
@@ -124,10 +120,8 @@ async fn rolling_upgrade(old: &Path) {
         "{output}"
     );
     assert!(writer.take_acknowledged() > 0, "masters of two releases accept writes together");
-    if levels.end() < FEATURE_LEVEL.end() {
-        let rejection = failure(inst, &["upgrade", "--finalize"]);
-        assert!(rejection.contains(&from) && rejection.contains("upgrade it first"), "{rejection}");
-    }
+    let rejection = failure(inst, &["upgrade", "--finalize"]);
+    assert!(rejection.contains(&from) && rejection.contains("upgrade it first"), "{rejection}");
     let output = text(inst, &["upgrade", "--binary", &old]);
     assert!(
         output.contains(&format!("master-2  {to} -> {from}")) && !output.contains("master-1 "),
@@ -143,7 +137,7 @@ async fn rolling_upgrade(old: &Path) {
 
     // Upgrade everything by following the runbook.
     writer.take_acknowledged();
-    let output = Operator::new(inst).follow("Upgrade the installation");
+    let output = operator.follow("Upgrade the installation");
     assert_eq!(output.matches(&format!("{from} -> {to}, 1 tasks kept running")).count(), 3, "{output}");
     assert!(output.contains(&format!("all masters run release {to}")), "{output}");
     assert_eq!(api.status().await.unwrap().feature_level, *levels.end());
@@ -152,10 +146,11 @@ async fn rolling_upgrade(old: &Path) {
         "upgrade of three masters and three agents, after one master's rollback",
         started.elapsed(),
     );
-    let dry_run = text(inst, &["upgrade", "--dry-run"]);
+    let dry_run = text(inst, &["upgrade", "--dry-run", "--binary", &new]);
     assert!(dry_run.contains("nothing to do"), "{dry_run}");
 
-    finalize(inst, &old, *levels.end()).await;
+    non_voter_blocks_finalization(inst).await;
+    finalize(inst, &mut operator, &old);
 
     // No acknowledged write was lost.
     let written = writer.finish().await;
@@ -172,39 +167,33 @@ async fn rolling_upgrade(old: &Path) {
     assert!(updates >= 5, "{updates}: {audit_export:?}");
 }
 
-/// Raises the feature level from `old_level`, the highest that the binary `old` supports, and adds a master.
-async fn finalize(installation: &Installation, old: &str, old_level: u32) {
+/// Adds a permanent non-voter that does not support the next level, and removes it again.
+async fn non_voter_blocks_finalization(installation: &Installation) {
     let cluster_id = Api::first(installation).status().await.unwrap().cluster_id;
     let fourth = Master::start(installation, &cluster_id, "master-4", 0);
-    let add = [&["master", "add", "--non-voter"][..], &fourth.arguments()].concat();
-    if old_level < NON_VOTERS {
-        let add_error = failure(installation, &add);
-        assert!(add_error.contains("require feature level 2, but the active level is 1"), "{add_error}");
-    }
-    let file = installation.file();
-    let ssm = Wire::new(&file, &file.aws).with_service("ssm", "AmazonSSM");
-    let parameter = br#"{"Name": "release", "Type": "SecureString", "Value": "new"}"#;
-    if old_level < STORE_LEVEL {
-        let rejected = ssm.call("PutParameter", parameter).await;
-        assert!(rejected.status == 400 && rejected.body.to_string().contains("--finalize"), "{rejected:?}");
-    }
-    let (id, secret) = crate::users::create_user(installation, "veteran", "ecs:ListClusters");
-    let veteran = Wire::new(&file, &file.aws).with_key(&id, &secret);
-    let output = Operator::new(installation).follow("Finalize the upgrade");
-    // The user has migrated to IAM with its key and permissions.
-    assert!(text(installation, &["get", "iam:user"]).contains("veteran"));
-    assert_eq!(veteran.call("ListClusters", b"{}").await.status, 200);
-    assert_eq!(veteran.call("ListTasks", b"{}").await.error_type(), "AccessDeniedException");
-    assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end())), "{output}");
-    assert_eq!(ssm.call("PutParameter", parameter).await.status, 200);
-    assert!(text(installation, &["get", "ssm:parameter"]).contains("release"));
-    text(installation, &add);
+    text(installation, &[&["master", "add", "--non-voter"][..], &fourth.arguments()].concat());
+
     let promote_error = failure(installation, &["master", "promote", "master-4"]);
     assert!(promote_error.contains("is a permanent non-voter"), "{promote_error}");
     let events = json(installation, &["events", "master-4"]).to_string();
     assert!(events.contains("master master-4 is a member, without a vote"), "{events}");
-    if old_level < *FEATURE_LEVEL.end() {
-        let downgrade_error = failure(installation, &["upgrade", "--binary", old]);
-        assert!(downgrade_error.contains("Cannot downgrade"), "{downgrade_error}");
-    }
+
+    let rejection = failure(installation, &["upgrade", "--finalize"]);
+    assert!(rejection.contains("Master master-4"), "{rejection}");
+    text(installation, &["master", "rm", "master-4"]);
+}
+
+/// Raises the feature level, which enables a command and rules out the binary `old`.
+fn finalize(installation: &Installation, operator: &mut Operator<'_>, old: &str) {
+    let next_level = FEATURE_LEVEL.end() + 1;
+    let gated = ["cluster", "create", NEXT_LEVEL_CLUSTER];
+    let rejection = failure(installation, &gated);
+    assert!(rejection.contains(&format!("requires feature level {next_level}")), "{rejection}");
+
+    let output = operator.follow("Finalize the upgrade");
+    assert!(output.contains(&format!("feature level {next_level} is active")), "{output}");
+    text(installation, &gated);
+
+    let downgrade_error = failure(installation, &["upgrade", "--binary", old]);
+    assert!(downgrade_error.contains("Cannot downgrade"), "{downgrade_error}");
 }

@@ -49,7 +49,7 @@ async fn recover(config: &ServerConfig, is_dry_run: bool) -> Result<Option<Strin
     let (security, _) = security_of(config)?;
     let _owner = owner::of_directory(&config.data_dir).map(Owner::impersonate).transpose()?;
     let sealer = if is_dry_run && !encryption::has_key(&config.data_dir) {
-        // The data predates encryption, and a dry run must not create a key.
+        // A dry run must not create a key.
         Sealer::default()
     } else {
         encryption::open(&config.encryption, &config.data_dir, true).await?

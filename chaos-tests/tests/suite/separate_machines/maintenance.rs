@@ -18,17 +18,18 @@ const MASTERS: [&str; 3] = ["master-1", "master-2", "master-3"];
 const OLD_VERSION: &str = "0.0.9";
 const NEW_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The earlier release is a relabeled copy of the current binary, so this tests procedures and not compatibility.
+/// Both releases are relabeled copies of the current binary, so this tests procedures and not compatibility.
 #[test]
 #[ignore = "full/machines: slow"]
 fn installation_is_upgraded_and_maintained() {
     let dir = tempfile::tempdir().unwrap();
     let guide = &Guide::read(&PAGES);
-    let site = &mut Site::new(&binary::relabeled(dir.path(), OLD_VERSION, FEATURE_LEVEL.end() - 1));
+    let site = &mut Site::new(&binary::relabeled(dir.path(), OLD_VERSION, *FEATURE_LEVEL.end()));
     site.install(guide);
     site.check("the installation", &MASTERS);
 
-    let (old, new) = (site.package.clone(), site.build_package(binary::path()));
+    let old = site.package.clone();
+    let new = site.build_package(&binary::relabeled(dir.path(), NEW_VERSION, FEATURE_LEVEL.end() + 1));
     upgrade_with_packages(guide, site, &new, NEW_VERSION);
     upgrade_with_packages(guide, site, &old, OLD_VERSION);
     upgrade_without_packages(guide, site, &old, &new);
@@ -85,7 +86,7 @@ fn upgrade_without_packages(guide: &Guide, site: &mut Site, old: &str, new: &str
     guide.step("Upgrade the installation", 1).run(&site["master-1"]);
     wait_for_version(site, NEW_VERSION);
     let output = guide.step("Finalize the upgrade", 1).run(&site["master-1"]);
-    assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end())), "{output}");
+    assert!(output.contains(&format!("feature level {} is active", FEATURE_LEVEL.end() + 1)), "{output}");
     site.check("an upgrade", &MASTERS);
 }
 

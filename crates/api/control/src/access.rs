@@ -226,7 +226,6 @@ const CALLS: &[(&str, &[Rule])] = &[
     ),
     ("SecurityGroups/DeleteSecurityGroup", &[group_rule("ec2:DeleteSecurityGroup")]),
     ("Alarms/ListAlarms", &[Rule::reads("barque:ListAlarms", &[])]),
-    ("Alarms/SetAlarmState", &[Rule::changes("barque:SetAlarmState", &[]).with_audit_resources(NAMED)]),
     ("Resources/ListResourceKinds", &[Rule::reads("barque:ListResourceKinds", &[])]),
     // These expose the configuration of every service, so they are named apart from `Get*` and `List*`.
     ("Resources/GetResource", &[Rule::reads("barque:InspectResources", &[])]),
@@ -318,6 +317,7 @@ const CALLS: &[(&str, &[Rule])] = &[
     ("Identities/ListRevocations", &[Rule::reads("barque:ListRevocations", &[])]),
     ("Backups/CreateBackup", &[Rule::changes("barque:CreateBackup", &[])]),
     ("Backups/ListBackups", &[Rule::reads("barque:ListBackups", &[])]),
+    ("Drills/WriteProbe", &[Rule::changes("barque:WriteDrillProbe", &[]).with_audit_resources(NAMED)]),
     ("Drills/PlanDrill", &[Rule::reads("barque:RunDrill", &[])]),
     (
         "Drills/RunDrill",

@@ -12,7 +12,7 @@ use barque_operations::access::Requester;
 use barque_operations::{Caller, Consistency, OperationError, Operations};
 use barque_proto::control::v1::console_server::Console;
 use barque_proto::control::v1::{GetSigninTokenRequest, GetSigninTokenResponse};
-use barque_service_kit::{KUBERNETES_LEVEL, Resource, StoreError, Transaction, View, read, transact};
+use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use sha2::{Digest, Sha256};
 use tonic::{Request, Response, Status};
 
@@ -51,10 +51,6 @@ impl Resource for Grant {
 
     fn id(&self) -> String {
         self.secret_sha256.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
     }
 }
 

@@ -3,6 +3,7 @@ use barque_proto::control::v1::drill::Kind;
 use barque_proto::control::v1::drills_server::Drills;
 use barque_proto::control::v1::{
     Drill, DrillInstance, DrillPlan, PlanDrillRequest, PlanDrillResponse, RunDrillRequest, RunDrillResponse,
+    WriteProbeRequest, WriteProbeResponse,
 };
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -26,6 +27,19 @@ impl Drills for Api {
         self.read(true, async {
             let plan = self.operations.plan_drill(&parse(&drill)?).await.map_err(status)?;
             Ok(PlanDrillResponse { plan: Some(view(drill, plan)) })
+        })
+        .await
+    }
+
+    async fn write_probe(
+        &self,
+        request: Request<WriteProbeRequest>,
+    ) -> Result<Response<WriteProbeResponse>, Status> {
+        let WriteProbeRequest { name, delete } = request.into_inner();
+        self.change(async {
+            let probe =
+                self.operations.write_drill_probe(self.caller(), &name, delete).await.map_err(status)?;
+            Ok(WriteProbeResponse { written_at_ms: probe.map_or(0, |probe| probe.changed_at.0) })
         })
         .await
     }

@@ -118,7 +118,6 @@ fn specific_code(rejection: &Rejection) -> Option<Code> {
         | Rejection::TokenConflict(_)
         | Rejection::FeatureLevelTooLow(_)
         | Rejection::Network(_)
-        | Rejection::Access(_)
         | Rejection::Store(_)
         | Rejection::Capacity(_) => None,
     }

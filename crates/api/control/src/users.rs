@@ -115,7 +115,6 @@ impl Users for Api {
     }
 }
 
-/// Converts a user, omitting the secrets of its access keys.
 fn user_view(details: UserDetails) -> UserView {
     let UserDetails { user, arn, aws_managed_policies, inline_policies, groups, permissions_boundary } =
         details;

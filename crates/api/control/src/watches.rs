@@ -210,8 +210,6 @@ impl PendingChange {
             Subject::Instance(value) => Some(Value::Instance(value.to_proto())),
             Subject::Task(value) => Some(Value::Task(value.to_proto())),
             Subject::Service(value) => Some(Value::Service(value.to_proto())),
-            // Users and policies are exposed only through their own RPCs, which require separate permissions.
-            Subject::User(_) | Subject::Policy(_) => None,
         };
         Change { kind: self.kind.to_owned(), value, id: self.id }
     }

@@ -58,10 +58,7 @@ mod view;
 
 pub use access::Access;
 pub use barque_aws_protocol::{Code, Error};
-pub use barque_store::{
-    IAM_LEVEL, IndexEntry, KUBERNETES_LEVEL, Key, MONITORING_LEVEL, NETWORK_LEVEL, Reference, STORE_LEVEL,
-    StoreRejection,
-};
+pub use barque_store::{BASE_LEVEL, IndexEntry, Key, Reference, StoreRejection};
 pub use catalog::{Catalog, CatalogError, Kind};
 pub use guard::{Guard, Origin};
 pub use operation::{Action, Caller, Context, Events, Mutation, Query, Streaming};

@@ -95,12 +95,6 @@ impl Service {
             .and_then(|()| (self.complete_input)(name, request.caller, &mut input))
             .and_then(|()| (handler.bind)(input))
             .map(|bound| if is_dry_run { without_effect(bound) } else { bound });
-        let bound = match (bound, &self.prepare) {
-            (Ok(bound), Some(prepare)) => {
-                prepare(operations.clone()).await.map(|()| bound).map_err(Error::from)
-            }
-            (bound, _) => bound,
-        };
         let call = if handler.is_audited {
             operations.begin_action(
                 request.requester,

@@ -2,7 +2,7 @@
 
 use crate::store_error::StoreError;
 use barque_model::Tag;
-use barque_store::{IndexEntry, Key, Reference, Row, STORE_LEVEL};
+use barque_store::{BASE_LEVEL, IndexEntry, Key, Reference, Row};
 use std::fmt;
 use std::ops::Deref;
 
@@ -37,20 +37,19 @@ pub trait Resource: prost::Message + Default + 'static {
     /// Returns the feature level that introduced the kind or, if higher, the newest field or enum value that
     /// this value uses. Below that level it cannot be put, because some master may not understand it.
     fn feature_level(&self) -> u32 {
-        STORE_LEVEL
-    }
-
-    /// Returns the associated data that binds the secret of the resource `key` to it. The prefix separates it from
-    /// other uses of the sealer. Only a kind that imports existing ciphertexts overrides this.
-    #[must_use]
-    fn secret_owner(key: &Key) -> String {
-        format!("resource/{key}")
+        BASE_LEVEL
     }
 
     /// Returns the key of the resource of this kind with the given ID.
     fn key(id: &str) -> Key {
         Key::new(Self::KIND, id)
     }
+}
+
+/// Returns the associated data that binds the secret of the resource `key` to it. The prefix separates it from
+/// other uses of the sealer.
+pub(crate) fn secret_owner(key: &Key) -> String {
+    format!("resource/{key}")
 }
 
 /// A resource as read from the store. It dereferences to the message.
@@ -80,11 +79,8 @@ impl<R: Resource> Stored<R> {
         if value.encoded_len() != row.body.len() {
             return Err(undecodable("it has fields from a later release; upgrade this master".to_owned()));
         }
-        let secret = (!row.secret.is_empty()).then(|| Sealed {
-            key: row.key.clone(),
-            owner: R::secret_owner(&row.key),
-            ciphertext: row.secret.clone(),
-        });
+        let secret =
+            (!row.secret.is_empty()).then(|| Sealed { key: row.key.clone(), ciphertext: row.secret.clone() });
         Ok(Self { value, tags: row.tags.clone(), secret })
     }
 }
@@ -93,7 +89,6 @@ impl<R: Resource> Stored<R> {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Sealed {
     pub(crate) key: Key,
-    pub(crate) owner: String,
     ciphertext: Vec<u8>,
 }
 

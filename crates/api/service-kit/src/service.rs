@@ -3,7 +3,6 @@
 use crate::catalog::Kind;
 use crate::handler::Handler;
 use crate::operation::{Action, Caller, Mutation, Query, Streaming};
-use crate::store_error::StoreError;
 use barque_aws_protocol::reference::Support;
 use barque_aws_protocol::schema::Schema;
 use barque_aws_protocol::shape::Operation;
@@ -17,9 +16,6 @@ use std::pin::Pin;
 use std::time::Duration;
 
 type Worker = Box<dyn Fn(Operations) -> Pin<Box<dyn Future<Output = Infallible> + Send>> + Send + Sync>;
-
-type Prepare =
-    Box<dyn Fn(Operations) -> Pin<Box<dyn Future<Output = Result<(), StoreError>> + Send>> + Send + Sync>;
 
 type CompleteInput = fn(&str, &Caller, &mut Value) -> Result<(), Error>;
 
@@ -40,7 +36,6 @@ pub struct Service {
     pub(crate) codes: Vec<(Code, Code)>,
     kinds: Vec<Kind>,
     pub(crate) workers: Vec<Worker>,
-    pub(crate) prepare: Option<Prepare>,
     pub(crate) complete_input: CompleteInput,
 }
 
@@ -65,7 +60,6 @@ impl Service {
             codes: Vec::new(),
             kinds: Vec::new(),
             workers: Vec::new(),
-            prepare: None,
             complete_input: |_, _, _| Ok(()),
         }
     }
@@ -129,16 +123,6 @@ impl Service {
     ) -> Self {
         self.workers.push(Box::new(move |operations| Box::pin(run(operations))));
         self
-    }
-
-    /// Sets a step that completes before any call is authorized, such as a migration of the service's data. It
-    /// must be cheap when it has nothing to do. If it fails, so does the call.
-    #[must_use]
-    pub fn prepare<F: Future<Output = Result<(), StoreError>> + Send + 'static>(
-        self,
-        run: fn(Operations) -> F,
-    ) -> Self {
-        Self { prepare: Some(Box::new(move |operations| Box::pin(run(operations)))), ..self }
     }
 
     /// Sets a function that fills in the input members whose defaults depend on the caller. It receives the

@@ -7,9 +7,7 @@ use barque_model::Tag;
 use barque_operations::{ErrorKind, OperationError};
 use barque_state::Command;
 use barque_state::command::{ChangeNetwork, CommitWith, NetworkChange};
-use barque_store::{
-    Commit, Key, MONITORING_LEVEL, NETWORK_LEVEL, Row, STORE_LEVEL, Selector, Store, StoreRejection, Write,
-};
+use barque_store::{BASE_LEVEL, Commit, Key, Row, Selector, Store, StoreRejection, Write};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -58,7 +56,7 @@ impl<'a> Transaction<'a> {
         let base = view.store.clone();
         let (writes, network_changes) = (Vec::new(), Vec::new());
         let rng = StdRng::from_seed(seed);
-        Self { view, base, writes, network_changes, command: None, level: STORE_LEVEL, rng }
+        Self { view, base, writes, network_changes, command: None, level: BASE_LEVEL, rng }
     }
 
     /// Creates a resource, or replaces its message and keeps its tags and secret.
@@ -70,7 +68,8 @@ impl<'a> Transaction<'a> {
     /// - [`StoreError::FeatureLevel`] if some master may not understand the resource.
     /// - [`StoreError::Undecodable`] if the write would drop fields from a later release.
     pub fn put<R: Resource>(&mut self, resource: &R) -> Result<(), StoreError> {
-        let (needed, level) = (resource.feature_level().max(STORE_LEVEL), self.view.feature_level);
+        let needed = resource.feature_level();
+        let level = self.view.feature_level.max(BASE_LEVEL);
         if needed > level {
             return Err(StoreError::FeatureLevel { kind: R::KIND, needed, level });
         }
@@ -107,21 +106,11 @@ impl<'a> Transaction<'a> {
         let secret = match plaintext {
             Some(plaintext) => self
                 .sealer()?
-                .seal(&R::secret_owner(&row.key), plaintext)
+                .seal(&crate::resource::secret_owner(&row.key), plaintext)
                 .map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?,
             None => Vec::new(),
         };
         self.put_row(Row { secret, ..row }, R::QUOTA)
-    }
-
-    /// Stores a secret value that is already encrypted for the resource's [`Resource::secret_owner`].
-    ///
-    /// # Errors
-    ///
-    /// Same as [`Transaction::set_tags`].
-    pub fn import_secret<R: Resource>(&mut self, id: &str, ciphertext: Vec<u8>) -> Result<(), StoreError> {
-        let row = Row { secret: ciphertext, ..self.existing_row(R::key(id))? };
-        self.put_row(row, R::QUOTA)
     }
 
     /// Deletes a resource and those that the delete cascades to. Returns whether it existed.
@@ -148,13 +137,9 @@ impl<'a> Transaction<'a> {
     ///
     /// # Errors
     ///
-    /// Returns [`StoreError::Network`] for an invalid change, and [`StoreError::FeatureLevel`] if some master may
-    /// not understand it.
+    /// Returns [`StoreError::Network`] for an invalid change.
     pub fn change_network(&mut self, mut change: NetworkChange) -> Result<(), StoreError> {
-        let (level, now) = (self.view.feature_level, self.view.now());
-        if level < NETWORK_LEVEL {
-            return Err(StoreError::FeatureLevel { kind: "ec2/network", needed: NETWORK_LEVEL, level });
-        }
+        let now = self.view.now();
         let tables = &mut self.view.network;
         let outcome = match self.view.operations {
             Some(operations) => {
@@ -177,14 +162,9 @@ impl<'a> Transaction<'a> {
     ///
     /// # Errors
     ///
-    /// Returns [`StoreError::FeatureLevel`] if some master may not understand the combination, and
-    /// [`StoreError::Rejected`] for a second command. The commit is rejected if the transaction also uses the
+    /// Returns [`StoreError::Rejected`] for a second command. The commit is rejected if the transaction also uses the
     /// network or writes IAM's rows.
     pub fn apply(&mut self, command: Command) -> Result<(), StoreError> {
-        let level = self.view.feature_level;
-        if level < MONITORING_LEVEL {
-            return Err(StoreError::FeatureLevel { kind: "ecs/command", needed: MONITORING_LEVEL, level });
-        }
         if self.command.is_some() {
             return Err(
                 StoreRejection::Invalid("A transaction can apply only one command.".to_owned()).into()
@@ -213,9 +193,7 @@ impl<'a> Transaction<'a> {
         if writes.is_empty() && changes.is_empty() && command.is_none() {
             return None;
         }
-        // Below `NETWORK_LEVEL`, the version never changes.
-        let is_conditional = view.has_read_network.into_inner() && view.feature_level >= NETWORK_LEVEL;
-        let version = is_conditional.then_some(view.network.network().version);
+        let version = view.has_read_network.into_inner().then_some(view.network.network().version);
         let conditions = view.reads.into_inner().into_iter().map(|read| base.condition(read)).collect();
         let commit = Commit { level, conditions, writes };
         Some(match (command, changes.is_empty() && version.is_none()) {

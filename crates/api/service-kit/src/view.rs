@@ -191,7 +191,7 @@ impl<'a> View<'a> {
     ///
     /// Returns [`StoreError::Undecryptable`] if this master lacks the key that encrypted the value.
     pub fn open(&self, secret: &Sealed) -> Result<Vec<u8>, StoreError> {
-        let plaintext = self.sealer()?.open(&secret.owner, secret.ciphertext());
+        let plaintext = self.sealer()?.open(&crate::resource::secret_owner(&secret.key), secret.ciphertext());
         plaintext.ok_or_else(|| StoreError::Undecryptable(secret.key.clone()))
     }
 

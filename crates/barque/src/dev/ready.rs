@@ -105,7 +105,7 @@ async fn create_cluster(channel: Channel) -> bool {
     ClustersClient::new(channel).create_cluster(request).await.is_ok()
 }
 
-/// Raises the feature level of a new installation, unless its leader has already done so. IAM calls fail before that.
+/// Raises the feature level of a new installation, unless its leader has already done so.
 async fn set_feature_level(channel: Channel) -> bool {
     let Some(status) = status(channel.clone()).await else { return false };
     status.feature_level > 0

@@ -74,7 +74,7 @@ async fn check_cluster(config: &AgentFile, masters: &[String], security: &Securi
             Finding::failure(check_name, format!("cluster {cluster} does not exist"), advice)
         }
         Err(error) => {
-            let advice = "check that the masters have a quorum and are not older than this agent".into();
+            let advice = "check that the masters have a quorum".into();
             Finding::warning(check_name, format!("failed to check cluster {cluster}: {error}"), advice)
         }
     }

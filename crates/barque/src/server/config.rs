@@ -97,12 +97,10 @@ pub(crate) struct ServerConfig {
     pub(crate) cluster_id: Option<String>,
     /// `lan`, `regional` (if unset) or `wan`: the tolerated round trip between masters, which determines the
     /// failover time.
-    // The default is not serialized, because earlier releases do not know its name.
-    #[serde(default, skip_serializing_if = "TimingName::is_default")]
+    #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) timing: TimingName,
     /// Whether this master's reads rely on the leader's lease instead of a round of heartbeats; `false` if
     /// unset. Reads can then be stale if the clock of any master runs more than 5% fast or slow.
-    // The default is not serialized, because earlier releases do not know the setting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lease_reads: bool,
     /// The heartbeat timeout, after which an agent is considered lost. Agents send eight heartbeats per
@@ -158,10 +156,10 @@ pub(crate) struct ServerConfig {
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) metrics: MetricsConfig,
     /// Where and how Lambda functions run, identical on all masters.
-    #[serde(default, skip_serializing_if = "FunctionsConfig::is_default")]
+    #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) functions: FunctionsConfig,
     /// Where and how Kubernetes clusters run, identical on all masters.
-    #[serde(default, skip_serializing_if = "KubernetesConfig::is_default")]
+    #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) kubernetes: KubernetesConfig,
     /// Backup destination and schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -213,7 +211,7 @@ pub(crate) struct MasterConfig {
 }
 
 /// Raft timing profile, chosen by the round trip between masters.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum TimingName {
     /// Round trips up to 50 ms.
@@ -223,12 +221,6 @@ pub(crate) enum TimingName {
     Regional,
     /// Round trips up to 400 ms.
     Wan,
-}
-
-impl TimingName {
-    const fn is_default(&self) -> bool {
-        matches!(self, Self::Regional)
-    }
 }
 
 impl From<TimingName> for Timing {

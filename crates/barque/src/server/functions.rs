@@ -24,11 +24,6 @@ pub(crate) struct FunctionsConfig {
 }
 
 impl FunctionsConfig {
-    /// The default is not serialized, because earlier releases reject the table.
-    pub(crate) fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-
     pub(crate) fn settings(&self) -> FunctionSettings {
         let default = FunctionSettings::default();
         FunctionSettings {

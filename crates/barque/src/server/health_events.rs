@@ -30,8 +30,7 @@ pub(super) async fn run(replica: &Replica, name: &str) -> Infallible {
         let (health, now) = (replica.health(), Instant::now());
         if health.has_quorum {
             let mut events = Vec::new();
-            let is_recording = current.is_local && replica.supports_master_events();
-            if is_recording && announced_term.replace(current.term) != Some(current.term) {
+            if current.is_local && announced_term.replace(current.term) != Some(current.term) {
                 let message = format!("master {name} is the new leader (term {})", current.term);
                 events.push((name.to_owned(), message));
                 tracker.repeat_active(&health.alarms);
@@ -46,14 +45,14 @@ pub(super) async fn run(replica: &Replica, name: &str) -> Infallible {
             let is_member =
                 |(master, _): &(String, String)| members.values().any(|node| node.name == *master);
             events.extend(tracker.update(&health.alarms, now).into_iter().filter(is_member));
-            for (master, message) in events.iter().filter(|_| is_recording) {
+            for (master, message) in events.iter().filter(|_| current.is_local) {
                 replica.record_master_event(PRINCIPAL, master, message).await;
             }
             had_quorum = true;
         } else if had_quorum {
             unready_since.get_or_insert(now);
         }
-        // A new leader is announced as soon as it has a quorum and the feature level allows it.
+        // A new leader is announced as soon as it has a quorum.
         let is_unannounced = current.is_local && announced_term != Some(current.term);
         tokio::select! {
             () = tokio::time::sleep(if is_unannounced { CHECK_INTERVAL / 5 } else { CHECK_INTERVAL }) => {}

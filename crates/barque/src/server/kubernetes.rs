@@ -49,11 +49,6 @@ pub(crate) struct KubernetesConfig {
 }
 
 impl KubernetesConfig {
-    /// The default is not serialized, because earlier releases reject the table.
-    pub(crate) fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
-
     pub(crate) fn settings(&self) -> KubernetesSettings {
         let default = KubernetesSettings::default();
         let or = |value: Option<NonZeroU32>, default| value.map_or(default, NonZeroU32::get);

@@ -10,7 +10,6 @@ mod deployment_step;
 mod instance;
 mod master;
 mod network;
-mod policy;
 mod revocation;
 mod routing;
 mod security_group;
@@ -20,7 +19,6 @@ mod tag;
 mod task;
 mod task_definition;
 mod task_set;
-mod user;
 
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
@@ -78,14 +76,6 @@ impl ToProto<Replicated> for Command {
             Self::CreateSecurityGroup(command) => Wire::CreateSecurityGroup(command.to_proto()),
             Self::ChangeSecurityGroupRules(command) => Wire::ChangeSecurityGroupRules(command.to_proto()),
             Self::DeleteSecurityGroup(command) => Wire::DeleteSecurityGroup(command.to_proto()),
-            Self::CreateUser(command) => Wire::CreateUser(command.to_proto()),
-            Self::DeleteUser(command) => Wire::DeleteUser(command.to_proto()),
-            Self::ChangeUserPolicies(command) => Wire::ChangeUserPolicies(command.to_proto()),
-            Self::CreateAccessKey(command) => Wire::CreateAccessKey(command.to_proto()),
-            Self::SetAccessKeyStatus(command) => Wire::SetAccessKeyStatus(command.to_proto()),
-            Self::DeleteAccessKey(command) => Wire::DeleteAccessKey(command.to_proto()),
-            Self::PutPolicy(command) => Wire::PutPolicy(command.to_proto()),
-            Self::DeletePolicy(command) => Wire::DeletePolicy(command.to_proto()),
             Self::RevokeIdentity(command) => Wire::RevokeIdentity(command.to_proto()),
             Self::RecordCalls(command) => Wire::RecordCalls(command.to_proto()),
             Self::RecordMasterEvent(command) => Wire::RecordMasterEvent(command.to_proto()),
@@ -148,14 +138,6 @@ impl FromProto<Replicated> for Command {
             Wire::CreateSecurityGroup(proto) => Self::CreateSecurityGroup(decode(proto)?),
             Wire::ChangeSecurityGroupRules(proto) => Self::ChangeSecurityGroupRules(decode(proto)?),
             Wire::DeleteSecurityGroup(proto) => Self::DeleteSecurityGroup(decode(proto)?),
-            Wire::CreateUser(proto) => Self::CreateUser(decode(proto)?),
-            Wire::DeleteUser(proto) => Self::DeleteUser(decode(proto)?),
-            Wire::ChangeUserPolicies(proto) => Self::ChangeUserPolicies(decode(proto)?),
-            Wire::CreateAccessKey(proto) => Self::CreateAccessKey(decode(proto)?),
-            Wire::SetAccessKeyStatus(proto) => Self::SetAccessKeyStatus(decode(proto)?),
-            Wire::DeleteAccessKey(proto) => Self::DeleteAccessKey(decode(proto)?),
-            Wire::PutPolicy(proto) => Self::PutPolicy(decode(proto)?),
-            Wire::DeletePolicy(proto) => Self::DeletePolicy(decode(proto)?),
             Wire::RevokeIdentity(proto) => Self::RevokeIdentity(decode(proto)?),
             Wire::RecordCalls(proto) => Self::RecordCalls(decode(proto)?),
             Wire::RecordMasterEvent(proto) => Self::RecordMasterEvent(decode(proto)?),

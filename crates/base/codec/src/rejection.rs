@@ -1,4 +1,3 @@
-mod access;
 mod capacity;
 mod network;
 mod store;
@@ -73,7 +72,6 @@ impl ToProto<Replicated> for Rejection {
             Self::FeatureLevelTooLow(level) => Reason::FeatureLevelTooLow(*level),
             Self::Capacity(rejection) => Reason::Capacity(rejection.to_proto()),
             Self::Network(rejection) => Reason::Network(rejection.to_proto()),
-            Self::Access(rejection) => Reason::Access(rejection.to_proto()),
             Self::Store(rejection) => Reason::Store(rejection.to_proto()),
         };
         wire::Rejection { reason: Some(reason) }
@@ -150,7 +148,6 @@ impl FromProto<Replicated> for Rejection {
             Reason::FeatureLevelTooLow(level) => Self::FeatureLevelTooLow(level),
             Reason::Capacity(rejection) => Self::Capacity(FromProto::from_proto(rejection)?),
             Reason::Network(rejection) => Self::Network(FromProto::from_proto(rejection)?),
-            Reason::Access(rejection) => Self::Access(FromProto::from_proto(rejection)?),
             Reason::Store(rejection) => Self::Store(FromProto::from_proto(rejection)?),
         })
     }

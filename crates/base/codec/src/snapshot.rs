@@ -145,8 +145,6 @@ fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value
         .chain(lazy_records([&parts.network], Value::Network))
         .chain(lazy_records(parts.security_groups.iter().map(|value| &**value), Value::SecurityGroup))
         .chain(lazy_records(parts.alarms.iter().map(|value| &**value), Value::Alarm))
-        .chain(lazy_records(parts.users.iter().map(|value| &**value), Value::User))
-        .chain(lazy_records(parts.policies.iter().map(|value| &**value), Value::Policy))
         .chain(lazy_records(&parts.revocations, Value::Revocation))
         .chain(lazy_records(&parts.rows, Value::Row))
         .chain(lazy_records(
@@ -187,8 +185,6 @@ fn decode_value(value: Value) -> Result<Insertion, DecodeError> {
         Value::Token(proto) => owned(proto, |parts, value| parts.tokens.push(value)),
         Value::Request(proto) => owned(proto, |parts, value| parts.requests.push(value)),
         Value::Alarm(proto) => shared(proto, |parts| &mut parts.alarms),
-        Value::User(proto) => shared(proto, |parts| &mut parts.users),
-        Value::Policy(proto) => shared(proto, |parts| &mut parts.policies),
         Value::Revocation(proto) => owned(proto, |parts, value| parts.revocations.push(value)),
         Value::Row(proto) => owned(proto, |parts, value| parts.rows.push(value)),
         Value::AuditHead(proto) => owned(proto, |parts, value| parts.audit = value),

@@ -124,7 +124,7 @@ pub async fn enrol(
     proxy: &Proxy,
 ) -> Result<Credentials, IdentityError> {
     let security = Security::from_join_token(token)?.with_proxy(proxy.clone());
-    request_certificate(masters, &security, &token.to_proof(), token.ca_roots()).await
+    request_certificate(masters, &security, &token.to_proof()).await
 }
 
 /// Requests new credentials for the identity in `credentials`.
@@ -138,7 +138,7 @@ pub async fn renew(
     proxy: &Proxy,
 ) -> Result<Credentials, IdentityError> {
     let security = Security::from_credentials(credentials)?.with_proxy(proxy.clone());
-    request_certificate(masters, &security, "", credentials.ca_roots()).await
+    request_certificate(masters, &security, "").await
 }
 
 /// Fetches the installation's CA for a new master, using a master join token.
@@ -159,7 +159,6 @@ async fn request_certificate(
     masters: &[String],
     security: &Security,
     join_token: &str,
-    known_roots: &[CertificateDer<'static>],
 ) -> Result<Credentials, IdentityError> {
     let key = KeyPair::generate().map_err(|error| IdentityError::malformed("key", &error))?;
     let signing_request = CertificateParams::default()
@@ -173,11 +172,7 @@ async fn request_certificate(
         client.issue_certificate(request.clone()).await
     });
     let IssueCertificateResponse { certificate, authorities } = response.await?;
-    let mut trusted: Vec<_> = authorities.iter().map(|root| CertificateDer::from(root.to_vec())).collect();
-    // Masters of earlier releases do not return the CA roots.
-    if trusted.is_empty() {
-        trusted = known_roots.to_vec();
-    }
+    let trusted = authorities.iter().map(|root| CertificateDer::from(root.to_vec())).collect();
     Credentials::new(key.serialize_der(), CertificateDer::from(certificate.to_vec()), trusted)
 }
 

@@ -84,7 +84,7 @@ impl JoinToken {
         self.role
     }
 
-    /// Returns the text to present to a master. It omits the addresses, which earlier releases cannot parse.
+    /// Returns the text to present to a master. It omits the addresses, which the master does not need.
     #[must_use]
     pub fn to_proof(&self) -> String {
         self.clone().with_masters(Vec::new()).to_string()

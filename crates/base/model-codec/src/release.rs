@@ -45,10 +45,10 @@ const LENGTH_MAX: usize = 128;
 
 /// The levels end with that of `barque_codec::FEATURE_LEVEL`; a test compares them.
 static STAMP: &str =
-    concat!("barque release ", env!("CARGO_PKG_VERSION"), " runs at feature levels ", "1 to 9.");
+    concat!("barque release ", env!("CARGO_PKG_VERSION"), " runs at feature levels ", "1 to 1.");
 
 static CURRENT: LazyLock<Release> = LazyLock::new(|| {
-    // Read the stamp at run time, without constant folding: tests simulate an earlier release by patching it
+    // Read the stamp at run time, without constant folding: tests simulate another release by patching it
     // in the binary.
     Release::parse_stamp(black_box(STAMP).as_bytes()).expect("the embedded stamp should be well-formed")
 });

@@ -1,5 +1,4 @@
-//! Conversions of routing configurations. An empty one is encoded as an absent message, so that values
-//! without routing keep the encoding that they had before feature level 7.
+//! Conversions of routing configurations. An empty one is encoded as an absent message.
 
 use barque_model::routing::{
     AdvancedConfiguration, ClientAlias, Drain, LoadBalancer, ServiceConnect, ServiceConnectService,

@@ -2,7 +2,6 @@
 
 use crate::condition::{check_variables, conditions};
 use crate::json::Unique;
-use crate::key;
 use crate::principal::{Grantee, NamedPrincipal};
 use barque_model::limits::{POLICY_BYTES_MAX, POLICY_LENGTH_MAX};
 use iam_rs::{IAMPolicy, PolicyEvaluator, Validate};
@@ -86,8 +85,6 @@ pub(crate) struct Statement {
     pub(crate) body: Value,
     /// The text before the first wildcard of each `Action`, or `None` for a statement with `NotAction`.
     action_prefixes: Option<Vec<String>>,
-    /// Whether the statement had an empty `Sid` or `Condition`, which `body` omits.
-    had_empty_element: bool,
 }
 
 impl Document {
@@ -147,11 +144,6 @@ impl Document {
         Ok(Self(Arc::new(Parsed { statements, compiled })))
     }
 
-    /// Returns the names of the condition keys that the statements test.
-    pub fn condition_keys(&self) -> impl Iterator<Item = &str> {
-        self.statements().iter().flat_map(Statement::conditions).map(|(_, key, _)| key)
-    }
-
     /// Returns the users, roles and role sessions that the statements name.
     pub fn named_principals(&self) -> impl Iterator<Item = NamedPrincipal<'_>> {
         self.statements().iter().flat_map(|statement| &statement.grantees).filter_map(|grantee| match grantee
@@ -159,15 +151,6 @@ impl Document {
             Grantee::Arn(arn) => NamedPrincipal::parse(arn),
             Grantee::Anyone | Grantee::Account(_) | Grantee::Service(_) | Grantee::Federated(_) => None,
         })
-    }
-
-    /// Describes an element of a managed policy that releases before feature level 6 cannot parse.
-    #[must_use]
-    pub fn element_of_iam_level(&self) -> Option<String> {
-        let key = self.condition_keys().find(|name| !key::predates_iam_level(name));
-        let has_empty = self.statements().iter().any(|statement| statement.had_empty_element);
-        key.map(|key| format!("The condition key {key}"))
-            .or_else(|| has_empty.then(|| "An empty Sid or Condition".to_owned()))
     }
 
     pub(crate) fn statements(&self) -> &[Statement] {
@@ -192,14 +175,12 @@ impl Statement {
         };
         let mut body =
             object(value, element, &[&["Sid", "Effect", "Action", "NotAction", "Condition"], own].concat())?;
-        let element_count = body.len();
         // Resource policies allow any text as the `Sid`, which has no effect.
         body.retain(|name, value| match name.as_str() {
             "Sid" => value.as_str().is_none_or(|sid| !sid.is_empty() && kind != PolicyKind::Resource),
             "Condition" => !value.as_object().is_some_and(Map::is_empty),
             _ => true,
         });
-        let had_empty_element = body.len() < element_count;
         let mut grantees = Vec::new();
         if own.contains(&"Principal") {
             grantees = Grantee::parse_all(&body.remove("Principal").unwrap_or_default())?;
@@ -217,7 +198,7 @@ impl Statement {
         let prefix = |action: &str| action.split(['*', '?']).next().unwrap_or_default().to_owned();
         let action_prefixes =
             body.get("Action").map(|actions| strings(actions).into_iter().map(prefix).collect());
-        let statement = Self { grantees, body: body.into(), action_prefixes, had_empty_element };
+        let statement = Self { grantees, body: body.into(), action_prefixes };
         if kind == PolicyKind::Trust {
             statement.check_shared_issuer()?;
         }

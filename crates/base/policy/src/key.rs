@@ -57,26 +57,49 @@ pub(crate) struct Key {
 const SERVED_PREFIXES: [&str; 8] = ["aws", "barque", "ecr", "ecs", "iam", "secretsmanager", "ssm", "sts"];
 
 /// Keys by lower-case name, with their type and whether they are multivalued. A name that ends in a slash is
-/// followed by a tag key. Releases before feature level 6 know only these.
-const KEYS: [(&str, Kind, bool); 42] = [
+/// followed by a tag key.
+const KEYS: &[(&str, Kind, bool)] = &[
+    // No request has these: there are no organizations or VPC endpoints, and no service forwards a caller's request.
+    ("aws:calledvia", Kind::Text, true),
+    ("aws:calledviafirst", Kind::Text, false),
+    ("aws:calledvialast", Kind::Text, false),
     ("aws:currenttime", Kind::Time, false),
     ("aws:epochtime", Kind::Time, false),
+    ("aws:federatedprovider", Kind::Arn, false),
     // Access keys never carry MFA context, like long-term AWS credentials.
     ("aws:multifactorauthage", Kind::Number, false),
     ("aws:multifactorauthpresent", Kind::Flag, false),
     ("aws:principalaccount", Kind::Text, false),
     ("aws:principalarn", Kind::Arn, false),
+    ("aws:principalisawsservice", Kind::Flag, false),
+    ("aws:principalorgid", Kind::Text, false),
+    ("aws:principalorgpaths", Kind::Text, true),
+    ("aws:principalservicename", Kind::Text, false),
     ("aws:principaltag/", Kind::Text, false),
     ("aws:principaltype", Kind::Text, false),
     ("aws:requestedregion", Kind::Text, false),
     ("aws:requesttag/", Kind::Text, false),
     ("aws:resourceaccount", Kind::Text, false),
+    ("aws:resourceorgid", Kind::Text, false),
+    ("aws:resourceorgpaths", Kind::Text, true),
     ("aws:resourcetag/", Kind::Text, false),
     ("aws:securetransport", Kind::Flag, false),
+    ("aws:sourceaccount", Kind::Text, false),
+    ("aws:sourcearn", Kind::Arn, false),
+    ("aws:sourceidentity", Kind::Text, false),
     ("aws:sourceip", Kind::Address, false),
+    ("aws:sourceorgid", Kind::Text, false),
+    ("aws:sourceorgpaths", Kind::Text, true),
+    ("aws:sourceowner", Kind::Text, false),
+    ("aws:sourcevpc", Kind::Text, false),
+    ("aws:sourcevpce", Kind::Text, false),
     ("aws:tagkeys", Kind::Text, true),
+    ("aws:tokenissuetime", Kind::Time, false),
     ("aws:userid", Kind::Text, false),
     ("aws:username", Kind::Text, false),
+    ("aws:viaawsservice", Kind::Flag, false),
+    ("aws:vpcsourceip", Kind::Address, false),
+    ("ecr:resourcetag/", Kind::Text, false),
     ("ecs:account-setting", Kind::Text, false),
     ("ecs:auto-assign-public-ip", Kind::Flag, false),
     ("ecs:capacity-provider", Kind::Arn, true),
@@ -96,61 +119,34 @@ const KEYS: [(&str, Kind, bool); 42] = [
     ("ecs:task-cpu", Kind::Number, false),
     ("ecs:task-definition", Kind::Arn, false),
     ("ecs:task-memory", Kind::Number, false),
+    ("iam:awsservicename", Kind::Text, false),
     ("iam:passedtoservice", Kind::Text, false),
+    ("iam:permissionsboundary", Kind::Arn, false),
     ("iam:policyarn", Kind::Arn, false),
     ("iam:resourcetag/", Kind::Text, false),
-    ("ssm:overwrite", Kind::Flag, false),
-    ("ssm:recursive", Kind::Flag, false),
-    ("ssm:resourcetag/", Kind::Text, false),
-];
-
-/// The keys that were added with feature level 6.
-const IAM_LEVEL_KEYS: &[(&str, Kind, bool)] = &[
-    ("aws:federatedprovider", Kind::Arn, false),
-    ("aws:principalisawsservice", Kind::Flag, false),
-    ("aws:principalservicename", Kind::Text, false),
-    ("aws:sourceaccount", Kind::Text, false),
-    ("aws:sourcearn", Kind::Arn, false),
-    ("aws:sourceidentity", Kind::Text, false),
-    ("aws:tokenissuetime", Kind::Time, false),
-    ("aws:viaawsservice", Kind::Flag, false),
-    ("ecr:resourcetag/", Kind::Text, false),
-    ("iam:awsservicename", Kind::Text, false),
-    ("iam:permissionsboundary", Kind::Arn, false),
+    // The features that these describe are rejected.
+    ("secretsmanager:addreplicaregions", Kind::Text, true),
     ("secretsmanager:blockpublicpolicy", Kind::Flag, false),
     ("secretsmanager:description", Kind::Text, false),
     ("secretsmanager:forcedeletewithoutrecovery", Kind::Flag, false),
+    ("secretsmanager:kmskeyid", Kind::Text, false),
     ("secretsmanager:name", Kind::Text, false),
     ("secretsmanager:recoverywindowindays", Kind::Number, false),
+    ("secretsmanager:resource/allowrotationlambdaarn", Kind::Arn, false),
     ("secretsmanager:resourcetag/", Kind::Text, false),
+    ("secretsmanager:rotationlambdaarn", Kind::Arn, false),
     ("secretsmanager:secretid", Kind::Any, false),
     ("secretsmanager:versionid", Kind::Text, false),
     ("secretsmanager:versionstage", Kind::Text, false),
+    ("ssm:overwrite", Kind::Flag, false),
+    ("ssm:recursive", Kind::Flag, false),
+    ("ssm:resourcetag/", Kind::Text, false),
+    ("sts:awsservicename", Kind::Text, false),
     ("sts:durationseconds", Kind::Number, false),
     ("sts:externalid", Kind::Text, false),
     ("sts:rolesessionname", Kind::Text, false),
     ("sts:sourceidentity", Kind::Text, false),
     ("sts:transitivetagkeys", Kind::Text, true),
-    // No request has these: there are no organizations or VPC endpoints, and no service forwards a caller's request.
-    ("aws:calledvia", Kind::Text, true),
-    ("aws:calledviafirst", Kind::Text, false),
-    ("aws:calledvialast", Kind::Text, false),
-    ("aws:principalorgid", Kind::Text, false),
-    ("aws:principalorgpaths", Kind::Text, true),
-    ("aws:resourceorgid", Kind::Text, false),
-    ("aws:resourceorgpaths", Kind::Text, true),
-    ("aws:sourceorgid", Kind::Text, false),
-    ("aws:sourceorgpaths", Kind::Text, true),
-    ("aws:sourceowner", Kind::Text, false),
-    ("aws:sourcevpc", Kind::Text, false),
-    ("aws:sourcevpce", Kind::Text, false),
-    ("aws:vpcsourceip", Kind::Address, false),
-    // The features that these describe are rejected.
-    ("secretsmanager:addreplicaregions", Kind::Text, true),
-    ("secretsmanager:kmskeyid", Kind::Text, false),
-    ("secretsmanager:resource/allowrotationlambdaarn", Kind::Arn, false),
-    ("secretsmanager:rotationlambdaarn", Kind::Arn, false),
-    ("sts:awsservicename", Kind::Text, false),
 ];
 
 /// Looks up a key by name, ignoring case as AWS does.
@@ -160,21 +156,13 @@ pub(crate) fn find(name: &str) -> Option<Key> {
     if !is_served && !prefix.is_empty() && !rest.is_empty() && !name.contains("${") {
         return Some(Key { kind: Kind::Any, is_list: false });
     }
-    find_in(&KEYS, name).or_else(|| find_in(IAM_LEVEL_KEYS, name))
-}
 
-/// Returns whether releases before feature level 6 accept the key.
-pub(crate) fn predates_iam_level(name: &str) -> bool {
-    find_in(&KEYS, name).is_some()
-}
-
-fn find_in(keys: &[(&str, Kind, bool)], name: &str) -> Option<Key> {
     let name = name.to_ascii_lowercase();
     let matches_name = |known: &str| match known.strip_suffix('/') {
         None => name == known,
         Some(_) => name.len() > known.len() && name.starts_with(known),
     };
-    let found = keys.iter().find(|(known, ..)| matches_name(known));
+    let found = KEYS.iter().find(|(known, ..)| matches_name(known));
     found.map(|(_, kind, is_list)| Key { kind: *kind, is_list: *is_list })
 }
 

@@ -39,9 +39,6 @@ pub const AGENT_UPDATE: &str = "barque.agent-update";
 /// restart or upgrade, and changes with a reboot or a copy of the directory.
 pub const INCARNATION: &str = "barque.incarnation";
 
-/// Built-in attribute: the agent keeps a task PENDING until stopping tasks have released what it needs.
-pub const TASK_QUEUE: &str = "barque.capability.task-queue";
-
 /// Built-in attribute: the agent supports SSM Run Command, and its configuration allows commands.
 pub const RUN_COMMAND: &str = "barque.capability.run-command";
 

@@ -96,14 +96,6 @@ impl ContainerInstance {
         advertised.unwrap_or(crate::limits::INTERFACES_PER_INSTANCE)
     }
 
-    /// Returns whether the agent keeps a task PENDING until stopping tasks have released what it needs. AWS's
-    /// agent does, and has no incarnation. Barque's agents of earlier releases do not.
-    #[must_use]
-    pub fn queues_tasks(&self) -> bool {
-        self.attribute(crate::attribute::TASK_QUEUE).is_some()
-            || self.attribute(crate::attribute::INCARNATION).is_none()
-    }
-
     /// Returns whether a disk of the host is nearly full.
     #[must_use]
     pub fn has_full_disk(&self) -> bool {

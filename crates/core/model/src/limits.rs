@@ -123,8 +123,6 @@ pub const REASON_LENGTH_MAX: usize = 1024;
 pub const USERS_MAX: usize = 5000;
 /// Access keys of a user: two, to allow rotation.
 pub const ACCESS_KEYS_PER_USER_MAX: usize = 2;
-/// Policies of an account.
-pub const POLICIES_MAX: usize = 1500;
 /// Policies of a user.
 pub const POLICIES_PER_USER_MAX: usize = 10;
 /// Characters of a policy document, excluding whitespace.

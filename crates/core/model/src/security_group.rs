@@ -193,13 +193,6 @@ impl SecurityGroupRule {
     pub const fn allow_all(direction: Direction) -> Self {
         Self { direction, traffic: Traffic::All, peer: Peer::Addresses(AddressBlock::ALL) }
     }
-
-    /// Returns whether the rule uses a kind of traffic or peer that was introduced together with VPCs.
-    #[must_use]
-    pub const fn is_extended(&self) -> bool {
-        matches!(self.traffic, Traffic::IcmpType { .. } | Traffic::Protocol(_))
-            || matches!(self.peer, Peer::Ipv6Addresses(_))
-    }
 }
 
 impl fmt::Display for SecurityGroupRule {

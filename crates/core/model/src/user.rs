@@ -1,7 +1,6 @@
 //! Users, access keys and policies, with IAM's naming rules and limits.
 
 use crate::error::Invalid;
-use crate::limits;
 use crate::tag::{self, Tag};
 use crate::time::Timestamp;
 use alloc::borrow::ToOwned;
@@ -95,8 +94,6 @@ pub struct User {
 pub struct AccessKey {
     /// `AKIA` and 16 more characters; never reused.
     pub id: String,
-    /// The secret, encrypted with a key that is not part of the state.
-    pub sealed_secret: Vec<u8>,
     /// Whether the key is active.
     pub is_active: bool,
     /// Creation time.
@@ -130,20 +127,4 @@ pub fn validate_tags(tags: &[Tag]) -> Result<(), Invalid> {
             Err(Invalid::parameter(format!("Value of user tag '{}' cannot contain *, ? or $", tag.key)))
         }
     }
-}
-
-/// Validates the size of a policy document. Its contents are validated where policies are evaluated.
-///
-/// # Errors
-///
-/// Returns `InvalidParameterException` if the document exceeds the character or byte limit.
-pub fn validate_document_size(document: &str) -> Result<(), Invalid> {
-    let length = document.chars().filter(|character| !character.is_whitespace()).count();
-    if length <= limits::POLICY_LENGTH_MAX && document.len() <= limits::POLICY_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Invalid::parameter(format!(
-        "A policy has at most {} characters without white space: {length}",
-        limits::POLICY_LENGTH_MAX
-    )))
 }

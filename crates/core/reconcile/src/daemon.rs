@@ -70,7 +70,7 @@ pub(crate) fn plan(state: &State, service: &Service, now: Timestamp, seed: u64) 
         let start = Start::from_placed((state, &sized, primary), fleet.request, vacancies.placed, failure);
         start.emit(&mut plan, &mut rng, &sized, primary);
         start.report_unplaced(&mut plan, &mut messages, &sized, now);
-        breaker::count_unplaced(&mut plan, (state, &sized, primary, now), &service_tasks, unplaced);
+        breaker::count_unplaced(&mut plan, (&sized, primary, now), &service_tasks, unplaced);
     }
 
     // A daemon that only waits for the other tasks of a DRAINING instance does not keep a deployment from

@@ -44,7 +44,6 @@ impl Plan {
                 DeploymentStep::Proceed { from, .. } => self.note(Note::Proceeding(*from)),
                 DeploymentStep::Complete
                 | DeploymentStep::Retire
-                | DeploymentStep::Delay { .. }
                 | DeploymentStep::Unplaced { .. }
                 | DeploymentStep::Recover { .. }
                 | DeploymentStep::Bake

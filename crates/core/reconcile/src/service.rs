@@ -139,7 +139,7 @@ pub(crate) fn maintain_count(
         } else {
             pressure.unplaced
         };
-        breaker::count_unplaced(&mut plan, (state, service, primary, now), service_tasks, unplaced);
+        breaker::count_unplaced(&mut plan, (service, primary, now), service_tasks, unplaced);
     }
     stall::explain(&mut plan, &mut messages, (service, now), service_tasks);
     if losses.frozen == 0 {

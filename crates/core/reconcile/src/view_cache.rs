@@ -63,8 +63,7 @@ impl ViewCache {
                     self.clusters.remove(name);
                 }
                 // Security groups determine which instances a daemon is eligible for, and thus its reserve.
-                // The feature level determines whether stopping tasks release their capacity early.
-                Event::SecurityGroupChanged(_) | Event::FeatureLevelRaised(_) => self.clusters.clear(),
+                Event::SecurityGroupChanged(_) => self.clusters.clear(),
                 Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key) => {
                     changed_clusters.insert(&key.cluster);
                 }
@@ -82,7 +81,8 @@ impl ViewCache {
                 | Event::NetworkChanged
                 | Event::AccessChanged(_)
                 | Event::ResourceChanged(_)
-                | Event::MasterChanged(_) => {}
+                | Event::MasterChanged(_)
+                | Event::FeatureLevelRaised(_) => {}
             }
         }
         for cluster in changed_clusters {

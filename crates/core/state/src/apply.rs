@@ -10,7 +10,6 @@ mod change;
 mod cluster;
 mod instance;
 mod network;
-mod policy;
 mod repeat;
 mod revocation;
 mod security_group;
@@ -19,7 +18,6 @@ mod store;
 mod tag;
 mod task;
 mod task_definition;
-mod user;
 mod vpc;
 
 pub use service::after_step;
@@ -77,7 +75,6 @@ impl State {
 }
 
 fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Rejection> {
-    user::reject_if_frozen(change, command)?;
     match command {
         Command::CreateCluster(command) => cluster::create(change, command),
         Command::UpdateCluster(command) => cluster::update(change, command),
@@ -123,14 +120,6 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
         Command::CreateSecurityGroup(command) => security_group::create(change, command),
         Command::ChangeSecurityGroupRules(command) => security_group::change_rules(change, command),
         Command::DeleteSecurityGroup(command) => security_group::delete(change, command),
-        Command::CreateUser(command) => user::create(change, command),
-        Command::DeleteUser(command) => user::delete(change, command),
-        Command::ChangeUserPolicies(command) => user::change_policies(change, command),
-        Command::CreateAccessKey(command) => user::create_access_key(change, command),
-        Command::SetAccessKeyStatus(command) => user::set_access_key_status(change, command),
-        Command::DeleteAccessKey(command) => user::delete_access_key(change, command),
-        Command::PutPolicy(command) => policy::put(change, command),
-        Command::DeletePolicy(command) => policy::delete(change, command),
         Command::RevokeIdentity(command) => revocation::revoke(change, command),
         Command::RecordCalls(command) => audit::record(change, command),
         Command::RecordMasterEvent(command) => Ok(record_master_event(change, command)),

@@ -53,8 +53,6 @@ fn check_indexes(state: &State, violations: &mut Vec<String>) {
         ("tokens", rebuilt.tokens == state.tokens),
         ("requests", rebuilt.requests == state.requests),
         ("alarms", rebuilt.alarms == state.alarms),
-        ("users", rebuilt.users == state.users),
-        ("policies", rebuilt.policies == state.policies),
         ("revocations", rebuilt.revocations == state.revocations),
         ("account settings", rebuilt.account_settings == state.account_settings),
         ("resource store", rebuilt.store == state.store),
@@ -87,8 +85,7 @@ fn check_capacity(state: &State, violations: &mut Vec<String>) {
 
 /// Returns the tasks whose ports and devices no other task may have.
 fn exclusive_tasks(state: &State) -> impl Iterator<Item = &Arc<Task>> {
-    let releases_early = state.feature_level() >= crate::EARLY_RELEASE_LEVEL;
-    state.tasks().filter(move |task| if releases_early { !task.is_terminating() } else { !task.is_stopped() })
+    state.tasks().filter(|task| !task.is_terminating())
 }
 
 fn check_unique_ports(state: &State, violations: &mut Vec<String>) {

@@ -11,7 +11,6 @@ pub mod cluster;
 pub mod instance;
 pub mod master;
 pub mod network;
-pub mod policy;
 pub mod revocation;
 pub mod routing;
 pub mod security_group;
@@ -21,7 +20,6 @@ pub mod tag;
 pub mod task;
 pub mod task_definition;
 pub mod task_set;
-pub mod user;
 
 pub use account_setting::SetAccountSetting;
 pub use alarm::SetAlarmState;
@@ -35,7 +33,6 @@ pub use cluster::{CreateCluster, DeleteCluster, UpdateCluster};
 pub use instance::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
 pub use master::RecordMasterEvent;
 pub use network::{ChangeNetwork, NetworkChange, SetNetworkRange};
-pub use policy::{DeletePolicy, PutPolicy};
 pub use revocation::RevokeIdentity;
 pub use routing::{ReleaseDrain, SetTargetHealth};
 pub use security_group::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
@@ -53,9 +50,6 @@ pub use task_definition::{
     DeleteTaskDefinition, DeregisterTaskDefinition, PurgeTaskDefinitions, RegisterTaskDefinition,
 };
 pub use task_set::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
-pub use user::{
-    ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
-};
 
 /// A command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -148,22 +142,6 @@ pub enum Command {
     ChangeSecurityGroupRules(ChangeSecurityGroupRules),
     /// See [`DeleteSecurityGroup`].
     DeleteSecurityGroup(DeleteSecurityGroup),
-    /// See [`CreateUser`].
-    CreateUser(CreateUser),
-    /// See [`DeleteUser`].
-    DeleteUser(DeleteUser),
-    /// See [`ChangeUserPolicies`].
-    ChangeUserPolicies(ChangeUserPolicies),
-    /// See [`CreateAccessKey`].
-    CreateAccessKey(CreateAccessKey),
-    /// See [`SetAccessKeyStatus`].
-    SetAccessKeyStatus(SetAccessKeyStatus),
-    /// See [`DeleteAccessKey`].
-    DeleteAccessKey(DeleteAccessKey),
-    /// See [`PutPolicy`].
-    PutPolicy(PutPolicy),
-    /// See [`DeletePolicy`].
-    DeletePolicy(DeletePolicy),
     /// See [`RevokeIdentity`].
     RevokeIdentity(RevokeIdentity),
     /// See [`RecordCalls`].

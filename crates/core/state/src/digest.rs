@@ -159,17 +159,7 @@ impl Fold {
                 self.text(state.alarm(name).map_or("", |alarm| alarm.state.as_str()));
                 self.write_u64(state.alarm(name).map_or(0, |alarm| alarm.changed_at.0));
             }
-            Event::AccessChanged(AccessChange::User(name)) => {
-                self.text(name.as_str());
-                if let Some(user) = state.user(name) {
-                    self.user(user);
-                }
-            }
-            Event::AccessChanged(AccessChange::Policy(name)) => {
-                self.text(name.as_str());
-                self.text(state.policy(name).map_or("", |policy| &policy.document));
-            }
-            Event::AccessChanged(AccessChange::UserRow(name, _) | AccessChange::PolicyRow(name, _)) => {
+            Event::AccessChanged(AccessChange::User(name, _) | AccessChange::Policy(name, _)) => {
                 self.text(name)
             }
             Event::AccessChanged(AccessChange::Identity(identity)) => {

@@ -3,7 +3,7 @@
 
 use alloc::string::{String, ToString};
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
-use barque_model::{AccountSettingName, PolicyName, SecurityGroupId, TaggedResource, UserName};
+use barque_model::{AccountSettingName, SecurityGroupId, TaggedResource};
 use barque_store::Key;
 
 /// A change that was applied.
@@ -99,8 +99,8 @@ impl Event {
             Self::NetworkChanged => "NetworkChanged",
             Self::SecurityGroupChanged(_) => "SecurityGroupChanged",
             Self::AlarmChanged(_) => "AlarmChanged",
-            Self::AccessChanged(AccessChange::User(_) | AccessChange::UserRow(..)) => "UserChanged",
-            Self::AccessChanged(AccessChange::Policy(_) | AccessChange::PolicyRow(..)) => "PolicyChanged",
+            Self::AccessChanged(AccessChange::User(..)) => "UserChanged",
+            Self::AccessChanged(AccessChange::Policy(..)) => "PolicyChanged",
             Self::AccessChanged(AccessChange::Identity(_)) => "IdentityRevoked",
             Self::ResourceChanged(_) => "ResourceChanged",
             Self::MasterChanged(_) => "MasterChanged",
@@ -137,12 +137,8 @@ impl Event {
             Self::NetworkChanged => "network".to_string(),
             Self::SecurityGroupChanged(id) => id.to_string(),
             Self::AlarmChanged(name) => name.clone(),
-            Self::AccessChanged(AccessChange::User(name)) => name.to_string(),
-            Self::AccessChanged(AccessChange::Policy(name)) => name.to_string(),
             Self::AccessChanged(
-                AccessChange::Identity(name)
-                | AccessChange::UserRow(name, _)
-                | AccessChange::PolicyRow(name, _),
+                AccessChange::Identity(name) | AccessChange::User(name, _) | AccessChange::Policy(name, _),
             ) => name.clone(),
             Self::ResourceChanged(key) => key.to_string(),
             Self::MasterChanged(change) => change.master.clone(),
@@ -191,15 +187,11 @@ impl Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AccessChange {
     /// A user was created or deleted, or the user's keys or policies changed.
-    User(UserName),
+    User(String, RowChange),
     /// A policy was created, updated or deleted.
-    Policy(PolicyName),
+    Policy(String, RowChange),
     /// This identity's certificates were revoked.
     Identity(String),
-    /// Like [`AccessChange::User`], for the user of this name in the store.
-    UserRow(String, RowChange),
-    /// Like [`AccessChange::Policy`], for the policy of this name in the store.
-    PolicyRow(String, RowChange),
 }
 
 /// How a commit changed a user or a policy.

@@ -14,12 +14,12 @@
 //! - Controller decisions are validated again on apply, however stale the controller's view was: an
 //!   instance's CPU, memory, ports and devices are never oversubscribed, `distinctInstance` is never
 //!   violated, and the scheduler never leaves a service fewer healthy tasks than `minimumHealthyPercent`
-//!   requires. From [`EARLY_RELEASE_LEVEL`], a stopping task's successor may be assigned before it has
+//!   requires. A stopping task's successor may be assigned before it has
 //!   stopped; see [`State::claimed_usage`].
 //! - An address in a VPC belongs to at most one interface. A task holds its address until its agent reports
 //!   the task as fully removed.
 //! - A task's `last_status` never decreases, STOPPED is final, and `stopped_reason` is set once.
-//! - From [`NETWORK_LEVEL`](store::NETWORK_LEVEL), a request to stop a running service task that clients can
+//! - A request to stop a running service task that clients can
 //!   find starts a drain. The task's assignment does not change until the drain ends.
 //! - Indexes always match a full scan ([`State::check`]).
 //! - The digest covers every applied entry: masters at the same index have the same digest.
@@ -30,8 +30,7 @@
 //! **Modules**
 //! - Input and output: [`command`], [`entry`], [`event`] with its [`Subject`], [`rejection`], and [`request`]
 //!   for deduplication.
-//! - The resources of services other than ECS: [`store`], and [`iam`] for the rows that replace users and
-//!   policies.
+//! - The resources of services other than ECS: [`store`], and [`iam`] for the rows of users and policies.
 //! - Transitions and storage: `apply/` has one file per aggregate, and `table/` the maps and their indexes.
 //! - Verification: `check` tests the invariants, and `digest` hashes the applied entries.
 //! - Support: [`health`] of tasks, the masters' [`clock`], [`Capture`] for snapshots, and [`builder`] for
@@ -91,7 +90,7 @@ pub use capture::Capture;
 pub use command::Command;
 pub use entry::{Applied, Entry, Output, RequestId};
 pub use event::Event;
-pub use rejection::{AccessRejection, CapacityRejection, NetworkRejection, Rejection};
+pub use rejection::{CapacityRejection, NetworkRejection, Rejection};
 pub use request::{RequestOutcome, RequestRecord, TokenRecord};
 pub use state::{State, StateParts};
 pub use subject::Subject;
@@ -99,14 +98,3 @@ pub use table::{
     GroupUsage, INACTIVE_SERVICE_RETENTION_MS, InstanceSummary, REQUEST_RETENTION_MS, REQUESTS_MAX,
     REQUESTS_MIN, TOKENS_MAX, TaskSummary, Usage, zone_key,
 };
-
-/// The feature level from which unplaced tasks count towards the circuit breaker, and from which `apply`
-/// enforces a service's lower bound for RUNNING tasks that are not healthy yet.
-pub const SCHEDULING_LEVEL: u32 = 3;
-
-/// The feature level from which a task's CPU, memory, static ports and devices can be assigned to another task
-/// as soon as its desired status is STOPPED.
-pub const EARLY_RELEASE_LEVEL: u32 = 4;
-
-/// The feature level from which the state retains deleted capacity providers.
-pub const DELETED_PROVIDERS_LEVEL: u32 = 4;

@@ -1,11 +1,9 @@
 //! Reasons for rejecting a command. They are deterministic and part of the log's contract: every master
 //! rejects identically.
 
-mod access;
 mod capacity;
 mod network;
 
-pub use access::AccessRejection;
 pub use capacity::CapacityRejection;
 pub use network::NetworkRejection;
 
@@ -100,8 +98,6 @@ pub enum Rejection {
     Capacity(CapacityRejection),
     /// See [`NetworkRejection`].
     Network(NetworkRejection),
-    /// See [`AccessRejection`].
-    Access(AccessRejection),
     /// See [`StoreRejection`].
     Store(StoreRejection),
 }
@@ -121,12 +117,6 @@ impl From<CapacityRejection> for Rejection {
 impl From<NetworkRejection> for Rejection {
     fn from(rejection: NetworkRejection) -> Self {
         Self::Network(rejection)
-    }
-}
-
-impl From<AccessRejection> for Rejection {
-    fn from(rejection: AccessRejection) -> Self {
-        Self::Access(rejection)
     }
 }
 
@@ -198,7 +188,6 @@ impl fmt::Display for Rejection {
             Self::FeatureLevelTooLow(level) => write!(f, "The feature level is {level} already."),
             Self::Capacity(rejection) => rejection.fmt(f),
             Self::Network(rejection) => rejection.fmt(f),
-            Self::Access(rejection) => rejection.fmt(f),
             Self::Store(rejection) => rejection.fmt(f),
         }
     }

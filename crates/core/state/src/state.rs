@@ -3,7 +3,7 @@
 use crate::entry::RequestId;
 use crate::request::{RequestRecord, TokenRecord};
 use crate::table::{
-    InstanceSummary, Instances, Requests, SecurityGroups, Services, TaskSummary, Tasks, Tokens, Usage, Users,
+    InstanceSummary, Instances, Requests, SecurityGroups, Services, TaskSummary, Tasks, Tokens, Usage,
     service_key,
 };
 use alloc::borrow::{Cow, ToOwned};
@@ -16,10 +16,10 @@ use barque_model::id::{
 };
 use barque_model::security_group::groups_of;
 use barque_model::{
-    AccessKey, AccountSetting, AccountSettingName, Alarm, AuditHead, CapacityProvider, Cluster,
-    ContainerInstance, LaunchType, Network, NetworkConfiguration, Policy, PolicyName, Revocation,
-    SchedulingStrategy, SecurityGroup, SecurityGroupId, Service, ServiceStatus, Subnet, Task, TaskDefinition,
-    TaskDefinitionStatus, TaskStatus, Timestamp, User, UserName,
+    AccountSetting, AccountSettingName, Alarm, AuditHead, CapacityProvider, Cluster, ContainerInstance,
+    LaunchType, Network, NetworkConfiguration, Revocation, SchedulingStrategy, SecurityGroup,
+    SecurityGroupId, Service, ServiceStatus, Subnet, Task, TaskDefinition, TaskDefinitionStatus, TaskStatus,
+    Timestamp,
 };
 use barque_store::{Store, VersionedRow};
 
@@ -51,8 +51,6 @@ pub struct State {
     pub(crate) shrunk: BTreeSet<InstanceId>,
     pub(crate) network: Arc<Network>,
     pub(crate) security_groups: SecurityGroups,
-    pub(crate) users: Users,
-    pub(crate) policies: BTreeMap<PolicyName, Arc<Policy>>,
     pub(crate) revocations: Arc<BTreeMap<String, Revocation>>,
     pub(crate) audit: AuditHead,
     pub(crate) store: Store,
@@ -99,10 +97,6 @@ pub struct StateParts {
     pub alarms: Vec<Arc<Alarm>>,
     /// Security groups, sorted by ID. The default group is omitted while it is unmodified.
     pub security_groups: Vec<Arc<SecurityGroup>>,
-    /// Users, sorted by name.
-    pub users: Vec<Arc<User>>,
-    /// Policies, sorted by name.
-    pub policies: Vec<Arc<Policy>>,
     /// Revocations, sorted by identity.
     pub revocations: Vec<Revocation>,
     /// The head of the audit trail.
@@ -329,9 +323,7 @@ impl State {
     /// its agent then keeps PENDING. A `FARGATE` task gets a machine of its own instead.
     #[must_use]
     pub fn releases_early(&self, instance: &ContainerInstance) -> bool {
-        self.feature_level() >= crate::EARLY_RELEASE_LEVEL
-            && instance.queues_tasks()
-            && !instance.is_fargate()
+        !instance.is_fargate()
     }
 
     /// Returns a task.
@@ -513,34 +505,6 @@ impl State {
         self.alarms.values()
     }
 
-    /// Returns a user.
-    #[must_use]
-    pub fn user(&self, name: &UserName) -> Option<&Arc<User>> {
-        self.users.get(name)
-    }
-
-    /// Returns all users, sorted by name.
-    pub fn users(&self) -> impl Iterator<Item = &Arc<User>> {
-        self.users.iter()
-    }
-
-    /// Returns an access key and its user, whether or not the key is active.
-    #[must_use]
-    pub fn access_key(&self, id: &str) -> Option<(&Arc<User>, &AccessKey)> {
-        self.users.access_key(id)
-    }
-
-    /// Returns a policy.
-    #[must_use]
-    pub fn policy(&self, name: &PolicyName) -> Option<&Arc<Policy>> {
-        self.policies.get(name)
-    }
-
-    /// Returns all policies, sorted by name.
-    pub fn policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
-        self.policies.values()
-    }
-
     /// Returns the revocations by identity. A change replaces a shared `Arc`, so holders can detect it by
     /// pointer.
     #[must_use]
@@ -592,8 +556,6 @@ impl State {
             network: Network::clone(&self.network),
             alarms: self.alarms.values().cloned().collect(),
             security_groups: self.security_groups.non_initial(),
-            users: self.users.iter().cloned().collect(),
-            policies: self.policies.values().cloned().collect(),
             revocations: self.revocations.values().cloned().collect(),
             audit: self.audit,
             rows: Vec::new(),
@@ -618,13 +580,9 @@ impl State {
             state.security_groups.put(group);
         }
         state.alarms.extend(parts.alarms.into_iter().map(|alarm| (alarm.name.clone(), alarm)));
-        state.policies.extend(parts.policies.into_iter().map(|policy| (policy.name.clone(), policy)));
         let revocations =
             parts.revocations.into_iter().map(|revocation| (revocation.identity.clone(), revocation));
         state.revocations = Arc::new(revocations.collect());
-        for user in parts.users {
-            state.users.put(user);
-        }
         state.clusters.extend(parts.clusters.into_iter().map(|cluster| (cluster.name.clone(), cluster)));
         let providers = parts.capacity_providers.into_iter();
         state.capacity_providers.extend(providers.map(|provider| (provider.name.clone(), provider)));

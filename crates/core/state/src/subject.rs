@@ -1,11 +1,11 @@
 //! The resources that events refer to.
 
-use crate::event::{AccessChange, Event};
+use crate::event::Event;
 use crate::state::State;
 use alloc::sync::Arc;
 use barque_model::id::ClusterName;
 use barque_model::{
-    CapacityProvider, Cluster, ContainerInstance, Policy, Service, TaggedResource, Task, TaskDefinition, User,
+    CapacityProvider, Cluster, ContainerInstance, Service, TaggedResource, Task, TaskDefinition,
 };
 
 /// The resource that an event refers to, as of the entry or later. Cheap to create and to hold.
@@ -25,10 +25,6 @@ pub enum Subject {
     Task(Arc<Task>),
     /// A service.
     Service(Arc<Service>),
-    /// A user.
-    User(Arc<User>),
-    /// A policy.
-    Policy(Arc<Policy>),
 }
 
 impl Subject {
@@ -61,14 +57,8 @@ impl Subject {
                 wrap_resource(state.service(key), Self::Service)
             }
             Event::TagsChanged(resource) => Self::of_tagged(resource, state),
-            Event::AccessChanged(AccessChange::User(name)) => wrap_resource(state.user(name), Self::User),
-            Event::AccessChanged(AccessChange::Policy(name)) => {
-                wrap_resource(state.policy(name), Self::Policy)
-            }
             Event::AccountSettingChanged(_)
-            | Event::AccessChanged(
-                AccessChange::Identity(_) | AccessChange::UserRow(..) | AccessChange::PolicyRow(..),
-            )
+            | Event::AccessChanged(_)
             | Event::AlarmChanged(_)
             | Event::NetworkChanged
             | Event::SecurityGroupChanged(_)
@@ -103,11 +93,7 @@ impl Subject {
             Self::Instance(instance) => Some(&instance.cluster),
             Self::Task(task) => Some(&task.cluster),
             Self::Service(service) => Some(&service.key.cluster),
-            Self::Absent
-            | Self::CapacityProvider(_)
-            | Self::TaskDefinition(_)
-            | Self::User(_)
-            | Self::Policy(_) => None,
+            Self::Absent | Self::CapacityProvider(_) | Self::TaskDefinition(_) => None,
         }
     }
 }

@@ -10,7 +10,6 @@ mod summary;
 mod task;
 mod token;
 mod usage;
-mod user;
 
 pub use request::{REQUEST_RETENTION_MS, REQUESTS_MAX, REQUESTS_MIN};
 pub use service::INACTIVE_SERVICE_RETENTION_MS;
@@ -25,4 +24,3 @@ pub(crate) use service::Services;
 pub(crate) use sharded_map::ShardedMap;
 pub(crate) use task::{Tasks, service_key};
 pub(crate) use token::Tokens;
-pub(crate) use user::Users;

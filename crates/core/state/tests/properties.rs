@@ -40,8 +40,7 @@ fn live(state: &State) -> impl Iterator<Item = (InstanceId, &Arc<Task>)> {
 
 /// Returns the tasks whose CPU, memory, ports and devices no other task may have.
 fn claiming(state: &State) -> impl Iterator<Item = (InstanceId, &Arc<Task>)> {
-    let releases_early = state.feature_level() >= barque_state::EARLY_RELEASE_LEVEL;
-    live(state).filter(move |(_, task)| !(releases_early && task.is_terminating()))
+    live(state).filter(|(_, task)| !task.is_terminating())
 }
 
 /// Returns whether a task had no instance in `before`.

@@ -33,17 +33,5 @@ pub use rejection::StoreRejection;
 pub use row::{IndexEntry, Key, OnDelete, Reference, Row, VersionedRow};
 pub use store::Store;
 
-/// The feature level that introduces the store.
-pub const STORE_LEVEL: u32 = 5;
-
-/// The feature level that introduces the resources of IAM, Secrets Manager, Run Command and ECR.
-pub const IAM_LEVEL: u32 = 6;
-
-/// The feature level that introduces VPCs, load balancers and service discovery.
-pub const NETWORK_LEVEL: u32 = 7;
-
-/// The feature level that introduces metrics, logs, autoscaling, events, schedules and functions.
-pub const MONITORING_LEVEL: u32 = 8;
-
-/// The feature level that introduces the console, Compose projects and Kubernetes clusters.
-pub const KUBERNETES_LEVEL: u32 = 9;
+/// The lowest feature level. A new state supports it without a `RaiseFeatureLevel` command.
+pub const BASE_LEVEL: u32 = 1;

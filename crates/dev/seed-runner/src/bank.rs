@@ -4,7 +4,7 @@
 //! and a hold prevents its account from being closed.
 
 use barque_rng::Random;
-use barque_store::{Commit, IndexEntry, Key, Reference, Row, STORE_LEVEL, Selector, Store, Write};
+use barque_store::{BASE_LEVEL, Commit, IndexEntry, Key, Reference, Row, Selector, Store, Write};
 use std::sync::Arc;
 
 const ACCOUNT: &str = "bank:account";
@@ -50,7 +50,7 @@ pub fn next_commit(store: &Store, random: &mut Random) -> Commit {
         }
     };
     let conditions = reads.into_iter().map(|read| store.condition(read)).collect();
-    Commit { level: STORE_LEVEL, conditions, writes }
+    Commit { level: BASE_LEVEL, conditions, writes }
 }
 
 /// Returns the first violated invariant of the workload and what was observed.

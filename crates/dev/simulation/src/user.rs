@@ -17,8 +17,7 @@ use barque_seed_runner::bank;
 use barque_state::command::{
     CreateCluster, CreateService, RegisterTaskDefinition, ServiceChanges, StopTasks, UpdateService,
 };
-use barque_state::store::IAM_LEVEL;
-use barque_state::{Command, EARLY_RELEASE_LEVEL, Output, State};
+use barque_state::{Command, Output, State};
 
 use crate::oracle::Oracle;
 use crate::system;
@@ -107,16 +106,10 @@ async fn read(replica: Replica, oracle: Oracle, pause_ms_max: u64) {
 /// must reject stale commits.
 async fn commit(replica: Replica, oracle: Oracle) {
     let mut random = Random::new(system::below(u64::MAX));
-    // The cluster first runs at a lower feature level for a while.
-    pause(5000).await;
     while !oracle.is_repaired() {
         if !oracle.is_idle() {
-            let command = replica.with_state(|state| {
-                if state.feature_level() < IAM_LEVEL {
-                    return Command::RaiseFeatureLevel(IAM_LEVEL);
-                }
-                Command::Commit(bank::next_commit(state.store(), &mut random))
-            });
+            let command =
+                replica.with_state(|state| Command::Commit(bank::next_commit(state.store(), &mut random)));
             // The observer checks the resulting state.
             let _ = replica.propose(USER, command).await;
         }
@@ -207,9 +200,6 @@ fn next_command(state: &State) -> Option<Command> {
     let cluster = ClusterName::new(CLUSTER).ok()?;
     if state.cluster(&cluster).is_none() {
         return Some(Command::CreateCluster(CreateCluster { name: cluster, tags: Vec::new() }));
-    }
-    if state.feature_level() < EARLY_RELEASE_LEVEL {
-        return Some(Command::RaiseFeatureLevel(EARLY_RELEASE_LEVEL));
     }
     let (service, family, tasks_max) =
         *SERVICES.get(usize::try_from(system::below(SERVICES.len() as u64)).ok()?)?;

@@ -13,6 +13,9 @@ pub const WORKSPACE_HACK: &str = "workspace-hack";
 /// The crate of shared test helpers. The tests of any crate may depend on it.
 const TEST_SUPPORT: &str = "barque-test-support";
 
+/// The only source of users and roles. The tests of any crate may depend on it.
+const IAM: &str = "barque-iam";
+
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
 pub const LAYERS: [(&str, u8); 85] = [
     ("barque-model", 0),
@@ -213,7 +216,7 @@ pub fn check(crates: &[Crate]) -> Vec<Finding> {
         }
         for import in &member.imports {
             let violation = if let Some(imported) = crates.iter().find(|other| other.name == import.name) {
-                check_workspace_dependency(layer, import).or_else(|| check_groups(member, imported))
+                check_workspace_dependency(layer, import).or_else(|| check_groups(member, imported, import))
             } else {
                 check_third_party_dependency(&member.name, layer, import)
             };
@@ -251,13 +254,14 @@ fn dependency_path<'a>(
 }
 
 fn serves_all_tests(name: &str) -> bool {
-    [WORKSPACE_HACK, TEST_SUPPORT].contains(&name)
+    [WORKSPACE_HACK, TEST_SUPPORT, IAM].contains(&name)
 }
 
-fn check_groups(importer: &Crate, imported: &Crate) -> Option<String> {
+fn check_groups(importer: &Crate, imported: &Crate, import: &Import) -> Option<String> {
     let position = |each: &Crate| GROUPS.iter().position(|group| *group == each.group);
-    // `check_workspace_dependency` has already restricted these crates to tests and to the top layer.
-    (!serves_all_tests(&imported.name) && position(imported)? > position(importer)?).then(|| {
+    let is_exempt =
+        serves_all_tests(&import.name) && (import.is_dev_dependency || import.name == WORKSPACE_HACK);
+    (!is_exempt && position(imported)? > position(importer)?).then(|| {
         format!(
             "group {} imports {} of the later group {}: move the shared code to an earlier group",
             importer.group, imported.name, imported.group

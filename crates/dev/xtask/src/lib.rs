@@ -33,12 +33,11 @@
 //!   runs fuzzers.
 //! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] runs tests in a virtual machine.
 //! - [`package`] builds the release artifacts, and [`mod@bench`] runs the benchmarks.
-//! - [`earlier`] builds the binary of another commit, and [`scratch`] builds copies of the sources.
+//! - [`scratch`] builds copies of the sources.
 
 pub mod bench;
 pub mod cgroup_v2;
 pub mod counts;
-pub mod earlier;
 pub mod fuzz;
 pub mod golden;
 pub mod layers;

@@ -1,12 +1,11 @@
 //! Command-line entry point of `cargo xtask`, for developers and CI.
 
-use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
-use xtask::{bench, cgroup_v2, counts, earlier, fuzz, golden, mutants, package, proto, tidy, verify, worlds};
+use xtask::{bench, cgroup_v2, counts, fuzz, golden, mutants, package, proto, tidy, verify, worlds};
 
 /// Development commands for Barque.
 #[derive(Parser)]
@@ -81,8 +80,6 @@ enum Task {
     /// replay --full-stack 7 --seconds 120`. `chaos soak --hours 8` runs both simulators with new seeds until
     /// an invariant is violated. `chaos mutants [NAME]...` checks that the simulators detect the defects in
     /// `chaos-tests/mutants`. `chaos scenarios` runs the long fault scenarios against real processes.
-    /// `chaos upgrade-from [REVISION]` tests a rolling upgrade from an earlier commit, by default the pinned
-    /// one.
     Chaos {
         /// Arguments for `barque-testkit` or `barque-simulation`, or `scenarios` followed by a name filter.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
@@ -118,7 +115,7 @@ fn main() -> ExitCode {
         Task::Machines { prefix } => run_machine_tests(&prefix.unwrap_or_default()),
         Task::Counts { record } => count(record),
         Task::Fuzz { target, seconds } => fuzz::run(target.as_deref(), seconds),
-        Task::Conformance { arguments } => run_suite("conformance", &arguments, &[]),
+        Task::Conformance { arguments } => run_suite("conformance", &arguments),
         Task::Chaos { arguments } if arguments.first().is_some_and(|first| first == "mutants") => {
             mutants::run(&mutants::Selection::parse_from(&arguments))
         }
@@ -205,7 +202,7 @@ fn count(record: bool) -> bool {
 
 /// Builds the workspace binaries and runs the test suite binary `program`, whose output goes directly to the
 /// terminal.
-fn run_suite(suite_name: &str, arguments: &[String], env: &[(&str, &OsStr)]) -> bool {
+fn run_suite(suite_name: &str, arguments: &[String]) -> bool {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let build_status =
         std::process::Command::new(cargo).args(["build", "--quiet", "--workspace", "--bins"]).status();
@@ -213,34 +210,16 @@ fn run_suite(suite_name: &str, arguments: &[String], env: &[(&str, &OsStr)]) -> 
     build_status.is_ok_and(|status| status.success())
         && suite.is_ok_and(|suite| {
             let mut suite = std::process::Command::new(suite);
-            suite.args(arguments).envs(env.iter().copied());
+            suite.args(arguments);
             suite.status().is_ok_and(|status| status.success())
         })
 }
 
 fn chaos(arguments: &[String]) -> bool {
     if let Some((_, filter)) = arguments.split_first().filter(|(subcommand, _)| *subcommand == "scenarios") {
-        return run_suite("scenarios", filter, &[]);
-    }
-    if let [subcommand, revision @ ..] = arguments
-        && subcommand == "upgrade-from"
-    {
-        return upgrade_from(revision.first().map_or(earlier::PINNED, String::as_str));
+        return run_suite("scenarios", filter);
     }
     worlds::run(arguments)
-}
-
-fn upgrade_from(revision: &str) -> bool {
-    match earlier::build(&xtask::root(), revision) {
-        Ok(binary) => {
-            let earlier = [("BARQUE_TEST_EARLIER_BINARY", binary.as_os_str())];
-            run_suite("scenarios", &["upgrade::from_an_earlier_commit".to_owned()], &earlier)
-        }
-        Err(error) => {
-            println!("upgrade-from {revision}: {error}");
-            false
-        }
-    }
 }
 
 fn check_tidy() -> bool {

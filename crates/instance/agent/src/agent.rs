@@ -158,7 +158,7 @@ fn master_list(config: &AgentConfig, reported: &[String]) -> MasterList {
 /// origin and the incarnation.
 async fn resume(config: &AgentConfig, identity: &Identity, shared: &Shared) -> (Origin, String) {
     let (origin, incarnation) = (Origin::new(config), origin::incarnation(config));
-    // Earlier releases recorded neither the origin nor the incarnation.
+    // The operator deletes the origin file after moving the data directory.
     if let Some(instance) = identity.instance {
         origin.record(instance).await;
     }

@@ -72,7 +72,6 @@ pub(crate) fn attributes(
     add(with_value(attribute::OS_TYPE, std::env::consts::OS));
     add(with_value(attribute::OS_FAMILY, &std::env::consts::OS.to_ascii_uppercase()));
     add(with_value(attribute::CPU_ARCHITECTURE, arch));
-    add(Attribute { name: attribute::TASK_QUEUE.to_owned(), value: None });
     if config.operators.commands {
         add(Attribute { name: attribute::RUN_COMMAND.to_owned(), value: None });
     }

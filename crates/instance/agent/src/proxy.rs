@@ -11,13 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 /// Retry backoff before reopening an ended stream on the same connection.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// Retry backoff if the master's release has no load balancers.
-const UNSUPPORTED_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The agent's `ProxyService` client.
 pub(crate) struct ProxySync {
@@ -55,11 +53,7 @@ impl ProxySync {
         loop {
             let error = self.exchange(&mut client, newest).await.err();
             tracing::debug!(?error, "proxy configuration stream ended");
-            // With TLS, a master of an earlier release denies services that it does not know.
-            let is_unsupported = error
-                .is_some_and(|error| matches!(error.code(), Code::Unimplemented | Code::PermissionDenied));
-            let backoff = if is_unsupported { UNSUPPORTED_BACKOFF } else { RETRY_BACKOFF };
-            tokio::time::sleep(backoff.mul_f64(0.5 + rand::random::<f64>())).await;
+            tokio::time::sleep(RETRY_BACKOFF.mul_f64(0.5 + rand::random::<f64>())).await;
         }
     }
 

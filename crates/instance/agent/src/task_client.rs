@@ -33,8 +33,6 @@ pub(crate) enum InitializationError {
     Unusable(String),
     #[error("{UNREADABLE_SECRETS_REASON}: no master responded: {0}")]
     Unreachable(String),
-    #[error("{UNREADABLE_SECRETS_REASON}: the master's release does not deliver them; upgrade the masters")]
-    Unsupported,
 }
 
 /// A client for the master that currently holds the session.
@@ -69,7 +67,7 @@ impl TaskClient {
         self.login(task, true).await
     }
 
-    /// Returns the registry's hosts. There are none if the master's release has no registry.
+    /// Returns the registry's hosts. There are none until a master has reported its address.
     pub(crate) fn registry_hosts(&self) -> Vec<String> {
         let identity = &self.session.lock().identity;
         if identity.registry_address.is_empty() {
@@ -120,9 +118,6 @@ impl TaskClient {
                 Err(_) => Status::deadline_exceeded("the request timed out"),
             };
             let cause = status.message().to_owned();
-            if status.code() == Code::Unimplemented {
-                return Err(InitializationError::Unsupported);
-            }
             if matches!(status.code(), Code::NotFound | Code::PermissionDenied) {
                 return Err(InitializationError::Unusable(cause));
             }

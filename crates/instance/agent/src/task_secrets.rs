@@ -37,11 +37,7 @@ impl TaskSecrets {
     pub(crate) async fn check(&self, state: &TaskState) -> Result<(), InitializationError> {
         let (spec, task) = (&state.definition.spec, state.task.id);
         if !state.task.overrides.task_role(spec).is_empty() || !state.execution_role().is_empty() {
-            match accepted(&*self.delivery(task).await?) {
-                // A master of an earlier release has no trust policies.
-                Ok(_) | Err(InitializationError::Unsupported) => {}
-                Err(error) => return Err(error),
-            }
+            accepted(&*self.delivery(task).await?)?;
         }
         for container in &spec.containers {
             self.variables(task, container).await?;
@@ -128,12 +124,6 @@ impl TaskSecrets {
             return Ok(TaskSecret { value, ..TaskSecret::default() });
         }
         let delivery = self.delivery(task).await?;
-        if *delivery == Err(InitializationError::Unsupported) {
-            return Err(unusable(format!(
-                "secret {reference} was not found on this container instance, and the master's release does not \
-                 deliver secrets"
-            )));
-        }
         match select(accepted(&delivery)?).get(reference) {
             Some(secret) if secret.failure_reason.is_empty() => Ok(secret.clone()),
             Some(secret) => Err(InitializationError::Refused(secret.failure_reason.clone())),

@@ -42,7 +42,6 @@ pub(crate) enum Origin {
 pub(crate) struct RefRecord {
     pub(crate) reference: String,
     pub(crate) image_id: String,
-    #[serde(default)]
     pub(crate) manifest_digest: String,
     pub(crate) size_bytes: u64,
     pub(crate) origin: Origin,

@@ -175,7 +175,7 @@ impl Host {
         }
         let task = self.task_dir(&id.task);
         // The previous shim removed the task's cgroup when it exited.
-        if let Some(TaskRecord { cgroup, limits: Some(limits), .. }) = layout::read_json(&task.record()) {
+        if let Some(TaskRecord { cgroup, limits, .. }) = layout::read_json(&task.record()) {
             cgroup::limit_task(&self.cgroups, &cgroup, &limits).map_err(unavailable)?;
         }
         self.spawn_shim(&task).await?;
@@ -290,7 +290,7 @@ impl Host {
         let mut spec = spec.clone();
         if spec.limits.memory_mib == 0 && spec.limits.swap_mib.is_some() {
             // The kernel limits swap only together with memory.
-            let task_bytes = task.limits.map_or(0, |limits| limits.memory_bytes);
+            let task_bytes = task.limits.memory_bytes;
             spec.limits.memory_mib = u32::try_from(task_bytes >> 20).unwrap_or_default();
         }
         for (name, value) in names::link_variables(&spec.id.name, &linked) {

@@ -130,28 +130,21 @@ pub(crate) struct TaskRecord {
     pub(crate) generation: u64,
     pub(crate) network: Network,
     pub(crate) cgroup: String,
-    /// Limits of the task's cgroup, used to recreate it. Absent in records from earlier releases.
-    #[serde(default)]
-    pub(crate) limits: Option<Limits>,
+    /// Limits of the task's cgroup, used to recreate it.
+    pub(crate) limits: Limits,
     /// Relative CPU weight of the task; 0 means the sum of its containers' weights.
-    #[serde(default)]
     pub(crate) cpu_units: u32,
     /// PID namespace mode of the containers.
-    #[serde(default)]
     #[serde(rename = "processes")]
     pub(crate) pid_mode: NamespaceMode,
     /// IPC namespace mode of the containers.
-    #[serde(default)]
     #[serde(rename = "ipc")]
     pub(crate) ipc_mode: NamespaceMode,
     /// The task's network interface, until it is disconnected.
-    #[serde(default)]
     pub(crate) interface: Option<Interface>,
     /// Security groups of the interface.
-    #[serde(default)]
     pub(crate) security_groups: Vec<String>,
     /// Whether the containers use the agent for DNS.
-    #[serde(default)]
     #[serde(rename = "finds_services")]
     pub(crate) uses_service_discovery: bool,
 }
@@ -213,13 +206,10 @@ pub(crate) struct ContainerRecord {
     /// The cgroup path relative to each hierarchy, such as `/barque/<task>/<id>`.
     pub(crate) cgroup: String,
     /// Mounted volumes.
-    #[serde(default)]
     pub(crate) volumes: Vec<VolumeMount>,
     /// Requested port mappings.
-    #[serde(default)]
     pub(crate) ports: Vec<Port>,
     /// The image's stop signal; 0 means SIGTERM.
-    #[serde(default)]
     pub(crate) stop_signal: i32,
 }
 
@@ -240,10 +230,8 @@ pub(crate) struct VolumeMount {
     #[serde(rename = "fill")]
     pub(crate) populate: bool,
     /// Recursive mount options that restrict the mount further, such as `rnoexec`.
-    #[serde(default)]
     pub(crate) restrictions: Vec<String>,
     /// The file system that the shim mounts at `path`, if the volume has driver options.
-    #[serde(default)]
     pub(crate) file_system: Option<crate::local_driver::FileSystem>,
 }
 
@@ -270,13 +258,8 @@ pub(crate) struct Port {
     pub(crate) container_port: u16,
     pub(crate) host_port: u16,
     /// Number of contiguous ports, starting at `container_port` and `host_port`.
-    #[serde(default = "default_port_count")]
     pub(crate) port_count: u16,
     pub(crate) udp: bool,
-}
-
-fn default_port_count() -> u16 {
-    1
 }
 
 impl Port {

@@ -18,8 +18,7 @@ pub(crate) struct ProcessIdentity {
     pub(crate) pid: u32,
     /// Start time in clock ticks since boot. A PID is not reused within one tick.
     pub(crate) start_ticks: u64,
-    /// The boot ID, because PIDs and ticks restart after a reboot. Empty in records from earlier releases.
-    #[serde(default)]
+    /// The boot ID, because PIDs and ticks restart after a reboot.
     pub(crate) boot_id: String,
 }
 
@@ -29,10 +28,9 @@ impl ProcessIdentity {
         stat(pid).map(|(_state, start_ticks)| Self { pid, start_ticks, boot_id: BOOT_ID.clone() })
     }
 
-    /// Returns whether the process was started since the last boot. Assumed to be true if the record has no
-    /// boot ID.
+    /// Returns whether the process was started since the last boot.
     pub(crate) fn is_from_current_boot(&self) -> bool {
-        self.boot_id.is_empty() || self.boot_id == *BOOT_ID
+        self.boot_id == *BOOT_ID
     }
 
     /// Returns whether the process is still running. A zombie counts as exited.

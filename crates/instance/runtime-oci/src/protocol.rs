@@ -4,8 +4,8 @@
 //! [`Kind::Message`] frames carry JSON. After a [`Request::Exec`], the connection carries the command's
 //! streams.
 //!
-//! Shims outlive agents, so a shim may be older than its agent. Fields may only be added, and must have a
-//! default.
+//! Shims outlive agents, so a shim may be older than its agent. After the first release, fields may only be
+//! added, and must have a default.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -136,7 +136,6 @@ pub(crate) enum Request {
     Renew {
         name: String,
         /// The values of the container's secrets, for a shim that did not create it.
-        #[serde(default)]
         secrets: BTreeMap<String, String>,
     },
     Signal {
@@ -165,7 +164,6 @@ pub(crate) struct CreateContainer {
     /// Environment variables as `NAME=value`.
     pub(crate) env: Vec<String>,
     /// Names of the variables in `env` that must not be written to disk.
-    #[serde(default)]
     pub(crate) secret_names: Vec<String>,
     /// The absolute working directory.
     pub(crate) cwd: String,
@@ -180,32 +178,23 @@ pub(crate) struct CreateContainer {
     /// Inclusive range of dynamic host ports.
     pub(crate) dynamic_ports: (u16, u16),
     /// The NAT table for `ports`. Without one, the proxy serves all clients.
-    #[serde(default)]
     pub(crate) nat: Option<PortNat>,
     /// Subnet of the task's bridge, such as `10.177.0.0/16`. Used when the shim connects the container
     /// itself.
-    #[serde(default)]
     pub(crate) subnet: String,
     /// Path of the task's network namespace, set by the shim. Empty if the container has its own namespace.
-    #[serde(default)]
     pub(crate) network_path: String,
     pub(crate) log_segment_bytes: u64,
     pub(crate) log_segments: usize,
-    #[serde(default)]
     #[serde(rename = "log_keeps_undelivered")]
     pub(crate) log_retains_undelivered: bool,
-    #[serde(default)]
     pub(crate) tmpfs: Vec<Tmpfs>,
-    #[serde(default)]
     pub(crate) linux: LinuxSettings,
     /// GPU mounts and hooks. The GPU devices and variables are already merged into `linux` and `env`.
-    #[serde(default)]
     #[serde(rename = "of_gpus")]
     pub(crate) gpu_edits: Edits,
     /// Whether to keep standard input open.
-    #[serde(default)]
     pub(crate) interactive: bool,
-    #[serde(default)]
     pub(crate) pseudo_terminal: bool,
 }
 

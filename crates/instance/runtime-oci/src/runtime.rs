@@ -230,7 +230,7 @@ impl Runtime for OciRuntime {
                     family: sandbox.family.clone(),
                     revision: sandbox.revision,
                     generation: sandbox.generation,
-                    limits: Some(limits),
+                    limits,
                     cpu_units: sandbox.limits.cpu_units,
                     pid_mode: sandbox.pid_mode,
                     ipc_mode: sandbox.ipc_mode,

@@ -2,7 +2,7 @@
 
 use barque_proto::blobs::v1::File;
 use barque_replica::{Consistency, Replica};
-use barque_state::store::{Commit, Condition, IAM_LEVEL, Key, Row, Selector, Store, StoreRejection, Write};
+use barque_state::store::{BASE_LEVEL, Commit, Condition, Key, Row, Selector, Store, StoreRejection, Write};
 use barque_state::{Command, Rejection};
 use prost::Message;
 use std::io;
@@ -70,7 +70,7 @@ pub(crate) async fn delete(replica: &Replica, name: &str) -> io::Result<()> {
 
 async fn commit(replica: &Replica, condition: Option<Condition>, write: Write) -> io::Result<()> {
     let commit =
-        Commit { level: IAM_LEVEL, conditions: condition.into_iter().collect(), writes: vec![write] };
+        Commit { level: BASE_LEVEL, conditions: condition.into_iter().collect(), writes: vec![write] };
     match replica.propose(PRINCIPAL, Command::Commit(commit)).await.map_err(io::Error::other)?.outcome {
         Ok(_) => Ok(()),
         Err(Rejection::Store(StoreRejection::Conflict)) => Err(io::ErrorKind::AlreadyExists.into()),

@@ -8,8 +8,6 @@ use crate::format::BLOCK_BYTES;
 use crate::{Blobs, DiskConfig};
 use barque_identity::Security;
 use barque_seal::{DataKey, Sealer};
-use barque_state::Command;
-use barque_state::store::IAM_LEVEL;
 use barque_test_support::master::Masters;
 use barque_test_support::wait::{self, TIMEOUT};
 use bytes::Bytes;
@@ -60,7 +58,6 @@ impl Cluster {
         }
         let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
         let masters = Masters::bootstrap_at(addresses.collect(), |_| {}).await;
-        barque_test_support::master::accept(masters.only(), Command::RaiseFeatureLevel(IAM_LEVEL)).await;
         let (mut blobs, mut disks, mut servers) = (BTreeMap::new(), BTreeMap::new(), JoinSet::new());
         let ports: Arc<Mutex<BTreeMap<u64, Port>>> = Arc::default();
         let accepted: Arc<AtomicUsize> = Arc::default();

@@ -20,8 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A source of alarm states.
 pub trait AlarmSource: Debug + Send + Sync + 'static {
-    /// Fetches the named alarms that exist. Returns `None` if the installation has no such source yet, which
-    /// leaves all states as they are.
+    /// Fetches the named alarms that exist.
     ///
     /// # Errors
     ///
@@ -30,7 +29,7 @@ pub trait AlarmSource: Debug + Send + Sync + 'static {
 }
 
 /// The result of [`AlarmSource::fetch`].
-pub type FetchAlarms<'a> = BoxFuture<'a, Result<Option<Vec<Alarm>>, ProviderError>>;
+pub type FetchAlarms<'a> = BoxFuture<'a, Result<Vec<Alarm>, ProviderError>>;
 
 /// The source of a master without CloudWatch.
 #[derive(Debug, Clone, Copy, Default)]
@@ -38,7 +37,7 @@ pub struct NoAlarms;
 
 impl AlarmSource for NoAlarms {
     fn fetch<'a>(&'a self, _names: &'a BTreeSet<String>) -> FetchAlarms<'a> {
-        Box::pin(std::future::ready(Ok(None)))
+        Box::pin(std::future::ready(Ok(Vec::new())))
     }
 }
 
@@ -63,8 +62,7 @@ async fn poll(replica: &Replica, source: &dyn AlarmSource) {
         return;
     }
     let alarms = match source.fetch(&names).await {
-        Ok(Some(alarms)) => alarms,
-        Ok(None) => return,
+        Ok(alarms) => alarms,
         Err(error) => {
             tracing::warn!(%error, "failed to fetch the states of deployment alarms");
             return;

@@ -30,7 +30,7 @@ pub(crate) enum Admission {
     Duplicate,
 }
 
-/// Returns the incarnation in a registration. Agents of earlier releases have none.
+/// Returns the incarnation in a registration. AWS's agent has none.
 pub(crate) fn incarnation(registration: &RegisterInstance) -> Option<&str> {
     registration.attributes.iter().find(|attribute| attribute.name == INCARNATION)?.value.as_deref()
 }

@@ -150,8 +150,7 @@ impl AssignedTask {
     }
 }
 
-/// Agents of earlier releases cannot decode a placeholder, and keep a task whose assignment they cannot
-/// decode.
+/// Returns an assignment that contains only the task's ID.
 fn placeholder(task: TaskId) -> Assignment {
     Assignment {
         task: Some(wire::Task { id: task.to_string(), ..wire::Task::default() }),
@@ -248,7 +247,6 @@ mod tests {
     #[test]
     fn stop_is_withheld_until_the_drain_is_released() {
         let mut world = Builder::new("default");
-        world.accept(barque_state::Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL));
         let instance = world.instance(1, "a", 2048, 4096);
         let server = world.server_definition("server");
         world.service("site", &server, 1);

@@ -54,8 +54,7 @@ impl DispatcherConfig {
     }
 }
 
-/// Maximum decoded message size. Current senders split their messages far below it, but earlier releases do
-/// not.
+/// Maximum decoded message size. Senders split their messages far below it.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Number of heartbeat intervals without a response from the leader after which this master stops

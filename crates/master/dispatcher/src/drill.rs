@@ -27,7 +27,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 /// Timeout of a reservation request, which includes a linearizable read.
 const RESERVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -214,11 +214,8 @@ async fn reserve_and_check(
     fault: &DrillFault,
     request: ReserveDrillRequest,
 ) -> Result<usize, DrillError> {
-    let (reports, outdated) = reserve(inner, request, &BTreeSet::new()).await;
+    let reports = reserve(inner, request, &BTreeSet::new()).await;
     let status = inner.replica.consensus().status();
-    if let Some(name) = outdated {
-        return Err(DrillError::Unavailable(format!("master {name} runs a release without drills")));
-    }
     let remaining = quorum::check(&status.voters, &fault.masters, &reports)?;
     let silent = fault.masters.iter().find(|id| !reports.contains_key(*id));
     match silent.and_then(|id| status.members.get(id)) {
@@ -227,13 +224,8 @@ async fn reserve_and_check(
     }
 }
 
-/// Sends a reservation request to all members except `skipped`. Returns the responses, and the name of a
-/// master that does not implement the request, if there is one.
-async fn reserve(
-    inner: &Inner,
-    request: ReserveDrillRequest,
-    skipped: &BTreeSet<u64>,
-) -> (Reports, Option<String>) {
+/// Sends a reservation request to all members except `skipped`. Returns the responses.
+async fn reserve(inner: &Inner, request: ReserveDrillRequest, skipped: &BTreeSet<u64>) -> Reports {
     let mut members = inner.replica.consensus().status().members;
     members.retain(|id, _| !skipped.contains(id));
     let calls = members.into_iter().map(|(id, node)| async move {
@@ -244,15 +236,14 @@ async fn reserve(
         let response = timeout(RESERVE_TIMEOUT, client.reserve_drill(request)).await.ok()?;
         Some((node.name, response.map(tonic::Response::into_inner)))
     });
-    let (mut reports, mut outdated) = (Reports::new(), None);
+    let mut reports = Reports::new();
     for (name, response) in join_all(calls).await.into_iter().flatten() {
         match response {
             Ok(report) => drop(reports.insert(report.node_id, report)),
-            Err(status) if status.code() == Code::Unimplemented => outdated = Some(name),
             Err(status) => tracing::debug!(master = name, %status, "failed to reserve a master for a drill"),
         }
     }
-    (reports, outdated)
+    reports
 }
 
 fn millis(duration: Duration) -> u32 {

@@ -1,5 +1,4 @@
-//! Detects two agents of one incarnation by their session numbers: a virtual machine cloned with its memory,
-//! or agents of an earlier release.
+//! Detects two agents of one incarnation by their session numbers: a virtual machine cloned with its memory.
 
 use barque_model::limits::SESSIONS_PER_START;
 

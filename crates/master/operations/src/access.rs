@@ -32,7 +32,7 @@ use barque_identity::Sealer;
 use barque_policy::{Decision, Denial, Permissions, Request, RequestContext, ResourcePolicy};
 use barque_replica::wall_clock;
 use barque_state::{Command, State};
-use directory::{Directory, Snapshot, TableDirectory};
+use directory::{Directory, EmptyDirectory, Snapshot};
 use permissions::DocumentCache;
 use serde_json::Value;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl Access {
 }
 
 impl Operations {
-    /// Sets the source of users and roles, which is [`TableDirectory`] by default.
+    /// Sets the source of users and roles. Without one, none exist.
     #[must_use]
     pub fn with_directory(self, directory: Arc<dyn Directory>) -> Self {
         let access =
@@ -82,7 +82,7 @@ impl Operations {
     /// Returns the source of users and roles.
     #[must_use]
     pub fn directory(&self) -> &dyn Directory {
-        self.access.directory.as_deref().unwrap_or(&TableDirectory)
+        self.access.directory.as_deref().unwrap_or(&EmptyDirectory)
     }
 
     /// Returns the argument for lookups of the [`Directory`] in `state`.

@@ -7,20 +7,27 @@ use barque_state::command::SetAlarmState;
 use std::sync::Arc;
 
 impl Operations {
-    /// Sets the state of an alarm. `None` deletes the alarm.
+    /// Writes or deletes a probe, which is an entry with which a drill detects lost writes.
     ///
     /// # Errors
     ///
-    /// Returns `InvalidParameterException` for an invalid name, or `ClientException` if there are too many
-    /// alarms.
-    pub async fn set_alarm_state(
+    /// Returns `InvalidParameterException` for an invalid name, or `ClientException` if the table is full.
+    pub async fn write_drill_probe(
         &self,
         caller: &Caller,
         name: &str,
-        state: Option<AlarmState>,
-        reason: &str,
+        delete: bool,
     ) -> Result<Option<Arc<Alarm>>, OperationError> {
-        let command = SetAlarmState { name: name.to_owned(), state, reason: reason.to_owned(), since: None };
+        // Any other entry may decide whether a deployment rolls back.
+        if !name.starts_with(Alarm::DRILL_PREFIX) {
+            return Err(OperationError::invalid(format!(
+                "A probe's name must begin with {}.",
+                Alarm::DRILL_PREFIX
+            )));
+        }
+
+        let state = (!delete).then_some(AlarmState::Ok);
+        let command = SetAlarmState { name: name.to_owned(), state, reason: String::new(), since: None };
         self.propose(caller, Command::SetAlarmState(command)).await?;
         Ok(self.replica().with_state(|state| state.alarm(name).cloned()))
     }

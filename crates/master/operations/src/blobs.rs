@@ -2,7 +2,7 @@
 
 use crate::{Caller, Consistency, ErrorKind, OperationError, Operations};
 use barque_state::State;
-use barque_state::store::{Commit, IAM_LEVEL, Key, Row, Write};
+use barque_state::store::{BASE_LEVEL, Commit, Key, Row, Write};
 use object_store::ObjectStore;
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ impl Operations {
             (BlobSetting::Embedded, true) => Write::Delete(bucket_marker()),
             _ => return self.blobs(),
         };
-        let commit = Commit { level: IAM_LEVEL, conditions: Vec::new(), writes: vec![write] };
+        let commit = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: vec![write] };
         self.commit(&Caller { principal: "barque:blobs".to_owned() }, commit).await?;
         self.blobs()
     }

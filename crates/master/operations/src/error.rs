@@ -3,7 +3,7 @@
 use barque_model::Invalid;
 use barque_replica::{ArchiveError, ProposeError, ReadError};
 use barque_state::store::StoreRejection;
-use barque_state::{AccessRejection, CapacityRejection, Rejection};
+use barque_state::{CapacityRejection, Rejection};
 use barque_streams::NotConnected;
 use thiserror::Error;
 
@@ -139,7 +139,6 @@ impl From<Rejection> for OperationError {
             | Rejection::Network(_)
             | Rejection::FeatureLevelTooLow(_) => ErrorKind::Client,
             Rejection::Capacity(rejection) => capacity_error_kind(rejection),
-            Rejection::Access(rejection) => access_error_kind(rejection),
             Rejection::Store(rejection) => store_error_kind(rejection),
         };
         Self { rejection: Some(rejection), ..Self::new(kind, message) }
@@ -157,17 +156,6 @@ fn capacity_error_kind(rejection: &CapacityRejection) -> ErrorKind {
         | CapacityRejection::ProviderAssociated(..)
         | CapacityRejection::InsufficientDevices(..)
         | CapacityRejection::InstanceNotIdle(_) => ErrorKind::Client,
-    }
-}
-
-fn access_error_kind(rejection: &AccessRejection) -> ErrorKind {
-    match rejection {
-        AccessRejection::UserNotFound(_)
-        | AccessRejection::KeyNotFound(_)
-        | AccessRejection::PolicyNotFound(_) => ErrorKind::ResourceNotFound,
-        AccessRejection::UserExists(_) => ErrorKind::Conflict,
-        AccessRejection::TooManyKeys(_) | AccessRejection::TooManyPolicies(_) => ErrorKind::LimitExceeded,
-        AccessRejection::PolicyInUse(..) => ErrorKind::ResourceInUse,
     }
 }
 

@@ -94,7 +94,6 @@ pub(crate) fn from_rejection(
         | Rejection::TokenConflict(_)
         | Rejection::FeatureLevelTooLow(_)
         | Rejection::Network(NetworkRejection::InUse | NetworkRejection::Change(_))
-        | Rejection::Access(_)
         | Rejection::Store(_)
         | Rejection::Capacity(_) => "REFUSED",
     };

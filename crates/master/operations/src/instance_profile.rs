@@ -4,7 +4,7 @@
 use crate::{Caller, Consistency, ErrorKind, OperationError, Operations, resolve};
 use barque_model::ContainerInstance;
 use barque_proto::types::v1::InstanceProfileAssociation;
-use barque_state::store::{Commit, IAM_LEVEL, Key, Row, Selector, Write};
+use barque_state::store::{BASE_LEVEL, Commit, Key, Row, Selector, Write};
 use barque_state::{Command, State};
 use prost::Message;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ impl Operations {
             let row = Arc::new(Row::new(key, association.encode_to_vec()));
             Ok(sweep(state).into_iter().chain([Write::Put { row, quota: QUOTA }]).collect())
         });
-        self.commit(caller, Commit { level: IAM_LEVEL, conditions: Vec::new(), writes: writes.await? }).await
+        self.commit(caller, Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: writes.await? }).await
     }
 
     /// Returns the instance profile of an instance, if it has one.

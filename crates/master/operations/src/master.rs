@@ -2,11 +2,9 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Consistency, Operations};
-use barque_codec::feature_level::NON_VOTERS;
 use barque_consensus::{MembershipError, Status};
 use barque_model::{ServiceStatus, limits};
 use barque_replica::{AlarmKind, Health, HealthAlarm};
-use barque_state::State;
 use barque_storage::Node;
 use std::collections::BTreeMap;
 
@@ -214,17 +212,6 @@ impl Operations {
     fn validate_new_member(&self, id: u64, node: &Node, replaces: Option<u64>) -> Result<(), OperationError> {
         if node.name.is_empty() || node.name.len() > limits::NAME_LENGTH_MAX {
             return Err(OperationError::invalid("A master's name must be 1 to 255 characters long."));
-        }
-        let level = self.replica().with_state(State::feature_level);
-        if node.non_voter && level < NON_VOTERS {
-            return Err(OperationError::new(
-                ErrorKind::UnsupportedFeature,
-                format!(
-                    "Non-voting masters require feature level {NON_VOTERS}, but the active level is \
-                     {}. Upgrade all masters, then run `barque upgrade --finalize`.",
-                    level.max(1)
-                ),
-            ));
         }
         let members: BTreeMap<u64, Node> = self.replica().consensus().status().members;
         let conflict = members.iter().find(|(other, member)| {

@@ -2,12 +2,11 @@
 
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
+use crate::user_store::{UserCommand, not_found};
 use crate::{Caller, Consistency, Operations};
 use barque_model::{Policy, PolicyName, UserName};
 use barque_policy::Document;
-use barque_state::command::{DeletePolicy, PutPolicy};
-use barque_state::store::{IAM_LEVEL, STORE_LEVEL};
-use barque_state::{AccessRejection, Command, Rejection, State};
+use barque_state::State;
 use std::sync::Arc;
 
 impl Operations {
@@ -25,22 +24,8 @@ impl Operations {
         document: &str,
     ) -> Result<Arc<Policy>, OperationError> {
         let name = PolicyName::new(name)?;
-        let parsed =
-            Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
-        // A master of an earlier release cannot parse these elements, and would deny every request of the policy's users.
-        let ssm_key = parsed.condition_keys().find(|key| key.to_ascii_lowercase().starts_with("ssm:"));
-        let newest = parsed.element_of_iam_level().map(|element| (element, IAM_LEVEL));
-        if let Some((element, level)) =
-            newest.or_else(|| Some((format!("The condition key {}", ssm_key?), STORE_LEVEL)))
-        {
-            self.ready(Consistency::Linearizable).await?;
-            if self.replica().with_state(State::feature_level) < level {
-                let message = format!("{element} can be used only after `barque upgrade --finalize`.");
-                return Err(OperationError::invalid(message));
-            }
-        }
-        let command = PutPolicy { name: name.clone(), document: document.to_owned() };
-        self.change_access(caller, Command::PutPolicy(command)).await?;
+        Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
+        self.change_access(caller, UserCommand::PutPolicy(name.clone(), document.to_owned())).await?;
         self.local_policy(&name)
     }
 
@@ -51,7 +36,7 @@ impl Operations {
     /// Returns `ResourceNotFoundException` or `ResourceInUseException`.
     pub async fn delete_policy(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
         let name = PolicyName::new(name)?;
-        self.change_access(caller, Command::DeletePolicy(DeletePolicy { name })).await
+        self.change_access(caller, UserCommand::DeletePolicy(name)).await
     }
 
     /// Returns a policy by name.
@@ -103,17 +88,12 @@ impl Operations {
 
     /// Returns the sorted names of all policies.
     pub(crate) fn policy_names(&self, state: &State) -> Vec<PolicyName> {
-        match self.user_store(state) {
-            Some(store) => store.policy_names(state),
-            None => state.policies().map(|policy| policy.name.clone()).collect(),
-        }
+        self.user_store.as_ref().map(|store| store.policy_names(state)).unwrap_or_default()
     }
 
     fn find_policy(&self, state: &State, name: &PolicyName) -> Result<Arc<Policy>, OperationError> {
-        let policy = match self.user_store(state) {
-            Some(store) => store.policy(state, self.scope(), name)?.map(Arc::new),
-            None => state.policy(name).cloned(),
-        };
-        policy.ok_or_else(|| Rejection::from(AccessRejection::PolicyNotFound(name.clone())).into())
+        let policy =
+            self.user_store.as_ref().map(|store| store.policy(state, self.scope(), name)).transpose()?;
+        policy.flatten().map(Arc::new).ok_or_else(|| not_found("policy", name.as_str()))
     }
 }

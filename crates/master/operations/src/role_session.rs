@@ -30,8 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The duration of a task's session, the default for other sessions, and the maximum for role chaining.
 const DEFAULT_DURATION_S: u32 = 3600;
 
-/// A session of a role. Its serialized form is part of session tokens; releases before feature level 6 read and
-/// write only `role`, `session` and `until`.
+/// A session of a role. Its serialized form is part of session tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoleSession {
@@ -41,13 +40,11 @@ pub struct RoleSession {
     pub(crate) name: String,
     #[serde(rename = "until")]
     expires_at_ms: u64,
-    /// Absent in the tokens of earlier releases.
     #[serde(rename = "issued")]
-    issued_at_ms: Option<u64>,
+    issued_at_ms: u64,
     /// The index of the last log entry that the issuer had applied.
     #[serde(rename = "index")]
-    issued_at_index: Option<u64>,
-    /// Empty if the session began before the migration to IAM.
+    issued_at_index: u64,
     #[serde(rename = "id")]
     role_id: String,
     /// Whether the session outlives the task whose ID is its name, if there is one.
@@ -112,8 +109,8 @@ impl RoleSession {
             role_arn: role.identity.arn.clone(),
             name,
             expires_at_ms: now.plus_ms(u64::from(duration_s) * 1000).0,
-            issued_at_ms: Some(now.0),
-            issued_at_index: Some(state.last_applied()),
+            issued_at_ms: now.0,
+            issued_at_index: state.last_applied(),
             role_id: role.identity.id.clone(),
             ..Self::default()
         }
@@ -130,10 +127,10 @@ impl RoleSession {
         format!("arn:aws:sts::{}:assumed-role/{}/{}", scope.account, self.role_name(), self.name)
     }
 
-    /// Returns `ROLE_ID:SESSION`, with the role's name if it has no ID.
+    /// Returns `ROLE_ID:SESSION`.
     #[must_use]
     pub fn user_id(&self) -> String {
-        format!("{}:{}", if self.role_id.is_empty() { self.role_name() } else { &self.role_id }, self.name)
+        format!("{}:{}", self.role_id, self.name)
     }
 
     /// Returns the expiry time.
@@ -161,15 +158,12 @@ impl RoleSession {
     /// Adds the condition keys that describe the session.
     pub(crate) fn add_facts(&self, facts: &mut RequestContext) {
         let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
-        let earliest_ms = self.expires_at_ms.saturating_sub(u64::from(DEFAULT_DURATION_S) * 1000);
-        let issued_at_ms = i64::try_from(self.issued_at_ms.unwrap_or(earliest_ms)).unwrap_or_default();
+        let issued_at_ms = i64::try_from(self.issued_at_ms).unwrap_or_default();
         insert(
             "aws:TokenIssueTime",
             jiff::Timestamp::from_millisecond(issued_at_ms).unwrap_or_default().to_string(),
         );
-        if !self.role_id.is_empty() {
-            insert("aws:MultiFactorAuthPresent", false.to_string());
-        }
+        insert("aws:MultiFactorAuthPresent", false.to_string());
         if let Some(source_identity) = &self.source_identity {
             insert("aws:SourceIdentity", source_identity.clone());
         }
@@ -221,16 +215,12 @@ impl Operations {
             return Some(managed::role(self.scope()));
         }
         let role = self.find_role(state, &session.role_arn).ok()??;
-        (session.role_id.is_empty() || session.role_id == role.identity.id).then_some(role)
+        (session.role_id == role.identity.id).then_some(role)
     }
 
     /// Returns whether the local state proves that a session has ended. A master that lags behind the issuer may
     /// not know the role or task yet, and leaves the check to authorization, which follows a read barrier.
     pub(crate) fn has_ended(&self, state: &State, session: &RoleSession) -> bool {
-        let is_current = match session.issued_at_index {
-            Some(index) => state.last_applied() >= index,
-            None => session.task(state).is_some(),
-        };
-        is_current && self.role_of(state, session).is_none()
+        state.last_applied() >= session.issued_at_index && self.role_of(state, session).is_none()
     }
 }

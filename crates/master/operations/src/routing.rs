@@ -104,7 +104,7 @@ impl Operations {
         if let Some(connect) = &mut routing.service_connect {
             connect.namespace_arn.clear();
         }
-        // The default needs no record, and so works below feature level 7.
+        // The default needs no record.
         routing.service_connect.take_if(|connect| *connect == Default::default());
         if routing.receives_traffic() || routing.enabled_service_connect().is_some() {
             let message =

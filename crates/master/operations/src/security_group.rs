@@ -5,7 +5,7 @@ use crate::{Caller, Consistency, Operations};
 use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::{SecurityGroup, SecurityGroupId, SecurityGroupRule, VpcId};
 use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
-use barque_state::store::{Commit, Key, NETWORK_LEVEL, Selector, Write};
+use barque_state::store::{BASE_LEVEL, Commit, Key, Selector, Write};
 use barque_state::{Command, State};
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ impl Operations {
         });
         let Some(condition) = condition.await? else { return Ok(()) };
         let commit =
-            Commit { level: NETWORK_LEVEL, conditions: vec![condition], writes: vec![Write::Delete(key)] };
+            Commit { level: BASE_LEVEL, conditions: vec![condition], writes: vec![Write::Delete(key)] };
         // The condition fails only if a concurrent call has replaced or deleted the stale row.
         let _ = self.replica().propose(&caller.principal, Command::Commit(commit)).await?;
         Ok(())

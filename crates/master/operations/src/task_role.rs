@@ -8,11 +8,9 @@ use barque_model::task::UNASSUMABLE_ROLE_REASON;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{LaunchType, Task, TaskOverride};
 use barque_state::State;
-use barque_state::iam::is_migrated;
 
 impl Operations {
-    /// Checks that ECS may assume the task role and the execution role of the task `task_arn`. Before the
-    /// migration to IAM, roles need not exist.
+    /// Checks that ECS may assume the task role and the execution role of the task `task_arn`.
     ///
     /// # Errors
     ///
@@ -25,7 +23,7 @@ impl Operations {
         task_arn: &str,
     ) -> Result<(), OperationError> {
         let roles = [overrides.task_role(spec), overrides.execution_role(spec)];
-        roles.into_iter().filter(|role| !role.is_empty() && is_migrated(state)).try_for_each(|role| {
+        roles.into_iter().filter(|role| !role.is_empty()).try_for_each(|role| {
             let trusted = self.check_service_trust(state, ServiceRole::Task(role), task_arn);
             trusted.map(drop).map_err(|error| unassumable(role, error))
         })

@@ -112,8 +112,7 @@ impl Operations {
         named.collect()
     }
 
-    /// Raises the feature level to the highest that all masters support, completes the migration that this starts,
-    /// and returns the level.
+    /// Raises the feature level to the highest that all masters support, and returns the level.
     ///
     /// # Errors
     ///
@@ -147,7 +146,6 @@ impl Operations {
         if highest > level {
             self.propose(caller, Command::RaiseFeatureLevel(highest)).await?;
         }
-        self.migrate_users().await?;
         Ok(highest.max(level))
     }
 }

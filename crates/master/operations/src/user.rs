@@ -2,14 +2,11 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
-use crate::user_store::UserDetails;
+use crate::user_store::{UserCommand, UserDetails, not_found};
 use crate::{Caller, Consistency, Operations};
 use barque_model::user::validate_tags;
 use barque_model::{PolicyName, Tag, UserName};
-use barque_state::command::{
-    ChangeUserPolicies, CreateAccessKey, CreateUser, DeleteAccessKey, DeleteUser, SetAccessKeyStatus,
-};
-use barque_state::{AccessRejection, Command, Rejection, State};
+use barque_state::State;
 use rand::Rng;
 
 /// The alphabet of AWS access key and user IDs.
@@ -67,8 +64,7 @@ impl Operations {
     ) -> Result<UserDetails, OperationError> {
         let name = UserName::new(name)?;
         validate_tags(&tags)?;
-        let id = format!("AIDA{}", random_string(ID_ALPHABET, ID_LENGTH));
-        self.change_access(caller, Command::CreateUser(CreateUser { name: name.clone(), id, tags })).await?;
+        self.change_access(caller, UserCommand::CreateUser(name.clone(), tags)).await?;
         self.local_user(&name)
     }
 
@@ -106,7 +102,7 @@ impl Operations {
     /// Returns `ResourceNotFoundException` if the user does not exist.
     pub async fn delete_user(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
         let name = UserName::new(name)?;
-        self.change_access(caller, Command::DeleteUser(DeleteUser { name })).await
+        self.change_access(caller, UserCommand::DeleteUser(name)).await
     }
 
     /// Returns a user by name.
@@ -162,9 +158,12 @@ impl Operations {
         let names =
             |names: &[String]| names.iter().map(|name| PolicyName::new(name)).collect::<Result<Vec<_>, _>>();
         let user = UserName::new(user)?;
-        let command =
-            ChangeUserPolicies { user: user.clone(), attached: names(attached)?, detached: names(detached)? };
-        self.change_access(caller, Command::ChangeUserPolicies(command)).await?;
+        let command = UserCommand::ChangeUserPolicies {
+            user: user.clone(),
+            attached: names(attached)?,
+            detached: names(detached)?,
+        };
+        self.change_access(caller, command).await?;
         self.local_user(&user)
     }
 
@@ -181,12 +180,9 @@ impl Operations {
     ) -> Result<NewAccessKey, OperationError> {
         let user = UserName::new(user)?;
         let (id, secret) = NewAccessKey::generate(random_string);
-        let sealed_secret = self.sealer()?.seal(&id, secret.as_bytes());
-        let sealed_secret =
-            sealed_secret.map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?;
-        let command = CreateAccessKey { user: user.clone(), id: id.clone(), sealed_secret };
-        self.change_access(caller, Command::CreateAccessKey(command)).await?;
-        Ok(NewAccessKey { user, id, secret })
+        let key = NewAccessKey { user, id, secret };
+        self.change_access(caller, UserCommand::CreateAccessKey(key.clone())).await?;
+        Ok(key)
     }
 
     /// Activates or deactivates an access key.
@@ -200,8 +196,8 @@ impl Operations {
         id: &str,
         is_active: bool,
     ) -> Result<(), OperationError> {
-        let command = SetAccessKeyStatus { id: id.to_owned(), is_active };
-        self.change_access(caller, Command::SetAccessKeyStatus(command)).await
+        let command = UserCommand::SetAccessKeyStatus { id: id.to_owned(), is_active };
+        self.change_access(caller, command).await
     }
 
     /// Deletes an access key.
@@ -210,7 +206,7 @@ impl Operations {
     ///
     /// Same as [`Operations::set_access_key_status`].
     pub async fn delete_access_key(&self, caller: &Caller, id: &str) -> Result<(), OperationError> {
-        self.change_access(caller, Command::DeleteAccessKey(DeleteAccessKey { id: id.to_owned() })).await
+        self.change_access(caller, UserCommand::DeleteAccessKey(id.to_owned())).await
     }
 
     fn local_user(&self, name: &UserName) -> Result<UserDetails, OperationError> {
@@ -219,19 +215,15 @@ impl Operations {
 
     /// Returns the sorted names of all users, or of those to which `policy` is attached.
     pub(crate) fn user_names(&self, state: &State, policy: Option<&PolicyName>) -> Vec<UserName> {
-        if let Some(store) = self.user_store(state) {
-            return store.user_names(state, self.scope(), policy);
-        }
-        let users = state.users().filter(|user| policy.is_none_or(|policy| user.policies.contains(policy)));
-        users.map(|user| user.name.clone()).collect()
+        self.user_store
+            .as_ref()
+            .map(|store| store.user_names(state, self.scope(), policy))
+            .unwrap_or_default()
     }
 
     pub(crate) fn find_user(&self, state: &State, name: &UserName) -> Result<UserDetails, OperationError> {
-        let user = match self.user_store(state) {
-            Some(store) => store.user(state, self.scope(), name)?,
-            None => state.user(name).map(|user| UserDetails::from_table(self.scope(), user)),
-        };
-        user.ok_or_else(|| Rejection::from(AccessRejection::UserNotFound(name.clone())).into())
+        let user = self.user_store.as_ref().map(|store| store.user(state, self.scope(), name)).transpose()?;
+        user.flatten().ok_or_else(|| not_found("user", name.as_str()))
     }
 }
 

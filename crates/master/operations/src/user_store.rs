@@ -1,17 +1,16 @@
-//! Routes the native operations on users and policies to the tables, or to IAM's rows from
-//! [`IAM_LEVEL`] on. See [`barque_state::iam`] for the migration between them.
+//! The interface through which the native operations on users and policies reach the IAM service.
 
 use crate::error::{ErrorKind, OperationError};
+use crate::user::NewAccessKey;
 use crate::{Caller, Operations};
 use barque_model::{Policy, PolicyName, Scope, Tag, User, UserName};
-use barque_state::store::IAM_LEVEL;
-use barque_state::{Command, State, iam};
+use barque_state::State;
 use std::sync::Arc;
 
 /// A user, with the attributes that only the IAM API can set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserDetails {
-    /// The user, with the names of its attached customer managed policies. The keys may lack their secrets.
+    /// The user, with the names of its attached customer managed policies.
     pub user: Arc<User>,
     /// The ARN, including the path.
     pub arn: String,
@@ -25,36 +24,57 @@ pub struct UserDetails {
     pub permissions_boundary: String,
 }
 
-impl UserDetails {
-    pub(crate) fn from_table(scope: &Scope, user: &Arc<User>) -> Self {
-        Self {
-            user: Arc::clone(user),
-            arn: format!("arn:aws:iam::{}:user/{}", scope.account, user.name),
-            aws_managed_policies: Vec::new(),
-            inline_policies: Vec::new(),
-            groups: Vec::new(),
-            permissions_boundary: String::new(),
-        }
-    }
+/// A change to users, access keys or policies.
+#[derive(Debug)]
+pub enum UserCommand {
+    /// Creates a user with these tags and without permissions.
+    CreateUser(UserName, Vec<Tag>),
+    /// Deletes a user with its access keys, inline policies and memberships.
+    DeleteUser(UserName),
+    /// Attaches and detaches policies. A policy in both lists is detached.
+    ChangeUserPolicies {
+        /// The user.
+        user: UserName,
+        /// Policies to attach; those already attached are ignored.
+        attached: Vec<PolicyName>,
+        /// Policies to detach; those not attached are ignored.
+        detached: Vec<PolicyName>,
+    },
+    /// Adds an access key to a user.
+    CreateAccessKey(NewAccessKey),
+    /// Activates or deactivates an access key.
+    SetAccessKeyStatus {
+        /// The access key ID.
+        id: String,
+        /// Whether the key may sign requests.
+        is_active: bool,
+    },
+    /// Deletes the access key with this ID.
+    DeleteAccessKey(String),
+    /// Creates or replaces a policy with a validated JSON document.
+    PutPolicy(PolicyName, String),
+    /// Deletes a policy that is not attached.
+    DeletePolicy(PolicyName),
+}
+
+/// Returns the error for a missing user, policy or access key.
+#[must_use]
+pub fn not_found(noun: &str, name: &str) -> OperationError {
+    OperationError::new(ErrorKind::ResourceNotFound, format!("The {noun} {name} does not exist."))
 }
 
 /// IAM's users and customer managed policies, in the terms of the native API. The IAM service implements it.
 ///
-/// Names match exactly. All methods but `migrate` are called only after the migration, and they return an error
-/// for a row that cannot be decoded.
+/// Names match exactly. The methods return an error for a row that cannot be decoded.
 #[async_trait::async_trait]
 #[expect(clippy::missing_errors_doc, reason = "the trait's documentation covers all methods")]
 pub trait UserStore: Send + Sync {
-    /// Returns when this master has applied the end of the migration. Runs its remaining steps if necessary.
-    async fn migrate(&self, operations: &Operations) -> Result<(), OperationError>;
-
-    /// Applies a command on users or policies to the rows in one transaction. It fails with the rejections that
-    /// the tables have.
+    /// Applies a command in one transaction.
     async fn apply(
         &self,
         operations: &Operations,
         caller: &Caller,
-        command: &Command,
+        command: &UserCommand,
     ) -> Result<(), OperationError>;
 
     /// Returns a user.
@@ -84,46 +104,21 @@ pub trait UserStore: Send + Sync {
 }
 
 impl Operations {
-    /// Sets the implementation of users and policies from [`IAM_LEVEL`] on. Without one, they are read-only at
-    /// that level.
+    /// Sets the implementation of users and policies. Without one, none exist and none can be created.
     #[must_use]
     pub fn with_user_store(self, store: Arc<dyn UserStore>) -> Self {
         Self { user_store: Some(store), ..self }
-    }
-
-    /// Returns the user store if it is authoritative in `state`, or `None` if the tables are.
-    pub(crate) fn user_store(&self, state: &State) -> Option<&dyn UserStore> {
-        self.user_store.as_deref().filter(|_| iam::is_migrated(state))
-    }
-
-    /// Returns the user store if the tables no longer accept changes.
-    fn writable_user_store(&self) -> Option<&dyn UserStore> {
-        self.user_store.as_deref().filter(|_| self.replica().with_state(State::feature_level) >= IAM_LEVEL)
-    }
-
-    /// Completes the migration if the feature level allows it.
-    pub(crate) async fn migrate_users(&self) -> Result<(), OperationError> {
-        match self.writable_user_store() {
-            Some(store) => store.migrate(self).await,
-            None => Ok(()),
-        }
     }
 
     /// Applies a command on users or policies.
     pub(crate) async fn change_access(
         &self,
         caller: &Caller,
-        command: Command,
+        command: UserCommand,
     ) -> Result<(), OperationError> {
-        let store = match self.writable_user_store() {
-            Some(store) => store,
-            None => match (self.propose(caller, command.clone()).await, self.writable_user_store()) {
-                // The level was raised concurrently. The rejected command has changed nothing.
-                (Err(error), Some(store)) if error.kind == ErrorKind::Client => store,
-                (result, _) => return result.map(drop),
-            },
-        };
-        store.migrate(self).await?;
+        let unsupported =
+            || OperationError::new(ErrorKind::UnsupportedFeature, "This master does not support IAM.");
+        let store = self.user_store.as_ref().ok_or_else(unsupported)?;
         store.apply(self, caller, &command).await
     }
 }

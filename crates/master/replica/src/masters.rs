@@ -2,12 +2,11 @@
 
 use crate::clock::wall_clock;
 use crate::replica::Replica;
-use barque_codec::feature_level::NON_VOTERS;
 use barque_consensus::MembershipError;
 use barque_model::AuditRecord;
 use barque_proto::raft::v1::Node;
-use barque_state::command::{RecordCalls, RecordMasterEvent};
-use barque_state::{Command, State};
+use barque_state::Command;
+use barque_state::command::RecordMasterEvent;
 use barque_storage::wire::read_node;
 
 /// The principal under which masters change their own membership.
@@ -34,12 +33,6 @@ impl Replica {
     /// Returns a [`MembershipError`] if the change is rejected or times out.
     pub async fn join(&self, node_id: u64, node: Node) -> Result<(), MembershipError> {
         let node = read_node(node);
-        if node.non_voter && self.with_state(State::feature_level) < NON_VOTERS {
-            let reason = format!(
-                "permanent non-voters require feature level {NON_VOTERS}: run `barque upgrade --finalize`"
-            );
-            return Err(MembershipError::Rejected(reason));
-        }
         let is_new = !self.consensus().status().members.contains_key(&node_id);
         self.consensus().add_learner(node_id, &node).await?;
         if is_new {
@@ -65,35 +58,19 @@ impl Replica {
             master: self.own_name(),
             count: 1,
         };
-        let recorded = if self.supports_master_events() {
-            let event = RecordMasterEvent { master: master.to_owned(), message: message.to_owned() };
-            self.propose_audited(vec![record], AUTOPILOT, Command::RecordMasterEvent(event)).await
-        } else {
-            let calls = RecordCalls { records: vec![record] };
-            self.propose(AUTOPILOT, Command::RecordCalls(calls)).await
-        };
+        let event = RecordMasterEvent { master: master.to_owned(), message: message.to_owned() };
+        let recorded = self.propose_audited(vec![record], AUTOPILOT, Command::RecordMasterEvent(event)).await;
         if let Err(error) = recorded {
             tracing::warn!(%error, "failed to record the action in the audit trail");
         }
     }
 
-    /// Records an event about a principal's change to a master, if the feature level supports such events.
+    /// Records an event about a principal's change to a master.
     pub async fn record_master_event(&self, principal: &str, master: &str, message: &str) {
-        if !self.supports_master_events() {
-            return;
-        }
         let event = RecordMasterEvent { master: master.to_owned(), message: message.to_owned() };
         if let Err(error) = self.propose(principal, Command::RecordMasterEvent(event)).await {
             tracing::debug!(%error, message, "failed to record the master event");
         }
-    }
-
-    /// Returns whether the feature level allows events about masters.
-    #[must_use]
-    pub fn supports_master_events(&self) -> bool {
-        let event = RecordMasterEvent { master: String::new(), message: String::new() };
-        let level = self.with_state(State::feature_level);
-        barque_codec::feature_level::check_proposal(&Command::RecordMasterEvent(event), level).is_ok()
     }
 
     fn own_name(&self) -> String {

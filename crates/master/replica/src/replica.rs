@@ -10,7 +10,7 @@ use crate::feed::{FeedGap, FeedItem, FeedPosition};
 use crate::history::{Change, CursorExpired, ENTRIES_MAX};
 use crate::machine::{Machine, Shared};
 use crate::read_guard::ReadGuard;
-use barque_codec::feature_level::{check_proposal, drop_unavailable_fields};
+use barque_codec::feature_level::check_proposal;
 use barque_codec::{ProposedEntry, encode_entry};
 use barque_consensus::{Consensus, ConsensusConfig, LeaderToken, StartError};
 use barque_model::{AuditRecord, Task, Timestamp};
@@ -206,13 +206,12 @@ impl Replica {
         request: RequestId,
         principal: &str,
         calls: Vec<AuditRecord>,
-        mut command: Command,
+        command: Command,
     ) -> Result<Bytes, ProposeError> {
         if let Some(reason) = self.shared.halt.borrow().clone() {
             return Err(ProposeError::Stopped(reason));
         }
         let level = self.with_state(State::feature_level);
-        drop_unavailable_fields(&mut command, level);
         check_proposal(&command, level)?;
         if *self.disks.watch_shortage().borrow()
             && !self.with_state(|state| disk::is_allowed_when_disk_full(state, principal, &command))

@@ -36,8 +36,7 @@ impl<S: StateMachine> Consensus<S> {
             }
             None => Vec::new(),
         };
-        // The local view remains for members that the leader has not reported yet, and for all of them under
-        // a leader of an earlier release.
+        // The local view remains for members that the leader has not reported yet.
         let mut members = local_view(core);
         for MemberProgress { node_id, is_reachable, matched_index, lag_entries } in reported {
             if let Some(member) = members.get_mut(&node_id) {

@@ -12,7 +12,6 @@
 //! | The clocks drift | The leader gives up a tenth of the lease. |
 //! | A follower restarts and forgets its lease | It holds back votes for one lease after it starts. |
 //! | The timing profiles differ, or change at a restart | [`GRANT_MS`] is the shortest lease of any profile. |
-//! | A follower runs a release without that rule | Its responses grant no lease. |
 //! | The leader's host is suspended | The lease is measured on a clock that includes suspension. |
 //! | A leadership transfer lets voters ignore the lease | The lease is revoked before the request is sent. |
 //!

@@ -16,7 +16,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Time between probes of the heartbeat lane, and of any lane that is down.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -225,12 +225,7 @@ async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResp
         }
         call.await
     };
-    match result {
-        Ok(response) => Ok(response.into_inner()),
-        // An earlier release does not implement `Ping`, but this response shows that the link works.
-        Err(status) if status.code() == Code::Unimplemented => Ok(PingResponse::default()),
-        Err(status) => Err(status),
-    }
+    Ok(result?.into_inner())
 }
 
 /// Returns the innermost cause of a failed probe.

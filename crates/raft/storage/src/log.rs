@@ -90,8 +90,7 @@ impl<F: FileSystem + 'static> LogStore<F> {
         tail.last.is_none() && tail.vote.is_none()
     }
 
-    /// Returns the directory identity, or `None` if the log is new or was written by a release without
-    /// identities.
+    /// Returns the directory identity, or `None` if none has been assigned yet.
     pub fn identity(&self) -> Option<DirectoryIdentity> {
         self.shared.tail.read().identity
     }

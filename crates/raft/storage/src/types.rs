@@ -87,8 +87,8 @@ pub struct DirectoryIdentity {
 }
 
 impl DirectoryIdentity {
-    /// Returns whether this directory matches the ID `recorded` in a membership. Memberships of earlier
-    /// releases record 0, which matches any established directory.
+    /// Returns whether this directory matches the ID `recorded` in a membership. Until a leader has
+    /// recorded an ID it is 0, which matches any established directory.
     pub const fn matches(self, recorded: u64) -> bool {
         recorded == self.id || (recorded == 0 && self.is_established)
     }

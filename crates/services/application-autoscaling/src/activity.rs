@@ -3,7 +3,7 @@
 use barque_aws_protocol::shape::Timestamp;
 use barque_model::{DeploymentId, Service};
 use barque_scaling::Arithmetic;
-use barque_service_kit::{Access, Error, MONITORING_LEVEL, Query, Reference, Resource, Transaction, View};
+use barque_service_kit::{Access, Error, Query, Reference, Resource, Transaction, View};
 use barque_state::Command;
 use barque_state::command::{ServiceChanges, UpdateService};
 use serde_json::json;
@@ -37,10 +37,6 @@ impl Resource for ScalingActivity {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(ScalableTarget::key(&self.resource_id))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -8,9 +8,7 @@ pub(crate) use configuration::Configuration;
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_monitoring::alarm;
-use barque_service_kit::{
-    Access, Caller, Error, MONITORING_LEVEL, Mutation, Query, Reference, Resource, Transaction, View,
-};
+use barque_service_kit::{Access, Caller, Error, Mutation, Query, Reference, Resource, Transaction, View};
 
 use crate::selection::{self, DIMENSION, NAMESPACE};
 use crate::shapes::{self, PolicyType, code, op};
@@ -30,10 +28,6 @@ impl Resource for ScalingPolicy {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(ScalableTarget::key(&self.resource_id))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

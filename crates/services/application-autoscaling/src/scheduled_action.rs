@@ -2,9 +2,7 @@
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_schedule::{Dialect, Schedule};
-use barque_service_kit::{
-    Access, Caller, Error, MONITORING_LEVEL, Mutation, Query, Reference, Resource, Transaction, View,
-};
+use barque_service_kit::{Access, Caller, Error, Mutation, Query, Reference, Resource, Transaction, View};
 
 use crate::selection::{self, DIMENSION, NAMESPACE};
 use crate::shapes::{self, code, op};
@@ -24,10 +22,6 @@ impl Resource for ScheduledAction {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(ScalableTarget::key(&self.resource_id))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -8,8 +8,7 @@ use barque_model::limits::SERVICE_DESIRED_COUNT_MAX;
 use barque_model::{ClusterName, SchedulingStrategy, Scope, Service, ServiceName, ServiceStatus};
 use barque_scaling::Bounds;
 use barque_service_kit::{
-    Access, Caller, Error, IndexEntry, MONITORING_LEVEL, Mutation, Query, Resource, Stored, Transaction,
-    View, tags,
+    Access, Caller, Error, IndexEntry, Mutation, Query, Resource, Stored, Transaction, View, tags,
 };
 
 use crate::selection::{self, DIMENSION, NAMESPACE};
@@ -32,10 +31,6 @@ impl Resource for ScalableTarget {
 
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::unique(BY_UNIQUE_ID, &self.unique_id)]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -2,7 +2,7 @@
 #![allow(unreachable_pub, reason = "prost generates public items")]
 
 use barque_reconcile::capacity::SCALING_GROUP_KIND;
-use barque_service_kit::{Error, MONITORING_LEVEL, Reference, Resource, View};
+use barque_service_kit::{Error, Reference, Resource, View};
 
 include!(concat!(env!("OUT_DIR"), "/barque.autoscaling.v1.rs"));
 
@@ -12,10 +12,6 @@ macro_rules! resource {
         impl Resource for $message {
             const KIND: &'static str = $kind;
             const QUOTA: u32 = $quota;
-
-            fn feature_level(&self) -> u32 {
-                MONITORING_LEVEL
-            }
 
             resource!(@id $($this $id)?);
         }

@@ -1,7 +1,7 @@
 //! The index rows, and their decoded copy in memory.
 
 use barque_operations::Operations;
-use barque_service_kit::{MONITORING_LEVEL, Resource, StoreError};
+use barque_service_kit::{Resource, StoreError};
 use barque_state::store::{Selector, VersionedRow};
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -26,10 +26,6 @@ impl Resource for Chunk {
     fn id(&self) -> String {
         self.id.clone()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Retired {
@@ -37,10 +33,6 @@ impl Resource for Retired {
 
     fn id(&self) -> String {
         self.ids.first().cloned().unwrap_or_default()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -1,7 +1,7 @@
 //! Group commit: writes all waiting appends as one chunk.
 
 use barque_operations::Operations;
-use barque_service_kit::{MONITORING_LEVEL, Resource, StoreError, transact};
+use barque_service_kit::transact;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::block::{BLOCK_BYTES, Builder, FILTER_BYTES_MAX, FILTER_BYTES_PER_KEY, INFO_BYTES};
 use crate::index::{INDEX_BYTES_MAX, Index, ROW_BYTES_MAX};
-use crate::stored::Chunk;
 use crate::{ChunkError, Family, Local, Record, blocking, caller, object};
 
 const PARTITION_BYTES_MAX: usize = 300;
@@ -65,12 +64,6 @@ impl Family {
     ) -> Result<(), ChunkError> {
         if records.is_empty() {
             return Ok(());
-        }
-        let level = operations.replica().with_state(|state| state.feature_level());
-        if level < MONITORING_LEVEL {
-            return Err(
-                StoreError::FeatureLevel { kind: Chunk::KIND, needed: MONITORING_LEVEL, level }.into()
-            );
         }
         let (size_bytes, row_bytes) = (records.iter().map(Record::size_bytes).sum(), row_bytes(&records));
         let has_long_partition = records.iter().any(|record| record.partition.len() > PARTITION_BYTES_MAX);

@@ -4,8 +4,7 @@ use barque_controller::{AlarmSource, FetchAlarms};
 use barque_model::Timestamp;
 use barque_monitoring::Alarm;
 use barque_operations::{Consistency, Operations};
-use barque_service_kit::{MONITORING_LEVEL, StoreError, read};
-use barque_state::State;
+use barque_service_kit::{StoreError, read};
 use std::collections::BTreeSet;
 
 /// The controller's source of alarm states.
@@ -15,15 +14,11 @@ pub struct DeploymentAlarms(pub Operations);
 impl AlarmSource for DeploymentAlarms {
     fn fetch<'a>(&'a self, names: &'a BTreeSet<String>) -> FetchAlarms<'a> {
         Box::pin(async move {
-            // Until the upgrade is finalized, external monitors set the states.
-            if self.0.replica().with_state(State::feature_level) < MONITORING_LEVEL {
-                return Ok(None);
-            }
             let alarms = read(&self.0, Consistency::Linearizable, |view| {
                 let found = names.iter().filter_map(|name| view.get::<Alarm>(name).transpose());
                 found.map(|alarm| Ok(state_of(alarm?.value))).collect::<Result<_, StoreError>>()
             });
-            Ok(Some(alarms.await?))
+            Ok(alarms.await?)
         })
     }
 }

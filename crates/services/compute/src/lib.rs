@@ -26,7 +26,7 @@ pub use stored::{
     Instance, LaunchSpec, LaunchTemplate, LaunchTemplateVersion, LifecycleAction, Phase, Source,
 };
 
-use barque_service_kit::{IndexEntry, Kind, MONITORING_LEVEL, Reference, Resource, StoreError, Stored, View};
+use barque_service_kit::{IndexEntry, Kind, Reference, Resource, StoreError, Stored, View};
 
 const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
@@ -58,10 +58,6 @@ impl Resource for LaunchTemplate {
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::new(BY_NAME, &self.name)]
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for LaunchTemplateVersion {
@@ -79,10 +75,6 @@ impl Resource for LaunchTemplateVersion {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(LaunchTemplate::key(&self.template))]
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Instance {
@@ -95,10 +87,6 @@ impl Resource for Instance {
 
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::new(BY_GROUP, &self.group)]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

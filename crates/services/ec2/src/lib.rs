@@ -6,7 +6,7 @@
 //! # Invariants
 //! - The egress mode of every subnet follows from the routes and gateways of its VPC, in the same log entry.
 //! - Every VPC has exactly one main route table, and a subnet is associated with at most one table.
-//! - The default VPC needs no rows, so it is complete on a new installation and directly after an upgrade.
+//! - The default VPC needs no rows, so it is complete on a new installation.
 //! - A route or ACL entry that agents cannot enforce is rejected.
 //!
 //! # Not here

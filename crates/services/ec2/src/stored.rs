@@ -1,7 +1,7 @@
 //! The stored messages and their resource kinds.
 #![allow(unreachable_pub, reason = "prost generates public items")]
 
-use barque_service_kit::{Error, IndexEntry, NETWORK_LEVEL, Resource, View};
+use barque_service_kit::{Error, IndexEntry, Resource, View};
 
 include!(concat!(env!("OUT_DIR"), "/barque.ec2.v1.rs"));
 
@@ -25,10 +25,6 @@ macro_rules! resource {
             fn indexes(&self) -> Vec<IndexEntry> {
                 let $this = self;
                 entries($indexes)
-            }
-
-            fn feature_level(&self) -> u32 {
-                NETWORK_LEVEL
             }
         }
     };

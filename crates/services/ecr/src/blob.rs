@@ -1,7 +1,7 @@
 //! Blobs, and the links that make them visible in repositories.
 
 use barque_operations::{Caller, Consistency, Operations};
-use barque_service_kit::{IAM_LEVEL, Reference, Resource, Transaction, View, read, transact};
+use barque_service_kit::{Reference, Resource, Transaction, View, read, transact};
 use bytes::Bytes;
 use futures::Stream;
 use futures::stream::BoxStream;
@@ -23,10 +23,6 @@ impl Resource for Blob {
     fn id(&self) -> String {
         self.digest.clone()
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for Link {
@@ -39,10 +35,6 @@ impl Resource for Link {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Blob::key(&self.digest))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -6,9 +6,7 @@
 mod put;
 
 use barque_operations::{Consistency, Operations};
-use barque_service_kit::{
-    IAM_LEVEL, IndexEntry, Reference, Resource, StoreError, Stored, Transaction, View, read,
-};
+use barque_service_kit::{IndexEntry, Reference, Resource, StoreError, Stored, Transaction, View, read};
 use bytes::Bytes;
 use futures::TryStreamExt;
 
@@ -42,10 +40,6 @@ impl Resource for Image {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Blob::key(&self.digest))]
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for ImageTag {
@@ -58,10 +52,6 @@ impl Resource for ImageTag {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Image::key(&content_id(&self.repository_uid, &self.digest)))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -3,7 +3,7 @@
 mod in_use;
 mod rules;
 
-use barque_service_kit::{IAM_LEVEL, Reference, Resource, StoreError, View};
+use barque_service_kit::{Reference, Resource, StoreError, View};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,10 +24,6 @@ impl Resource for LifecyclePolicy {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Repository::key(&self.repository))]
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for LifecyclePreview {
@@ -39,10 +35,6 @@ impl Resource for LifecyclePreview {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Repository::key(&self.repository))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

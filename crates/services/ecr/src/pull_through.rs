@@ -1,6 +1,6 @@
 //! Pull-through cache rules.
 
-use barque_service_kit::{IAM_LEVEL, Resource, StoreError, View};
+use barque_service_kit::{Resource, StoreError, View};
 
 use crate::stored::PullThroughRule;
 
@@ -13,10 +13,6 @@ impl Resource for PullThroughRule {
 
     fn id(&self) -> String {
         self.prefix.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

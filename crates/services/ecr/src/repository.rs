@@ -1,7 +1,7 @@
 //! Repositories.
 
 use barque_model::Scope;
-use barque_service_kit::{Access, IAM_LEVEL, IndexEntry, Resource, StoreError, Stored, Transaction, View};
+use barque_service_kit::{Access, IndexEntry, Resource, StoreError, Stored, Transaction, View};
 
 use crate::error::EcrError;
 use crate::name;
@@ -19,10 +19,6 @@ impl Resource for Repository {
 
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::unique(BY_UID, &self.uid)]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

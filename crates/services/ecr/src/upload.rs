@@ -1,7 +1,7 @@
 //! Blob uploads. An upload is a row of its own, so any master can continue it and uploads never conflict.
 
 use barque_operations::{Caller, Consistency, Operations};
-use barque_service_kit::{IAM_LEVEL, Resource, Transaction, View, read, transact};
+use barque_service_kit::{Resource, Transaction, View, read, transact};
 use bytes::Bytes;
 use futures::Stream;
 use std::io;
@@ -21,10 +21,6 @@ impl Resource for Upload {
 
     fn id(&self) -> String {
         self.uuid.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -36,7 +36,7 @@ use crate::stored::{Cluster, ControlPlane, Issue, Member, Stage};
 use barque_model::managed::NAME_PREFIX;
 use barque_model::{Task, Timestamp};
 use barque_operations::managed;
-use barque_service_kit::{IndexEntry, KUBERNETES_LEVEL, Reference, Resource, StoreError, View, transact};
+use barque_service_kit::{IndexEntry, Reference, Resource, StoreError, View, transact};
 
 /// The number of zones of a control plane.
 const ZONES: usize = 3;
@@ -67,10 +67,6 @@ impl Resource for ControlPlane {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Cluster::key(&self.cluster))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
     }
 }
 

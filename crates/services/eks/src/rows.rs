@@ -1,7 +1,7 @@
 //! The stored resources: their IDs, their references, and the transitions that the API and the leader share.
 
 use crate::stored::{AccessEntry, Cluster, Issue, Nodegroup, Status, Update, UpdateStatus};
-use barque_service_kit::{IndexEntry, KUBERNETES_LEVEL, Reference, Resource, StoreError, Transaction};
+use barque_service_kit::{IndexEntry, Reference, Resource, StoreError, Transaction};
 
 /// The index of access entries by `CLUSTER/PRINCIPAL_ID`.
 pub(crate) const PRINCIPAL_INDEX: &str = "principal";
@@ -12,10 +12,6 @@ impl Resource for Cluster {
 
     fn id(&self) -> String {
         self.name.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
     }
 }
 
@@ -29,10 +25,6 @@ impl Resource for Nodegroup {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Cluster::key(&self.cluster))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
     }
 }
 
@@ -50,10 +42,6 @@ impl Resource for Update {
             Nodegroup::key(&child_id(&self.cluster, &self.nodegroup))
         })]
     }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
-    }
 }
 
 impl Resource for AccessEntry {
@@ -69,10 +57,6 @@ impl Resource for AccessEntry {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Cluster::key(&self.cluster))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
     }
 }
 

@@ -2,7 +2,7 @@
 
 use barque_model::Scope;
 use barque_outbox::stored::Subscription;
-use barque_service_kit::{IndexEntry, Key, MONITORING_LEVEL, Reference, Resource, StoreError, View};
+use barque_service_kit::{IndexEntry, Key, Reference, Resource, StoreError, View};
 
 use crate::stored::{
     ApiDestination, Connection, Cursor, EventBus, Rule, Schedule, ScheduleGroup, Target, TargetStatus, Timer,
@@ -59,10 +59,6 @@ impl Resource for EventBus {
     fn id(&self) -> String {
         self.name.clone()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Rule {
@@ -81,10 +77,6 @@ impl Resource for Rule {
     fn references(&self) -> Vec<Reference> {
         (self.bus != DEFAULT).then(|| Reference::restrict(EventBus::key(&self.bus))).into_iter().collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Target {
@@ -97,10 +89,6 @@ impl Resource for Target {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Rule::key(&self.rule_id))]
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Connection {
@@ -109,10 +97,6 @@ impl Resource for Connection {
 
     fn id(&self) -> String {
         self.name.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 
@@ -123,10 +107,6 @@ impl Resource for ApiDestination {
     fn id(&self) -> String {
         self.name.clone()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for ScheduleGroup {
@@ -135,10 +115,6 @@ impl Resource for ScheduleGroup {
 
     fn id(&self) -> String {
         self.name.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 
@@ -156,10 +132,6 @@ impl Resource for Schedule {
             .into_iter()
             .collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Timer {
@@ -171,10 +143,6 @@ impl Resource for Timer {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(parse_key(&self.owner))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 
@@ -188,10 +156,6 @@ impl Resource for TargetStatus {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(parse_key(&self.owner))]
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for Cursor {
@@ -203,9 +167,5 @@ impl Resource for Cursor {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Subscription::key(DEFAULT))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }

@@ -78,10 +78,9 @@ pub(crate) fn get<E: Entity>(view: &View<'_>, reference: &str) -> Result<Option<
     if E::IS_ADDRESSED_BY_ARN { get_by_arn(view, reference) } else { Ok(get_by_name(view, reference)?) }
 }
 
-/// Returns the resource with this name, ignoring case. Migrated users and roles whose names differ only in case have
-/// their exact names as IDs, and take precedence.
+/// Returns the resource with this name, ignoring case.
 pub(crate) fn get_by_name<E: Entity>(view: &View<'_>, name: &str) -> Result<Option<Stored<E>>, StoreError> {
-    view.get(name)?.map_or_else(|| view.get(&id(name)), |exact| Ok(Some(exact)))
+    view.get(&id(name))
 }
 
 /// Like [`get`], but fails with `NoSuchEntity`.

@@ -3,8 +3,7 @@
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_model::Scope;
 use barque_service_kit::{
-    Access, Caller, Error, IAM_LEVEL, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service,
-    Transaction, View,
+    Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, Transaction, View,
 };
 
 use crate::DESCRIPTORS;
@@ -42,10 +41,6 @@ impl Resource for Group {
 
     fn references(&self) -> Vec<Reference> {
         self.policies().references()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -2,8 +2,7 @@
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_service_kit::{
-    Access, Caller, Error, IAM_LEVEL, Kind, Mutation, Query, Reference, Resource, Service, Stored,
-    Transaction, View,
+    Access, Caller, Error, Kind, Mutation, Query, Reference, Resource, Service, Stored, Transaction, View,
 };
 
 use crate::entity::{self, Entity};
@@ -21,10 +20,6 @@ impl Resource for InstanceProfile {
 
     fn references(&self) -> Vec<Reference> {
         entity::non_empty(&self.role).map(|role| Reference::restrict(Role::key(&role))).into_iter().collect()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

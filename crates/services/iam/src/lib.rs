@@ -6,8 +6,7 @@
 //! - Every stored policy document is valid, and is returned as it was submitted.
 //! - A managed policy exists as long as it is attached or is a permissions boundary.
 //! - A trust policy trusts the users and roles that had its ARNs when it was written, not later namesakes.
-//! - Users and policies have one source at any time: the tables of feature level 5 until the `migration` is complete,
-//!   and these resources afterwards. The native API reads and writes the same source.
+//! - The native API's users and policies are these resources.
 //!
 //! # Not here
 //! The evaluation of policies (`barque-policy`), the authorization of calls (`barque-operations`) and sessions
@@ -19,7 +18,6 @@ mod entity;
 mod group;
 mod holder;
 mod instance_profile;
-mod migration;
 mod native;
 mod oidc_provider;
 mod policy;
@@ -59,7 +57,6 @@ pub fn service() -> Service {
         tags::register,
         user::register,
         group::register,
-        migration::register,
     ];
     parts.into_iter().fold(service, |service, register| register(service))
 }

@@ -6,31 +6,26 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use barque_model::{PolicyName, Scope, Tag, Timestamp, UserName};
-use barque_operations::user_store::{UserDetails, UserStore};
+use barque_operations::user_store::{UserCommand, UserDetails, UserStore};
 use barque_operations::{Caller, OperationError, Operations};
 use barque_service_kit::{Resource, StoreError, Stored, View, transact};
+use barque_state::State;
 use barque_state::iam::{POLICY_INDEX, USER_INDEX};
 use barque_state::store::Selector;
-use barque_state::{Command, State};
 
 use crate::directory::{Iam, server_error};
 use crate::entity::{self, Entity};
 use crate::holder::Holder;
-use crate::migration;
 use crate::shapes::PolicyUsageType;
 use crate::stored::{AccessKey, Group, Policy, User};
 
 #[async_trait::async_trait]
 impl UserStore for Iam {
-    async fn migrate(&self, operations: &Operations) -> Result<(), OperationError> {
-        Ok(migration::complete(operations.clone()).await?)
-    }
-
     async fn apply(
         &self,
         operations: &Operations,
         caller: &Caller,
-        command: &Command,
+        command: &UserCommand,
     ) -> Result<(), OperationError> {
         transact(operations, caller, |tx| command::apply(tx, command)).await
     }
@@ -113,7 +108,6 @@ fn details(
         policies.attached.iter().cloned().partition(|arn| Policy::stored_id(arn).is_some());
     let keys = AccessKey::of(view, &user)?.into_iter().map(|key| barque_model::AccessKey {
         id: key.id,
-        sealed_secret: Vec::new(),
         is_active: key.is_active,
         created_at: Timestamp(key.created_at_ms),
     });

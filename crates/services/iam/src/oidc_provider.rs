@@ -2,7 +2,7 @@
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_service_kit::{
-    Access, Caller, Error, IAM_LEVEL, Kind, Mutation, Query, Resource, Service, Transaction, View,
+    Access, Caller, Error, Kind, Mutation, Query, Resource, Service, Transaction, View,
 };
 
 use crate::entity::{self, Entity};
@@ -19,10 +19,6 @@ impl Resource for OidcProvider {
 
     fn id(&self) -> String {
         entity::id(&self.name)
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

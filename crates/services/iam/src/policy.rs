@@ -9,8 +9,8 @@ pub(crate) use version::VERSIONS_MAX;
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_model::Scope;
 use barque_service_kit::{
-    Access, Caller, Code, Error, IAM_LEVEL, IndexEntry, Kind, Mutation, Query, Resource, Service, Stored,
-    Transaction, View,
+    Access, Caller, Code, Error, IndexEntry, Kind, Mutation, Query, Resource, Service, Stored, Transaction,
+    View,
 };
 use barque_state::iam::POLICY_INDEX;
 
@@ -29,10 +29,6 @@ impl Resource for Policy {
 
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::unique(POLICY_INDEX, &self.name)]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

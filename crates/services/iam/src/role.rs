@@ -6,8 +6,8 @@ mod trust;
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_service_kit::{
-    Access, Caller, Error, IAM_LEVEL, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service,
-    Stored, Transaction, View,
+    Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, Stored,
+    Transaction, View,
 };
 
 use crate::entity::{self, Entity};
@@ -23,7 +23,7 @@ impl Resource for Role {
     const QUOTA: u32 = 10_000;
 
     fn id(&self) -> String {
-        if self.is_case_sensitive { self.name.clone() } else { entity::id(&self.name) }
+        entity::id(&self.name)
     }
 
     fn indexes(&self) -> Vec<IndexEntry> {
@@ -32,10 +32,6 @@ impl Resource for Role {
 
     fn references(&self) -> Vec<Reference> {
         self.policies().references()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -7,8 +7,8 @@ use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_model::{Scope, limits};
 use barque_operations::access::Principal;
 use barque_service_kit::{
-    Access, Caller, Error, IAM_LEVEL, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service,
-    StoreError, Stored, Transaction, View,
+    Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, StoreError,
+    Stored, Transaction, View,
 };
 use barque_state::iam::{CERTIFICATE_INDEX, USER_INDEX};
 use serde_json::Value;
@@ -37,7 +37,7 @@ impl Resource for User {
     const QUOTA: u32 = limits::USERS_MAX as u32;
 
     fn id(&self) -> String {
-        if self.is_case_sensitive { self.name.clone() } else { entity::id(&self.name) }
+        entity::id(&self.name)
     }
 
     fn indexes(&self) -> Vec<IndexEntry> {
@@ -51,10 +51,6 @@ impl Resource for User {
     fn references(&self) -> Vec<Reference> {
         let groups = self.groups.iter().map(|id| Reference::restrict(Group::key(id)));
         groups.chain(self.policies().references()).collect()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 
@@ -219,7 +215,6 @@ impl Mutation for op::UpdateUser {
         let mut user = old.value.clone();
         user.path = input.new_path.clone().unwrap_or(user.path);
         user.name = input.new_user_name.clone().unwrap_or(user.name);
-        user.is_case_sensitive &= user.name == old.name;
         entity::rename(tx, &old, &user, |tx| {
             for key in AccessKey::of(tx, &old)? {
                 tx.put(&AccessKey { user: user.id(), user_name: user.name.clone(), ..key })?;

@@ -7,7 +7,7 @@ use crate::shapes::{
 };
 use crate::stored::{Code, Function};
 use barque_operations::function::arn;
-use barque_service_kit::{Access, Error, MONITORING_LEVEL, Resource, Stored, View};
+use barque_service_kit::{Access, Error, Resource, Stored, View};
 use std::collections::BTreeMap;
 
 /// The only version of a function.
@@ -23,10 +23,6 @@ impl Resource for Function {
 
     fn id(&self) -> String {
         self.name.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

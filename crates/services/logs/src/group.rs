@@ -4,8 +4,8 @@ use barque_aws_protocol::shape::Empty;
 use barque_chunks::{Block, Selection};
 use barque_operations::Consistency;
 use barque_service_kit::{
-    Access, Action, Caller, Context, Error, IndexEntry, MONITORING_LEVEL, Mutation, Page, Resource,
-    StoreError, Transaction, View, read, tags,
+    Access, Action, Caller, Context, Error, IndexEntry, Mutation, Page, Resource, StoreError, Transaction,
+    View, read, tags,
 };
 
 use crate::access::{arn, identified, on_group};
@@ -34,10 +34,6 @@ impl Resource for Group {
 
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::unique(UID_INDEX, &self.uid)]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -4,9 +4,7 @@
 
 use barque_aws_protocol::shape::Empty;
 use barque_policy::Document;
-use barque_service_kit::{
-    Access, Caller, Error, MONITORING_LEVEL, Mutation, Page, Query, Resource, Transaction, View,
-};
+use barque_service_kit::{Access, Caller, Error, Mutation, Page, Query, Resource, Transaction, View};
 use serde_json::{Value, json};
 
 use crate::long;
@@ -22,10 +20,6 @@ impl Resource for Policy {
 
     fn id(&self) -> String {
         self.name.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -6,8 +6,7 @@ pub(crate) mod upkeep;
 use barque_aws_protocol::shape::Empty;
 use barque_operations::Consistency;
 use barque_service_kit::{
-    Access, Action, Caller, Context, Error, MONITORING_LEVEL, Mutation, Page, Resource, Transaction, View,
-    read,
+    Access, Action, Caller, Context, Error, Mutation, Page, Resource, Transaction, View, read,
 };
 
 use crate::access::{on_group, on_stream, requested, stream_arn, to_write};
@@ -27,10 +26,6 @@ impl Resource for Stream {
 
     fn id(&self) -> String {
         format!("{}/{}", self.group_uid, self.name)
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -6,7 +6,7 @@ pub mod history;
 pub use definition::{ActionKind, Definition, action_kind, configuration};
 
 use barque_model::{AlarmState, Scope};
-use barque_service_kit::{Error, IndexEntry, MONITORING_LEVEL, Resource, Stored, Transaction, View};
+use barque_service_kit::{Error, IndexEntry, Resource, Stored, Transaction, View};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -55,10 +55,6 @@ impl Resource for Alarm {
         let children = self.children.iter().map(|name| IndexEntry::new(CHILD_INDEX, name));
         let class = IndexEntry::new(CLASS_INDEX, self.class().as_str());
         actions.map(|arn| IndexEntry::new(ACTION_INDEX, arn)).chain(children).chain([class]).collect()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

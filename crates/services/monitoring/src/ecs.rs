@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use barque_model::InstanceId;
 use barque_operations::Operations;
-use barque_service_kit::{MONITORING_LEVEL, Resource};
+use barque_service_kit::Resource;
 use barque_state::State;
 
 use crate::{Alarm, MINUTE_MS, Metric, Point, Statistics, put};
@@ -131,7 +131,7 @@ pub async fn run(operations: Operations) -> Infallible {
 fn is_needed(state: &State) -> bool {
     let (tasks, stopped) = state.task_counts();
     let has_tasks = tasks > stopped;
-    state.feature_level() >= MONITORING_LEVEL && (has_tasks || state.store().count(Alarm::KIND) > 0)
+    has_tasks || state.store().count(Alarm::KIND) > 0
 }
 
 /// Reads one instance at a time, so that a large fleet does not hold up the state machine.

@@ -40,7 +40,7 @@ pub use stored::{
 };
 
 use barque_operations::Caller;
-use barque_service_kit::{Kind, MONITORING_LEVEL, Resource};
+use barque_service_kit::{Kind, Resource};
 
 /// How long after the end of a period alarms evaluate it. Sources publish their points within this time.
 pub const EVALUATION_DELAY_MS: u64 = 5000;
@@ -82,9 +82,5 @@ impl Resource for EvaluatorProgress {
 
     fn id(&self) -> String {
         Self::ID.to_owned()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }

@@ -1,7 +1,7 @@
 //! The list of active series, which ListMetrics returns and the quotas limit.
 
 use barque_operations::{Consistency, Operations};
-use barque_service_kit::{MONITORING_LEVEL, Resource, StoreError, Transaction, View, read, transact};
+use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 
 use crate::metric::BUILT_IN_PREFIX;
@@ -25,10 +25,6 @@ impl Resource for Series {
     fn id(&self) -> String {
         self.id.clone()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for SeriesUsage {
@@ -36,10 +32,6 @@ impl Resource for SeriesUsage {
 
     fn id(&self) -> String {
         USAGE_ID.to_owned()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -53,7 +53,7 @@ pub struct PutOutcome {
 ///
 /// # Errors
 ///
-/// Returns an error if the write was throttled, the masters are unavailable, or the feature level is too low.
+/// Returns an error if the write was throttled or the masters are unavailable.
 pub async fn put(operations: &Operations, points: Vec<Point>) -> Result<PutOutcome, MetricError> {
     let total = points.len();
     let is_valid = |point: &Point| point.statistics.is_valid() && point.metric.validate().is_ok();

@@ -1,6 +1,6 @@
 //! Calls that the leader makes, with bounded retries.
 
-use barque_service_kit::{IndexEntry, MONITORING_LEVEL, Resource, StoreError, Transaction, View};
+use barque_service_kit::{IndexEntry, Resource, StoreError, Transaction, View};
 
 use crate::payload::{Content, Payload};
 use crate::stored::Delivery;
@@ -100,7 +100,7 @@ pub fn is_full(view: &View<'_>, queue: &str) -> bool {
 ///
 /// # Errors
 ///
-/// Returns an error if the store is full or an upgrade has not been finalized.
+/// Returns an error if the store is full.
 pub fn deliver(tx: &mut Transaction<'_>, target: &Target<'_>, payload: &Payload) -> Result<bool, StoreError> {
     if is_full(tx, &target.queue) {
         return Ok(false);
@@ -141,9 +141,5 @@ impl Resource for Delivery {
     fn indexes(&self) -> Vec<IndexEntry> {
         let blob = (!self.blob.is_empty()).then(|| IndexEntry::new(BLOB_INDEX, &self.blob));
         [IndexEntry::new(QUEUE_INDEX, &self.queue)].into_iter().chain(blob).collect()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }

@@ -1,7 +1,7 @@
 //! Events for the default event bus.
 
 use barque_model::{Scope, Timestamp};
-use barque_service_kit::{MONITORING_LEVEL, Resource, StoreError, Transaction};
+use barque_service_kit::{Resource, StoreError, Transaction};
 use serde_json::{Value, json};
 
 use crate::stored::{PendingEvent, Subscription};
@@ -76,10 +76,6 @@ impl Resource for Subscription {
     fn id(&self) -> String {
         "default".to_owned()
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for PendingEvent {
@@ -88,9 +84,5 @@ impl Resource for PendingEvent {
 
     fn id(&self) -> String {
         self.id.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }

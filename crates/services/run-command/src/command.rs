@@ -2,7 +2,7 @@
 
 use barque_aws_protocol::protocol::shorten;
 use barque_model::Scope;
-use barque_service_kit::{Access, Error, IAM_LEVEL, Reference, Resource, StoreError, Transaction, View};
+use barque_service_kit::{Access, Error, Reference, Resource, StoreError, Transaction, View};
 
 use crate::shapes::code;
 use crate::stored::{ActiveCommand, Command, Content, Invocation, State, Usage};
@@ -18,10 +18,6 @@ impl Resource for Command {
     fn id(&self) -> String {
         self.command_id.clone()
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for ActiveCommand {
@@ -34,10 +30,6 @@ impl Resource for ActiveCommand {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Command::key(&self.command_id))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 
@@ -53,10 +45,6 @@ impl Resource for Invocation {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Command::key(&self.command_id))]
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for Content {
@@ -69,10 +57,6 @@ impl Resource for Content {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Command::key(&self.command_id))]
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for Usage {
@@ -80,10 +64,6 @@ impl Resource for Usage {
 
     fn id(&self) -> String {
         "total".to_owned()
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -20,7 +20,7 @@ const PAGE_SIZE: i32 = 10;
 const FILTERS_MAX: usize = 10;
 
 /// Why an instance without [`attribute::RUN_COMMAND`] cannot run a command.
-pub(crate) const NOT_ACCEPTING: &str = "The agent does not accept commands. Upgrade it, set `commands = true` \
+pub(crate) const NOT_ACCEPTING: &str = "The agent does not accept commands. Set `commands = true` \
                                         under `[operators]` in its configuration, and restart it.";
 
 /// A container instance with its ID in the SSM API.

@@ -6,7 +6,7 @@ mod metadata;
 mod read;
 mod write;
 
-use barque_service_kit::{Access, Error, IAM_LEVEL, IndexEntry, Reference, Resource, Stored, View, tags};
+use barque_service_kit::{Access, Error, IndexEntry, Reference, Resource, Stored, View, tags};
 use std::collections::BTreeMap;
 
 use crate::shapes::{Tag, code};
@@ -29,10 +29,6 @@ impl Resource for Secret {
     fn indexes(&self) -> Vec<IndexEntry> {
         self.is_deleted().then(|| IndexEntry::new(DELETED_INDEX, "true")).into_iter().collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
 }
 
 impl Resource for SecretVersion {
@@ -45,10 +41,6 @@ impl Resource for SecretVersion {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Secret::key(&self.name))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
     }
 }
 

@@ -5,8 +5,8 @@ use barque_model::Tag;
 use barque_operations::role_session::SessionRequest;
 use barque_operations::{ErrorKind, OperationError};
 use barque_policy::{Document, PolicyKind};
-use barque_service_kit::code::{UNSUPPORTED, from_operation};
-use barque_service_kit::{Access, Action, Context, Error, IAM_LEVEL, View};
+use barque_service_kit::code::from_operation;
+use barque_service_kit::{Access, Action, Context, Error, View};
 use std::collections::BTreeSet;
 
 use crate::shapes::{
@@ -77,14 +77,7 @@ pub(crate) fn policy_arns(policies: Option<&[PolicyDescriptorType]>) -> Result<V
 pub(crate) async fn assume(context: &Context, request: SessionRequest) -> Result<AssumeRoleResponse, Error> {
     let operations = &context.operations;
     validate(&request)?;
-    let session = operations.assume_role(&context.requester, request).await.map_err(|error| {
-        if operations.replica().with_state(|state| state.feature_level() < IAM_LEVEL)
-            && error.kind == ErrorKind::AccessDenied
-        {
-            return Error::new(UNSUPPORTED, "Roles can be assumed only after `barque upgrade --finalize`.");
-        }
-        from_operation(error)
-    })?;
+    let session = operations.assume_role(&context.requester, request).await.map_err(from_operation)?;
     let credentials = operations.session_credentials(&session).map_err(credentials_error)?;
     Ok(AssumeRoleResponse {
         assumed_role_user: Some(AssumedRoleUser {

@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //! - The service stores nothing. A session exists only in its encrypted token.
-//! - `GetCallerIdentity` works at every feature level and without a leader.
+//! - `GetCallerIdentity` works without a leader.
 //! - A web identity token is used only to select a registered provider until its signature is verified. A master
 //!   connects only to those providers, and to the HTTPS URLs that they name.
 //! - No error, log line or audit record contains a token.

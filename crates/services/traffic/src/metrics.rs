@@ -14,7 +14,6 @@ use std::time::Duration;
 use barque_model::InstanceId;
 use barque_monitoring::MINUTE_MS;
 use barque_proxy_api::{NodeKind, NodeStatus};
-use barque_service_kit::MONITORING_LEVEL;
 
 use crate::Traffic;
 
@@ -63,8 +62,7 @@ impl Traffic {
             let now_ms = replica.now().0;
             let minute_ms = (now_ms + 1000).saturating_sub(PHASE_MS).next_multiple_of(MINUTE_MS);
             tokio::time::sleep(Duration::from_millis((minute_ms + PHASE_MS).saturating_sub(now_ms))).await;
-            let is_available = replica.with_state(|state| state.feature_level() >= MONITORING_LEVEL);
-            if !is_available || replica.consensus().leader_token().is_none() {
+            if replica.consensus().leader_token().is_none() {
                 continue;
             }
             let (previous_ms, before) = std::mem::replace(&mut previous, (minute_ms, self.read_balancers()));

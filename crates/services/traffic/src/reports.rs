@@ -123,9 +123,7 @@ impl Traffic {
                 if let Err(status) = result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")))
                 {
                     tracing::debug!(%status, "failed to pass proxy statuses to the leader");
-                    let is_older =
-                        matches!(status.code(), tonic::Code::Unimplemented | tonic::Code::PermissionDenied);
-                    return tokio::time::sleep(if is_older { REPORT_TTL } else { RETRY_BACKOFF }).await;
+                    return tokio::time::sleep(RETRY_BACKOFF).await;
                 }
             }
             // The sender is a part of `self`.

@@ -383,15 +383,8 @@ async fn show_one(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Err
     let scaling = match found.service.as_ref().filter(|_| !scope.output.is_json()) {
         None => None,
         Some(view) => match scaling::describe(&Invoker::new(channel), &view.arn).await {
-            // The service is still of use to a caller who may not read its scaling, and on an older master.
-            Err(error)
-                if matches!(
-                    error_code(&error),
-                    Some("AccessDeniedException" | "UnknownOperationException")
-                ) =>
-            {
-                None
-            }
+            // The service is still of use to a caller who may not read its scaling.
+            Err(error) if error_code(&error) == Some("AccessDeniedException") => None,
             result => result?,
         },
     };

@@ -37,10 +37,7 @@ impl Status {
                 Ok(Err(_)) | Err(_) => fetch(&mut client, true).await?,
             };
         }
-        // Masters of earlier releases report only the alarms.
-        let reports_health = status.has_quorum || status.degraded;
-        status.degraded |= !status.alarms.is_empty();
-        self.output.print(&status, |status| render_status(status, reports_health))?;
+        self.output.print(&status, render_status)?;
         Ok(if status.degraded { ExitCode::from(DEGRADED) } else { ExitCode::SUCCESS })
     }
 }
@@ -49,13 +46,12 @@ async fn fetch(client: &mut MastersClient<Channel>, stale: bool) -> Result<GetSt
     Ok(client.get_status(GetStatusRequest { stale }).await?.into_inner())
 }
 
-fn render_status(status: &GetStatusResponse, reports_health: bool) -> String {
-    let has_leader = !status.leader.is_empty() && (status.has_quorum || !reports_health);
+fn render_status(status: &GetStatusResponse) -> String {
+    let has_leader = !status.leader.is_empty() && status.has_quorum;
     let leader = if has_leader { &status.leader } else { "none" };
-    let health = if reports_health { health(status) } else { "unknown: upgrade this master".to_owned() };
     let mut text: String = status.alarms.iter().map(|alarm| format!("ALARM: {alarm}\n")).collect();
     text += &key_values(&[
-        ("health", health),
+        ("health", health(status)),
         ("leader", format!("{leader} (term {})", status.term)),
         ("log", format!("index {}, applied {}", status.last_log_index, status.applied_index)),
         ("clusters", status.cluster_count.to_string()),
@@ -67,7 +63,7 @@ fn render_status(status: &GetStatusResponse, reports_health: bool) -> String {
     text.push('\n');
     let mut masters: Vec<_> = status.masters.iter().collect();
     masters.sort_by(|a, b| a.name.cmp(&b.name));
-    let rows = masters.into_iter().map(|master| row(master, has_leader, reports_health));
+    let rows = masters.into_iter().map(|master| row(master, has_leader));
     text.push_str(&table(&["master", "role", "state", "lag", "zone", "grpc", "aws", "raft"], rows));
     text
 }
@@ -81,12 +77,8 @@ fn health(status: &GetStatusResponse) -> String {
     }
 }
 
-fn row(master: &Master, has_leader: bool, reports_health: bool) -> Vec<String> {
-    let state = match (reports_health, master.reachable) {
-        (false, _) => "-",
-        (true, true) => "reachable",
-        (true, false) => "unreachable",
-    };
+fn row(master: &Master, has_leader: bool) -> Vec<String> {
+    let state = if master.reachable { "reachable" } else { "unreachable" };
     // A voter neither leads nor follows unless it is in contact with a quorum.
     let is_idle_voter = master.role != "LEARNER" && (!has_leader || state == "unreachable");
     vec![

@@ -1,5 +1,4 @@
 use barque_model::Scope;
-use barque_state::Command;
 use barque_state::builder::Builder;
 
 use super::*;
@@ -8,9 +7,7 @@ struct Store(Builder);
 
 impl Store {
     fn new() -> Self {
-        let mut builder = Builder::new("default");
-        builder.accept(Command::RaiseFeatureLevel(KUBERNETES_LEVEL));
-        Self(builder)
+        Self(Builder::new("default"))
     }
 
     fn transact<T>(&mut self, run: impl FnOnce(&mut Transaction<'_>) -> Result<T, StoreError>) -> T {

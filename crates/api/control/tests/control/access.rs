@@ -8,6 +8,7 @@ use barque_identity::authorization::AuthorizationLayer;
 use barque_identity::{CertificateAuthority, Clients, Identity, Role, Security};
 use barque_operations::Caller;
 use barque_proto::control::v1::clusters_client::ClustersClient;
+use barque_proto::control::v1::drills_client::DrillsClient;
 use barque_proto::control::v1::exec_request::Message as ClientMessage;
 use barque_proto::control::v1::identities_client::IdentitiesClient;
 use barque_proto::control::v1::tasks_client::TasksClient;
@@ -15,7 +16,7 @@ use barque_proto::control::v1::users_client::UsersClient;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, ChangeUserPoliciesRequest, CreateClusterRequest,
     DeregisterTaskDefinitionRequest, ExecOpen, ExecRequest, GetClusterRequest, ListRevocationsRequest,
-    LogsRequest, RevokeIdentityRequest, SetAlarmStateRequest,
+    LogsRequest, RevokeIdentityRequest, WriteProbeRequest,
 };
 use barque_proto::types::v1::Attribute;
 use expect_test::expect;
@@ -206,8 +207,8 @@ async fn audit_records_name_all_changed_resources() {
     world.definition(crate::world::web()).await;
     let deregister = DeregisterTaskDefinitionRequest { task_definition: "web:1".into() };
     world.definitions().deregister_task_definition(deregister).await.unwrap();
-    let request = SetAlarmStateRequest { name: "too slow".into(), state: "OK".into(), reason: String::new() };
-    world.alarms().set_alarm_state(request).await.unwrap();
+    let request = WriteProbeRequest { name: "barque-drill-a b".into(), delete: false };
+    DrillsClient::new(world.channel.clone()).write_probe(request).await.unwrap();
     world.operations.flush_audit_trail().await;
     let trail = world.operations.audit_trail(0, 100, barque_operations::Consistency::Linearizable);
     let line = |call: &barque_model::ChainedRecord| {
@@ -220,7 +221,7 @@ async fn audit_records_name_all_changed_resources() {
         iam:AttachUserPolicy arn:aws:iam::0:user/ann arn:aws:iam::0:policy/all
         ecs:RegisterTaskDefinition arn:aws:ecs:us-east-1:0:task-definition/web:*
         ecs:DeregisterTaskDefinition arn:aws:ecs:us-east-1:0:task-definition/web:1
-        barque:SetAlarmState too_slow
+        barque:WriteDrillProbe barque-drill-a_b
     "#]]
     .assert_eq(&trail.await.unwrap().0.iter().map(line).collect::<String>());
 }

@@ -1,6 +1,7 @@
 //! Tests of unary calls.
 
 use barque_control::{ERROR_KEY, INDEX_KEY, MESSAGE_BYTES_MAX};
+use barque_proto::control::v1::drills_client::DrillsClient;
 use barque_proto::control::v1::*;
 use barque_proto::types::v1::{
     HealthCheck, NetworkConfiguration, PlacementConstraint, PlacementStrategy, PortMapping,
@@ -299,35 +300,24 @@ async fn continue_requires_paused_deployment() {
 }
 
 #[tokio::test]
-async fn sets_lists_and_deletes_alarms() {
+async fn writes_lists_and_deletes_drill_probes() {
     let world = World::start().await;
-    let set = async |name: &str, state: &str| {
-        let (name, state) = (name.to_owned(), state.to_owned());
-        let request = SetAlarmStateRequest { name, state, reason: "5 of 5 datapoints".into() };
-        world.alarms().set_alarm_state(request).await
+    let write = async |name: &str, delete| {
+        let request = WriteProbeRequest { name: name.to_owned(), delete };
+        DrillsClient::new(world.channel.clone()).write_probe(request).await
     };
     let listed = async || {
         let listed = world.alarms().list_alarms(ListAlarmsRequest::default()).await.unwrap().into_inner();
-        listed.alarms.into_iter().map(|alarm| format!("{} {}", alarm.name, alarm.state)).collect::<Vec<_>>()
+        listed.alarms.into_iter().map(|alarm| alarm.name).collect::<Vec<_>>()
     };
-    let first = set("errors", "ALARM").await.unwrap().into_inner().alarm.unwrap();
-    assert_eq!((first.state.as_str(), first.reason.as_str()), ("ALARM", "5 of 5 datapoints"));
-    let again = set("errors", "ALARM").await.unwrap().into_inner().alarm.unwrap();
-    assert_eq!(again.changed_at_ms, first.changed_at_ms, "an unchanged state keeps its timestamp");
-    set("delay", "OK").await.unwrap();
-    assert_eq!(listed().await, ["delay OK", "errors ALARM"]);
-    assert!(
-        set("errors", "").await.unwrap().into_inner().alarm.is_none(),
-        "an empty state deletes the alarm"
-    );
-    assert_eq!(listed().await, ["delay OK"]);
-    assert_eq!(error_of(set("delay", "LOUD").await).0, Code::InvalidArgument);
-    assert_eq!(error_of(set("", "OK").await).0, Code::InvalidArgument);
 
-    // From this level, CloudWatch is the only source of states.
-    world.propose(barque_state::Command::RaiseFeatureLevel(barque_service_kit::MONITORING_LEVEL)).await;
-    assert!(set("delay", "ALARM").await.unwrap_err().message().contains("aws cloudwatch set-alarm-state"));
-    set("barque-drill-1", "OK").await.unwrap();
+    assert!(write("barque-drill-2", false).await.unwrap().into_inner().written_at_ms > 0);
+    write("barque-drill-1", false).await.unwrap();
+    assert_eq!(listed().await, ["barque-drill-1", "barque-drill-2"]);
+
+    write("barque-drill-1", true).await.unwrap();
+    assert_eq!(listed().await, ["barque-drill-2"]);
+    assert_eq!(error_of(write("errors", true).await).0, Code::InvalidArgument);
 }
 
 #[tokio::test]

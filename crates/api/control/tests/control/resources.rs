@@ -7,7 +7,7 @@ use barque_operations::{Caller, Consistency, ErrorKind, OperationError};
 use barque_proto::control::v1::resources_client::ResourcesClient;
 use barque_proto::control::v1::{GetResourceRequest, ListResourceKindsRequest, ListResourcesRequest};
 use barque_service_kit::{
-    Catalog, CatalogError, IndexEntry, Kind, Reference, Resource, STORE_LEVEL, StoreError, StoreRejection,
+    BASE_LEVEL, Catalog, CatalogError, IndexEntry, Kind, Reference, Resource, StoreError, StoreRejection,
     Stored, Transaction, View,
 };
 use barque_state::Command;
@@ -58,7 +58,7 @@ impl Resource for Note {
     }
 
     fn feature_level(&self) -> u32 {
-        STORE_LEVEL + u32::from(self.value == "later")
+        BASE_LEVEL + u32::from(self.value == "later")
     }
 }
 
@@ -74,12 +74,6 @@ fn note(key: &str, value: &str) -> Note {
 
 fn ids(notes: impl Iterator<Item = Result<Stored<Note>, StoreError>>) -> Vec<String> {
     notes.map(|note| note.unwrap().id()).collect()
-}
-
-async fn start() -> World {
-    let world = World::start().await;
-    world.propose(Command::RaiseFeatureLevel(STORE_LEVEL)).await;
-    world
 }
 
 async fn transact<T>(
@@ -98,7 +92,7 @@ async fn read<T>(
 
 async fn put_raw(world: &World, row: Row) {
     let writes = vec![Write::Put { row: Arc::new(row), quota: u32::MAX }];
-    world.propose(Command::Commit(Commit { level: STORE_LEVEL, conditions: Vec::new(), writes })).await;
+    world.propose(Command::Commit(Commit { level: BASE_LEVEL, conditions: Vec::new(), writes })).await;
 }
 
 fn raw(world: &World, id: &str) -> Row {
@@ -107,7 +101,7 @@ fn raw(world: &World, id: &str) -> Row {
 
 #[tokio::test]
 async fn concurrent_updates_are_not_lost() {
-    let world = start().await;
+    let world = World::start().await;
     let append = |tx: &mut Transaction<'_>| {
         let old = tx.get::<Note>("log")?.map(|stored| stored.value.value).unwrap_or_default();
         tx.put(&note("log", &format!("{old}x")))
@@ -118,7 +112,7 @@ async fn concurrent_updates_are_not_lost() {
 
 #[tokio::test]
 async fn concurrent_creations_respect_list_reads_unique_indexes_and_quotas() {
-    let world = start().await;
+    let world = World::start().await;
     let limited = |tx: &mut Transaction<'_>| {
         let (is_allowed, id) = (tx.list::<Note>("few/", None).count() < 2, tx.uuid());
         if is_allowed { tx.put(&note(&format!("few/{id}"), "")) } else { Ok(()) }
@@ -139,7 +133,7 @@ async fn concurrent_creations_respect_list_reads_unique_indexes_and_quotas() {
 
 #[tokio::test]
 async fn transaction_reads_its_own_writes_and_changes_nothing_on_error() {
-    let world = start().await;
+    let world = World::start().await;
     let outcome = transact(&world, |tx| {
         for (key, value) in [("a", "alias:first"), ("a/1", "in:a"), ("a/2", "in:a"), ("b", "uses:a/1")] {
             tx.put(&note(key, value))?;
@@ -159,7 +153,7 @@ async fn transaction_reads_its_own_writes_and_changes_nothing_on_error() {
 
 #[tokio::test]
 async fn failed_proposal_is_not_retried() {
-    let (world, mut attempts) = (start().await, 0);
+    let (world, mut attempts) = (World::start().await, 0);
     let outcome = transact(&world, |tx| {
         attempts += 1;
         world.operations.replica().halt("stopped by the test");
@@ -172,21 +166,16 @@ async fn failed_proposal_is_not_retried() {
 #[tokio::test]
 async fn writes_wait_for_their_feature_level() {
     let world = World::start().await;
-    world.propose(Command::RaiseFeatureLevel(STORE_LEVEL - 1)).await;
-    assert_eq!(read(&world, |view| view.get::<Note>("a")).await, Ok(None));
-    let error = OperationError::from(transact(&world, |tx| tx.put(&note("a", ""))).await.unwrap_err());
-    assert_eq!(error.kind, ErrorKind::UnsupportedFeature);
-    assert!(error.message.contains("level 5") && error.message.contains("upgrade --finalize"), "{error}");
-
-    world.propose(Command::RaiseFeatureLevel(STORE_LEVEL)).await;
     transact(&world, |tx| tx.put(&note("a", ""))).await.unwrap();
-    let later = transact(&world, |tx| tx.put(&note("a", "later"))).await;
-    assert!(matches!(later, Err(StoreError::FeatureLevel { needed: 6, .. })), "{later:?}");
+
+    let error = OperationError::from(transact(&world, |tx| tx.put(&note("a", "later"))).await.unwrap_err());
+    assert_eq!(error.kind, ErrorKind::UnsupportedFeature);
+    assert!(error.message.contains("level 2") && error.message.contains("upgrade --finalize"), "{error}");
 }
 
 #[tokio::test]
 async fn unknown_fields_are_never_dropped() {
-    let world = start().await;
+    let world = World::start().await;
     let body = [note("a", "").encode_to_vec(), vec![0x18, 1]].concat();
     put_raw(&world, Row::new(Note::key("a"), body)).await;
     assert!(matches!(read(&world, |view| view.get::<Note>("a")).await, Err(StoreError::Undecodable { .. })));
@@ -198,7 +187,7 @@ async fn unknown_fields_are_never_dropped() {
 #[tokio::test]
 async fn secret_is_encrypted_bound_to_its_resource_and_never_served() {
     const MARKER: &[u8] = b"marker-secret";
-    let world = start().await;
+    let world = World::start().await;
     let tags = vec![Tag { key: "team".into(), value: "sea".into() }];
     let create = |tx: &mut Transaction<'_>| {
         tx.put(&note("a", "old"))?;
@@ -228,7 +217,7 @@ async fn secret_is_encrypted_bound_to_its_resource_and_never_served() {
 
 #[tokio::test]
 async fn lists_resources_in_pages_and_reports_changes() {
-    let world = start().await;
+    let world = World::start().await;
     let mut watch = world.operations.watch(None);
     let create = |tx: &mut Transaction<'_>| {
         ["a", "b1", "b2", "b3", "c"].iter().try_for_each(|id| tx.put(&note(id, "")))

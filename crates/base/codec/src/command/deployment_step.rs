@@ -15,9 +15,6 @@ impl ToProto<Replicated> for DeploymentStep {
         match self {
             Self::Complete => Step::Complete(log::CompleteDeployment {}),
             Self::Retire => Step::Retire(log::RetireDeployment {}),
-            Self::Delay { next_start_at } => {
-                Step::Delay(log::DelayDeployment { next_start_at_ms: next_start_at.0 })
-            }
             Self::Unplaced { count, next_count_at } => {
                 Step::Unplaced(log::CountUnplacedTasks { count: *count, next_count_at_ms: next_count_at.0 })
             }
@@ -58,9 +55,6 @@ impl FromProto<Replicated> for DeploymentStep {
         Ok(match proto {
             Step::Complete(log::CompleteDeployment {}) => Self::Complete,
             Step::Retire(log::RetireDeployment {}) => Self::Retire,
-            Step::Delay(log::DelayDeployment { next_start_at_ms }) => {
-                Self::Delay { next_start_at: Timestamp(next_start_at_ms) }
-            }
             Step::Unplaced(log::CountUnplacedTasks { count, next_count_at_ms }) => {
                 Self::Unplaced { count, next_count_at: Timestamp(next_count_at_ms) }
             }

@@ -18,10 +18,10 @@ use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
 use barque_model::*;
 use barque_state::command::*;
 use barque_state::{
-    AccessRejection, CapacityRejection, Command, NetworkRejection, Rejection, RequestId, RequestOutcome,
-    RequestRecord, StateParts, TokenRecord,
+    CapacityRejection, Command, NetworkRejection, Rejection, RequestId, RequestOutcome, RequestRecord,
+    StateParts, TokenRecord,
 };
-use proptest::collection::{btree_map, btree_set, vec};
+use proptest::collection::{btree_map, vec};
 use proptest::option::of;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -1074,7 +1074,6 @@ fn service_command() -> impl Strategy<Value = Command> {
         Just(DeploymentStep::Retire),
         (any::<u32>(), time())
             .prop_map(|(count, next_count_at)| DeploymentStep::Unplaced { count, next_count_at }),
-        time().prop_map(|next_start_at| DeploymentStep::Delay { next_start_at }),
         any::<u32>().prop_map(|desired_count| DeploymentStep::Resize { desired_count }),
         (select(FailureCause::ALL), of((1..=u64::MAX).prop_map(DeploymentId)))
             .prop_map(|(cause, rollback_to)| DeploymentStep::Fail { cause, rollback_to }),
@@ -1190,73 +1189,16 @@ pub(crate) fn rejection() -> impl Strategy<Value = Rejection> {
             any::<u32>().prop_map(Rejection::FeatureLevelTooLow),
             capacity_rejection().prop_map(Rejection::Capacity),
             network_rejection().prop_map(Rejection::Network),
-            access_rejection().prop_map(Rejection::Access),
         ],
     ]
 }
 
-/// Generates commands for users, policies, revocations and audit records.
+/// Generates commands for revocations and audit records.
 fn access_command() -> impl Strategy<Value = Command> {
     prop_oneof![
-        (name(), text(), tags()).prop_map(|(name, id, tags)| Command::CreateUser(CreateUser {
-            name,
-            id,
-            tags
-        })),
-        name().prop_map(|name| Command::DeleteUser(DeleteUser { name })),
-        (name(), vec(name(), 0..3), vec(name(), 0..3)).prop_map(|(user, attached, detached)| {
-            Command::ChangeUserPolicies(ChangeUserPolicies { user, attached, detached })
-        }),
-        (name(), text(), any::<Vec<u8>>()).prop_map(|(user, id, sealed_secret)| {
-            Command::CreateAccessKey(CreateAccessKey { user, id, sealed_secret })
-        }),
-        (text(), any::<bool>())
-            .prop_map(|(id, is_active)| Command::SetAccessKeyStatus(SetAccessKeyStatus { id, is_active })),
-        text().prop_map(|id| Command::DeleteAccessKey(DeleteAccessKey { id })),
-        (name(), text()).prop_map(|(name, document)| Command::PutPolicy(PutPolicy { name, document })),
-        name().prop_map(|name| Command::DeletePolicy(DeletePolicy { name })),
         text().prop_map(|identity| Command::RevokeIdentity(RevokeIdentity { identity })),
         vec(audit_record(), 0..3).prop_map(|records| Command::RecordCalls(RecordCalls { records })),
     ]
-}
-
-fn access_rejection() -> impl Strategy<Value = AccessRejection> {
-    prop_oneof![
-        name().prop_map(AccessRejection::UserNotFound),
-        name().prop_map(AccessRejection::UserExists),
-        name().prop_map(AccessRejection::TooManyKeys),
-        name().prop_map(AccessRejection::TooManyPolicies),
-        text().prop_map(AccessRejection::KeyNotFound),
-        name().prop_map(AccessRejection::PolicyNotFound),
-        (name(), name()).prop_map(|(policy, user)| AccessRejection::PolicyInUse(policy, user)),
-    ]
-}
-
-fn user() -> impl Strategy<Value = User> {
-    let key = (text(), any::<Vec<u8>>(), any::<bool>(), time()).prop_map(
-        |(id, sealed_secret, is_active, created_at)| AccessKey { id, sealed_secret, is_active, created_at },
-    );
-    let permissions = (btree_set(name(), 0..3), any::<bool>());
-    (name(), text(), time(), tags(), permissions, vec(key, 0..3)).prop_map(
-        |(name, id, created_at, tags, (policies, is_limited), access_keys)| User {
-            name,
-            id,
-            created_at,
-            tags,
-            policies,
-            is_limited,
-            access_keys,
-        },
-    )
-}
-
-fn policy() -> impl Strategy<Value = Policy> {
-    (name(), text(), time(), time()).prop_map(|(name, document, created_at, updated_at)| Policy {
-        name,
-        document,
-        created_at,
-        updated_at,
-    })
 }
 
 pub(crate) fn audit_record() -> impl Strategy<Value = AuditRecord> {
@@ -1380,8 +1322,6 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
             vec(alarm().prop_map(Arc::new), up_to(3)),
             vec(security_group().prop_map(Arc::new), up_to(3)),
             (
-                vec(user().prop_map(Arc::new), up_to(3)),
-                vec(policy().prop_map(Arc::new), up_to(3)),
                 vec(revocation(), up_to(3)),
                 (any::<u64>(), any::<[u8; 32]>()).prop_map(|(count, digest)| AuditHead { count, digest }),
                 crate::store::any_rows(),
@@ -1401,7 +1341,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                 let (now, last_applied, feature_level, digest) = scalars;
                 let (closed_services, tokens, requests, account_settings, network, alarms, groups, access) =
                     rest;
-                let (users, policies, revocations, audit, rows) = access;
+                let (revocations, audit, rows) = access;
                 let (task_definitions, last_revisions) = task_definitions;
                 StateParts {
                     now,
@@ -1423,8 +1363,6 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                     network,
                     alarms,
                     security_groups: groups,
-                    users,
-                    policies,
                     revocations,
                     audit,
                     rows,

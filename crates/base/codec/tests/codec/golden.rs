@@ -3,16 +3,12 @@
 //! After an upgrade, a master reads the log that an earlier release wrote. A renumbered field would silently
 //! give it a different state, and no other test would detect that.
 //!
-//! NEVER EDIT a file in `tests/golden` or a sample that has one. A failure here means that the format has
-//! changed: revert the code. A new command gets a new sample; `BARQUE_WRITE_GOLDEN=1` writes missing files
-//! and leaves existing ones unchanged.
+//! A failure here means that the format has changed. `tests/golden/README.md` says when that is allowed.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use barque_codec::{
-    FEATURE_LEVEL, ProposedEntry, decode_entry, decode_snapshot, encode_entry, encode_snapshot, level_of,
-};
+use barque_codec::{ProposedEntry, decode_entry, decode_snapshot, encode_entry, encode_snapshot};
 use barque_model::Timestamp;
 use barque_state::{Command, Entry, RequestId};
 use prost::Message;
@@ -20,14 +16,13 @@ use prost_types::FileDescriptorSet;
 
 use crate::samples;
 
-/// Returns the directory of the golden files introduced at a feature level.
-fn golden_dir(level: u32) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/v{level:03}"))
+fn golden_dir() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/v001")
 }
 
 /// Returns the contents of a golden file. With `BARQUE_WRITE_GOLDEN` set, a missing file is generated first.
-pub(crate) fn golden_bytes_at(level: u32, file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
-    let path = golden_dir(level).join(file);
+pub(crate) fn golden_bytes(file: &str, generate: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
+    let path = golden_dir().join(file);
     if std::env::var_os("BARQUE_WRITE_GOLDEN").is_some() && !path.exists() {
         std::fs::write(&path, generate()).unwrap();
     }
@@ -48,8 +43,7 @@ pub(crate) fn entry(command: Command) -> ProposedEntry {
 fn entries_match_golden_files() {
     for (name, command) in samples::commands() {
         let proposed = entry(command);
-        let level = level_of(&proposed.command);
-        let bytes = golden_bytes_at(level, &format!("{name}.bin"), || encode_entry(&proposed).to_vec());
+        let bytes = golden_bytes(&format!("{name}.bin"), || encode_entry(&proposed).to_vec());
         let expected = Entry {
             index: 9,
             proposed_at: proposed.proposed_at,
@@ -76,7 +70,7 @@ fn snapshots_match_golden_files() {
             encode_snapshot(&parts, &mut bytes).unwrap();
             bytes
         };
-        let bytes = golden_bytes_at(parts.feature_level, file, encoded);
+        let bytes = golden_bytes(file, encoded);
         assert_eq!(decode_snapshot(&mut bytes.as_slice()).unwrap(), parts);
         assert!(encoded() == bytes, "the encoding of {file} has changed");
     }
@@ -102,26 +96,17 @@ fn every_command_has_golden_file() {
 
 #[test]
 fn every_golden_file_has_sample() {
-    let mut expected: BTreeSet<(u32, String)> = samples::commands()
-        .iter()
-        .map(|(name, command)| (level_of(command), format!("{name}.bin")))
-        .collect();
-    let others = ["snapshot.bin", "snapshot-later.bin", "recorded.bin", "recorded.digest"];
-    expected.extend(others.map(|name| (1, name.to_owned())));
-    expected.insert((4, "snapshot-verbatim.bin".to_owned()));
-    expected.insert((4, "snapshot-deleted-provider.bin".to_owned()));
-    expected.insert((7, "snapshot-routing.bin".to_owned()));
-    expected.insert((7, "snapshot-vpcs.bin".to_owned()));
-    expected
-        .extend(["snapshot-store.bin", "recorded.bin", "recorded.digest"].map(|name| (5, name.to_owned())));
-    expected.extend(["recorded.bin", "recorded.digest"].map(|name| (6, name.to_owned())));
-    // A level that only adds kinds of rows has no directory.
-    let files = |level| {
-        std::fs::read_dir(golden_dir(level)).into_iter().flatten().map(move |file| (level, file.unwrap()))
-    };
-    let found: BTreeSet<(u32, String)> = FEATURE_LEVEL
-        .flat_map(files)
-        .map(|(level, file)| (level, file.file_name().into_string().unwrap()))
-        .collect();
+    let mut expected: BTreeSet<String> =
+        samples::commands().iter().map(|(name, _)| format!("{name}.bin")).collect();
+    for suffix in ["", "-later", "-verbatim", "-deleted-provider", "-routing", "-vpcs", "-store"] {
+        expected.insert(format!("snapshot{suffix}.bin"));
+    }
+    for suffix in ["", "-store", "-iam"] {
+        expected.extend([format!("recorded{suffix}.bin"), format!("recorded{suffix}.digest")]);
+    }
+
+    let files = std::fs::read_dir(golden_dir()).unwrap();
+    let found: BTreeSet<String> =
+        files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
     assert_eq!(found, expected);
 }

@@ -1,13 +1,9 @@
-//! Lifecycle hooks that invoke functions, which feature level 8 added.
+//! Lifecycle hooks that invoke functions.
 
 use std::sync::Arc;
 
-use barque_codec::level_of;
 use barque_model::{HookAction, HookFunction, LifecycleHook, LifecycleStage};
 use barque_state::Command;
-use barque_state::store::MONITORING_LEVEL;
-
-use crate::samples;
 
 fn hooks() -> Vec<LifecycleHook> {
     let function = HookFunction {
@@ -40,11 +36,4 @@ pub(crate) fn commands(earlier: &[(&'static str, Command)]) -> Vec<(&'static str
         Some((name, command))
     };
     earlier.iter().cloned().filter_map(variant).collect()
-}
-
-#[test]
-fn hook_functions_require_their_level() {
-    let levels: Vec<u32> =
-        commands(&samples::commands()).iter().map(|(_, command)| level_of(command)).collect();
-    assert_eq!(levels, [MONITORING_LEVEL; 2]);
 }

@@ -3,15 +3,15 @@
 //! If one upgraded master proposed a command that the other two skipped or decoded only in part, their states
 //! would silently diverge.
 
-use barque_codec::feature_level::{LevelError, check_proposal, supports};
+use barque_codec::feature_level::{LevelError, NEXT_LEVEL_CLUSTER, check_proposal, supports};
 use barque_codec::{
-    FEATURE_LEVEL, ProposedEntry, SnapshotError, decode_entry, decode_snapshot, encode_entry,
-    encode_snapshot, level_of,
+    FEATURE_LEVEL, ProposedEntry, SnapshotError, decode_entry, decode_snapshot, encode_entry, encode_snapshot,
 };
-use barque_model::Timestamp;
+use barque_model::{ClusterName, Timestamp};
 use barque_model_codec::DecodeError;
 use barque_proto::log::v1 as log;
 use barque_proto::snapshot::v1 as snapshot;
+use barque_state::command::CreateCluster;
 use barque_state::{Command, RequestId, StateParts};
 use prost::Message;
 
@@ -158,12 +158,7 @@ fn snapshot_write_failure_returns_io_error() {
 #[test]
 fn levels_gate_proposals() {
     for (_, command) in samples::commands() {
-        let expected = match level_of(&command) {
-            // Level 1 commands are always allowed.
-            1 => Ok(()),
-            needed => Err(LevelError::TooLow { needed, level: 0 }),
-        };
-        assert_eq!(check_proposal(&command, 0), expected);
+        assert_eq!(check_proposal(&command, 0), Ok(()));
         assert_eq!(check_proposal(&command, *FEATURE_LEVEL.end()), Ok(()));
     }
     let beyond = FEATURE_LEVEL.end() + 1;
@@ -172,4 +167,12 @@ fn levels_gate_proposals() {
         check_proposal(&Command::RaiseFeatureLevel(beyond), 1),
         Err(LevelError::Unsupported { level: beyond })
     );
+}
+
+#[test]
+fn only_debug_builds_have_a_command_of_the_next_level() {
+    let name = ClusterName::new(NEXT_LEVEL_CLUSTER).unwrap();
+    let command = Command::CreateCluster(CreateCluster { name, tags: Vec::new() });
+    assert_eq!(check_proposal(&command, *FEATURE_LEVEL.end()).is_err(), cfg!(debug_assertions));
+    assert_eq!(check_proposal(&command, FEATURE_LEVEL.end() + 1), Ok(()));
 }

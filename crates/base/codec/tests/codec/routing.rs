@@ -1,8 +1,8 @@
-//! Load balancers, registries, Service Connect and drains, which feature level 7 added.
+//! Load balancers, registries, Service Connect and drains.
 
 use std::sync::Arc;
 
-use barque_codec::{decode_snapshot, encode_snapshot, level_of};
+use barque_codec::{decode_snapshot, encode_snapshot};
 use barque_model::routing::{
     ClientAlias, Drain, LoadBalancer, ServiceConnect, ServiceConnectService, ServiceRegistry,
 };
@@ -10,9 +10,9 @@ use barque_model::{Routing, RoutingChange, TargetGroup, TargetHealth, TaskId, Ti
 use barque_state::Command;
 use barque_state::builder::{load_balanced, target_group_arn, timed_out};
 use barque_state::command::{ReleaseDrain, SetTargetHealth};
-use barque_state::store::NETWORK_LEVEL;
+use barque_state::store::BASE_LEVEL;
 
-use crate::golden::golden_bytes_at;
+use crate::golden::golden_bytes;
 use crate::samples;
 
 fn routing() -> Routing {
@@ -75,16 +75,9 @@ pub(crate) fn commands(earlier: &[(&'static str, Command)]) -> Vec<(&'static str
 }
 
 #[test]
-fn routing_requires_its_level() {
-    let levels: Vec<u32> =
-        commands(&samples::commands()).iter().map(|(_, command)| level_of(command)).collect();
-    assert_eq!(levels, [NETWORK_LEVEL; 5]);
-}
-
-#[test]
 fn snapshot_keeps_routing_and_drains() {
     let mut parts = samples::parts();
-    parts.feature_level = NETWORK_LEVEL;
+    parts.feature_level = BASE_LEVEL;
     let task = Arc::make_mut(&mut parts.tasks[0]);
     task.routing = Some(Arc::new(routing()));
     task.target_health = timed_out();
@@ -96,7 +89,7 @@ fn snapshot_keeps_routing_and_drains() {
 
     let mut encoded = Vec::new();
     encode_snapshot(&parts, &mut encoded).unwrap();
-    let golden = golden_bytes_at(NETWORK_LEVEL, "snapshot-routing.bin", || encoded.clone());
+    let golden = golden_bytes("snapshot-routing.bin", || encoded.clone());
     assert_eq!(decode_snapshot(&mut golden.as_slice()).unwrap(), parts);
     assert!(encoded == golden, "the encoding has changed");
 }

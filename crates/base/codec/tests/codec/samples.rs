@@ -17,8 +17,8 @@ use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
 use barque_model::*;
 use barque_state::command::*;
 use barque_state::{
-    AccessRejection, CapacityRejection, Command, NetworkRejection, Rejection, RequestId, RequestOutcome,
-    RequestRecord, StateParts, TokenRecord,
+    CapacityRejection, Command, NetworkRejection, Rejection, RequestId, RequestOutcome, RequestRecord,
+    StateParts, TokenRecord,
 };
 
 use crate::sample_definition::spec;
@@ -391,10 +391,6 @@ fn service_commands() -> Vec<(&'static str, Command)> {
         ("advance_deployment", advance(DeploymentStep::Complete)),
         ("advance_deployment-retire", advance(DeploymentStep::Retire)),
         (
-            "advance_deployment-delay",
-            advance(DeploymentStep::Delay { next_start_at: Timestamp(1_700_000_060_000) }),
-        ),
-        (
             "advance_deployment-fail",
             advance(DeploymentStep::Fail {
                 cause: FailureCause::CircuitBreaker,
@@ -669,14 +665,6 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     all
 }
 
-fn ann() -> UserName {
-    UserName::new("ann").unwrap()
-}
-
-fn policy() -> PolicyName {
-    PolicyName::new("read").unwrap()
-}
-
 fn audit_record() -> AuditRecord {
     AuditRecord {
         at: Timestamp(1300),
@@ -691,31 +679,8 @@ fn audit_record() -> AuditRecord {
 }
 
 fn access_commands() -> Vec<(&'static str, Command)> {
-    let (id, sealed_secret) = (String::from("AKIAEXAMPLE"), vec![1, 2, 3]);
-    let change = ChangeUserPolicies {
-        user: ann(),
-        attached: vec![policy()],
-        detached: vec![PolicyName::new("x").unwrap()],
-    };
     vec![
-        (
-            "create_user",
-            Command::CreateUser(CreateUser { name: ann(), id: "AIDAEXAMPLE".into(), tags: tags() }),
-        ),
-        ("delete_user", Command::DeleteUser(DeleteUser { name: ann() })),
-        ("change_user_policies", Command::ChangeUserPolicies(change)),
-        (
-            "create_access_key",
-            Command::CreateAccessKey(CreateAccessKey { user: ann(), id: id.clone(), sealed_secret }),
-        ),
-        (
-            "set_access_key_status",
-            Command::SetAccessKeyStatus(SetAccessKeyStatus { id: id.clone(), is_active: true }),
-        ),
         ("commit", crate::store::sample()),
-        ("delete_access_key", Command::DeleteAccessKey(DeleteAccessKey { id })),
-        ("put_policy", Command::PutPolicy(PutPolicy { name: policy(), document: "{}".into() })),
-        ("delete_policy", Command::DeletePolicy(DeletePolicy { name: policy() })),
         ("record_calls", Command::RecordCalls(RecordCalls { records: vec![audit_record()] })),
         ("revoke_identity", Command::RevokeIdentity(RevokeIdentity { identity: "operator/ann".into() })),
         (
@@ -767,19 +732,6 @@ fn rejections() -> Vec<Rejection> {
     .chain(capacity_rejections().map(Rejection::Capacity))
     .chain(network_rejections().map(Rejection::Network))
     .collect()
-}
-
-fn access_rejections() -> impl Iterator<Item = AccessRejection> {
-    [
-        AccessRejection::UserNotFound(ann()),
-        AccessRejection::UserExists(ann()),
-        AccessRejection::TooManyKeys(ann()),
-        AccessRejection::TooManyPolicies(ann()),
-        AccessRejection::KeyNotFound("AKIAEXAMPLE".into()),
-        AccessRejection::PolicyNotFound(policy()),
-        AccessRejection::PolicyInUse(policy(), ann()),
-    ]
-    .into_iter()
 }
 
 fn network_rejections() -> impl Iterator<Item = NetworkRejection> {
@@ -1025,7 +977,7 @@ fn known_provider() -> CapacityProvider {
 /// Returns a state with a deleted capacity provider.
 pub(crate) fn deleted_provider_parts() -> StateParts {
     StateParts {
-        feature_level: 4,
+        feature_level: 1,
         deleted_capacity_providers: vec![Arc::new(known_provider())],
         ..StateParts::default()
     }
@@ -1051,31 +1003,8 @@ pub(crate) fn later_parts() -> StateParts {
         security_groups: vec![Arc::new(group)],
         capacity_providers: vec![Arc::new(CapacityProvider { machine: Some(machine), ..known_provider() })],
         tokens: vec![(token().token, token_use(vec![failure()]))],
-        requests: numbered(
-            access_rejections().map(|rejection| RequestOutcome::Rejected(Rejection::Access(rejection))),
-        ),
-        users: vec![Arc::new(User {
-            name: ann(),
-            id: "AIDAEXAMPLE".into(),
-            created_at: Timestamp(1_700_000_000_000),
-            tags: tags(),
-            policies: [policy()].into(),
-            is_limited: true,
-            access_keys: vec![AccessKey {
-                id: "AKIAEXAMPLE".into(),
-                sealed_secret: vec![1, 2, 3],
-                is_active: true,
-                created_at: Timestamp(1_700_000_000_001),
-            }],
-        })],
         audit: AuditHead::default().after(&audit_record()),
         revocations: vec![Revocation { identity: "operator/ann".into(), revoked_at: Timestamp(1200) }],
-        policies: vec![Arc::new(Policy {
-            name: policy(),
-            document: "{}".into(),
-            created_at: Timestamp(1_700_000_000_000),
-            updated_at: Timestamp(1_700_000_000_001),
-        })],
         ..StateParts::default()
     }
 }

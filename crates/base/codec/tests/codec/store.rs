@@ -1,4 +1,4 @@
-//! Samples and strategies for the resource store, which feature level 5 added.
+//! Samples and strategies for the resource store.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use barque_codec::feature_level::{LevelError, check_proposal};
 use barque_codec::{FEATURE_LEVEL, decode_entry, encode_entry};
 use barque_model_codec::DecodeError;
 use barque_state::store::{
-    Commit, Condition, IndexEntry, Key, Reference, Row, STORE_LEVEL, Selector, StoreRejection, VersionedRow,
+    BASE_LEVEL, Commit, Condition, IndexEntry, Key, Reference, Row, Selector, StoreRejection, VersionedRow,
     Write,
 };
 use barque_state::{Command, Rejection, RequestOutcome, StateParts};
@@ -36,13 +36,13 @@ fn index(name: &str, value: &str) -> Selector {
 }
 
 fn commit(conditions: Vec<Condition>, writes: Vec<Write>) -> Command {
-    Command::Commit(Commit { level: STORE_LEVEL, conditions, writes })
+    Command::Commit(Commit { level: BASE_LEVEL, conditions, writes })
 }
 
 /// Returns a commit that is applied together with another command.
 pub(crate) fn sample_with_command() -> Command {
     use barque_state::command::{CommitWith, ReleaseDrain};
-    let commit = Commit { level: STORE_LEVEL, conditions: Vec::new(), writes: vec![Write::Delete(key("a"))] };
+    let commit = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: vec![Write::Delete(key("a"))] };
     let command = Command::ReleaseDrain(ReleaseDrain { tasks: vec![barque_model::TaskId(1)] });
     Command::CommitWith(CommitWith { commit, command: command.into() })
 }
@@ -75,7 +75,7 @@ pub(crate) fn sample_parts() -> StateParts {
     ];
     let outcomes = rejections.into_iter().map(|each| RequestOutcome::Rejected(Rejection::Store(each)));
     StateParts {
-        feature_level: STORE_LEVEL,
+        feature_level: BASE_LEVEL,
         rows: vec![
             VersionedRow { version: 7, row: row("a", Vec::new()) },
             VersionedRow { version: 8, row: row("b", vec![Reference::cascade(key("a"))]) },
@@ -91,7 +91,7 @@ pub(crate) fn script() -> Vec<Command> {
     let read = |selector, count, version| vec![Condition { selector, count, version }];
     let namesake = Row { key: key("x"), ..Row::clone(&row("a", Vec::new())) };
     vec![
-        Command::RaiseFeatureLevel(STORE_LEVEL),
+        Command::RaiseFeatureLevel(BASE_LEVEL),
         commit(read(Selector::Key(key("a")), 0, 0), vec![put("a", vec![])]),
         commit(read(Selector::Key(key("a")), 0, 0), vec![put("a", vec![])]),
         commit(vec![], vec![Write::Put { row: Arc::new(namesake), quota: 3 }]),
@@ -154,7 +154,6 @@ pub(crate) fn any_commit() -> BoxedStrategy<Command> {
 #[test]
 fn commit_requires_the_level_of_its_bodies() {
     let at = |level| Command::Commit(Commit { level, conditions: Vec::new(), writes: Vec::new() });
-    assert_eq!(check_proposal(&at(0), 4), Err(LevelError::TooLow { needed: STORE_LEVEL, level: 4 }));
     let (level, needed) = (*FEATURE_LEVEL.end(), FEATURE_LEVEL.end() + 1);
     assert_eq!(check_proposal(&at(needed), level), Err(LevelError::TooLow { needed, level }));
     let bytes = encode_entry(&golden::entry(at(needed)));

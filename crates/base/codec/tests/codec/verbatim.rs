@@ -1,13 +1,13 @@
-//! Verbatim members, which feature level 4 added to several commands and resources.
+//! Verbatim members of several commands and resources.
 
 use std::sync::Arc;
 
-use barque_codec::feature_level::{VERBATIM, drop_unavailable_fields};
-use barque_codec::{decode_snapshot, encode_snapshot, level_of};
+use barque_codec::{decode_snapshot, encode_snapshot};
 use barque_model::Verbatim;
 use barque_state::Command;
+use barque_state::store::BASE_LEVEL;
 
-use crate::golden::golden_bytes_at;
+use crate::golden::golden_bytes;
 use crate::samples;
 
 fn verbatim() -> Verbatim {
@@ -48,25 +48,9 @@ pub(crate) fn commands(earlier: &[(&'static str, Command)]) -> Vec<(&'static str
 }
 
 #[test]
-fn verbatim_members_are_dropped_below_their_level() {
-    let all = samples::commands();
-    let variants = commands(&all);
-    assert_eq!(variants.len(), 7);
-    for (name, command) in variants {
-        assert_eq!(level_of(&command), VERBATIM, "{name}");
-        let mut proposed = command.clone();
-        drop_unavailable_fields(&mut proposed, VERBATIM);
-        assert_eq!(proposed, command, "{name}");
-        drop_unavailable_fields(&mut proposed, VERBATIM - 1);
-        assert!(all.contains(&(name.trim_end_matches("-verbatim"), proposed.clone())), "{name}");
-        assert_eq!(level_of(&proposed), 1, "{name}");
-    }
-}
-
-#[test]
 fn snapshot_keeps_verbatim_members() {
     let mut parts = samples::parts();
-    parts.feature_level = VERBATIM;
+    parts.feature_level = BASE_LEVEL;
     Arc::make_mut(&mut parts.clusters[0]).settings.verbatim = verbatim();
     Arc::make_mut(&mut parts.task_definitions[0]).spec.verbatim = verbatim();
     Arc::make_mut(&mut parts.instances[0]).verbatim = verbatim();
@@ -77,7 +61,7 @@ fn snapshot_keeps_verbatim_members() {
 
     let mut encoded = Vec::new();
     encode_snapshot(&parts, &mut encoded).unwrap();
-    let golden = golden_bytes_at(VERBATIM, "snapshot-verbatim.bin", || encoded.clone());
+    let golden = golden_bytes("snapshot-verbatim.bin", || encoded.clone());
     assert_eq!(decode_snapshot(&mut golden.as_slice()).unwrap(), parts);
     assert!(encoded == golden, "the encoding has changed");
 }

@@ -1,19 +1,19 @@
-//! VPCs, which feature level 7 added.
+//! VPCs.
 
 use std::sync::Arc;
 
-use barque_codec::{decode_snapshot, encode_snapshot, level_of};
+use barque_codec::{decode_snapshot, encode_snapshot};
 use barque_model::security_group::{Direction, RuleDetails, Traffic};
 use barque_model::vpc::NetworkError;
 use barque_model::{
     Egress, InstanceId, InterfaceId, SecurityGroupId, SecurityGroupRule, SecurityGroupRuleId, SubnetId,
     Timestamp, VpcId,
 };
-use barque_state::command::{ChangeNetwork, ChangeSecurityGroupRules, NetworkChange};
-use barque_state::store::{Commit, NETWORK_LEVEL};
+use barque_state::command::{ChangeNetwork, NetworkChange};
+use barque_state::store::{BASE_LEVEL, Commit};
 use barque_state::{Command, NetworkRejection, NetworkTables, Rejection, RequestOutcome, State, StateParts};
 
-use crate::golden::golden_bytes_at;
+use crate::golden::golden_bytes;
 use crate::samples;
 
 const VPC: VpcId = VpcId(1);
@@ -60,15 +60,8 @@ pub(crate) fn sample() -> Command {
         NetworkChange::DeleteSubnet(SUBNET),
         NetworkChange::DeleteVpc(VPC),
     ]);
-    let commit = Commit { level: NETWORK_LEVEL, conditions: Vec::new(), writes: Vec::new() };
+    let commit = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: Vec::new() };
     Command::ChangeNetwork(ChangeNetwork { changes, version: Some(0), commit })
-}
-
-#[test]
-fn new_kinds_of_rules_require_the_level() {
-    let change =
-        ChangeSecurityGroupRules { group: SecurityGroupId(1), allowed: Vec::new(), revoked: vec![rule()] };
-    assert_eq!(level_of(&Command::ChangeSecurityGroupRules(change)), NETWORK_LEVEL);
 }
 
 #[test]
@@ -77,7 +70,7 @@ fn snapshot_keeps_vpcs() {
     creations().iter().for_each(|change| tables.apply(change, None, Timestamp(6)).unwrap());
     let rejection = Rejection::Network(NetworkRejection::Change(NetworkError::vpc_not_found(VPC)));
     let mut parts = StateParts {
-        feature_level: NETWORK_LEVEL,
+        feature_level: BASE_LEVEL,
         network: tables.network().clone(),
         security_groups: tables.security_groups().map(Arc::clone).collect(),
         requests: samples::numbered([RequestOutcome::Rejected(rejection)].into_iter()),
@@ -87,7 +80,7 @@ fn snapshot_keeps_vpcs() {
 
     let mut encoded = Vec::new();
     encode_snapshot(&parts, &mut encoded).unwrap();
-    let golden = golden_bytes_at(NETWORK_LEVEL, "snapshot-vpcs.bin", || encoded.clone());
+    let golden = golden_bytes("snapshot-vpcs.bin", || encoded.clone());
     assert_eq!(decode_snapshot(&mut golden.as_slice()).unwrap(), parts);
     assert!(encoded == golden, "the encoding has changed");
 }

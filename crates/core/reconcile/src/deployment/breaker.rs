@@ -24,7 +24,7 @@ use barque_model::{
 };
 use barque_state::command::DeploymentStep;
 use barque_state::health::has_health_check;
-use barque_state::{SCHEDULING_LEVEL, State, TaskSummary};
+use barque_state::{State, TaskSummary};
 
 /// Interval at which unplaced tasks are counted.
 const UNPLACED_INTERVAL_MS: u64 = 15_000;
@@ -58,13 +58,12 @@ pub(crate) fn evaluate(state: &State, service: &Service, now: Timestamp) -> Opti
 /// this plan.
 pub(crate) fn count_unplaced(
     plan: &mut Plan,
-    (state, service, deployment, now): (&State, &Service, &Deployment, Timestamp),
+    (service, deployment, now): (&Service, &Deployment, Timestamp),
     service_tasks: &ServiceTasks<'_>,
     unplaced: u32,
 ) {
     let breaker = service.deployment_configuration.circuit_breaker;
     let is_watched = breaker.enable
-        && state.feature_level() >= SCHEDULING_LEVEL
         && service.active_deployment().is_some_and(|record| record.effective_target() == deployment.id);
     if unplaced == 0 || !is_watched || now < deployment.next_start_at {
         return;

@@ -6,12 +6,10 @@ use barque_model::{InstanceId, Routing};
 use barque_reconcile::listeners::{NODE_KIND, NODES_BY_PORT};
 use barque_state::Command;
 use barque_state::command::CreateService;
-use barque_state::store::{Commit, IndexEntry, Key, NETWORK_LEVEL, Row, Write};
+use barque_state::store::{BASE_LEVEL, Commit, IndexEntry, Key, Row, Write};
 
 fn two_instances() -> World {
-    let mut world = world(&["a", "b"], 0);
-    world.builder.accept(Command::RaiseFeatureLevel(NETWORK_LEVEL));
-    world
+    world(&["a", "b"], 0)
 }
 
 #[test]
@@ -22,7 +20,7 @@ fn static_host_port_avoids_a_listener() {
         ..Row::new(Key::new(NODE_KIND, format!("app/web/1:{}", InstanceId(1))), Vec::new())
     };
     let writes = vec![Write::Put { row: node.into(), quota: 1 }];
-    world.builder.accept(Command::Commit(Commit { level: NETWORK_LEVEL, conditions: Vec::new(), writes }));
+    world.builder.accept(Command::Commit(Commit { level: BASE_LEVEL, conditions: Vec::new(), writes }));
     let server = world.builder.server_definition("server");
     let mut spec = world.builder.state().task_definition(&server).unwrap().spec.clone();
     spec.containers[0].port_mappings[0].host_port = 80;

@@ -10,7 +10,6 @@ use barque_reconcile::plan_drains;
 use barque_state::Command;
 use barque_state::builder::{load_balanced, target_group_arn, timed_out};
 use barque_state::command::{CreateService, DeleteService, ServiceChanges, SetAlarmState};
-use barque_state::store::NETWORK_LEVEL;
 use expect_test::expect;
 use std::collections::BTreeMap;
 
@@ -25,7 +24,6 @@ struct Balanced {
 
 fn balanced(zones: &[&str], desired: u32) -> Balanced {
     let mut world = world(zones, 0);
-    world.builder.accept(Command::RaiseFeatureLevel(NETWORK_LEVEL));
     let server = world.builder.server_definition("server");
     let new =
         CreateService { routing: load_balanced(), ..world.builder.new_service("site", &server, desired) };

@@ -270,10 +270,8 @@ impl World {
         self
     }
 
-    /// Raises the cluster to this release's feature level and applies ECS's 40 s delay before a task counts
-    /// as healthy.
+    /// Applies ECS's 40 s delay before a task counts as healthy.
     pub(crate) fn use_production_defaults(&mut self) -> &mut Self {
-        self.builder.accept(Command::RaiseFeatureLevel(barque_state::EARLY_RELEASE_LEVEL));
         let deployment_configuration =
             DeploymentConfigurationChange { healthy_after_s: Some(40), ..Default::default() };
         self.update(ServiceChanges { deployment_configuration, ..ServiceChanges::default() })

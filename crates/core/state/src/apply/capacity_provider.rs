@@ -1,7 +1,6 @@
 //! Capacity providers and their fleets.
 
 use super::change::Change;
-use crate::DELETED_PROVIDERS_LEVEL;
 use crate::command::{CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider};
 use crate::entry::Output;
 use crate::event::Event;
@@ -62,12 +61,10 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCapacityProvider) 
     let removed = change.state.capacity_providers.remove(name);
     // The internal providers for Fargate machines are not visible to callers.
     let removed = removed.filter(|provider| provider.machine.is_none());
-    if change.state.feature_level >= DELETED_PROVIDERS_LEVEL {
-        let deleted = &mut change.state.deleted_capacity_providers;
-        deleted.extend(removed);
-        if deleted.len() > DELETED_MAX {
-            deleted.remove(0);
-        }
+    let deleted = &mut change.state.deleted_capacity_providers;
+    deleted.extend(removed);
+    if deleted.len() > DELETED_MAX {
+        deleted.remove(0);
     }
     change.emit(Event::CapacityProviderUpdated(name.clone()));
     Ok(Output::Done)

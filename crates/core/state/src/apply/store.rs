@@ -7,15 +7,13 @@ use crate::entry::Output;
 use crate::event::{AccessChange, Event, RowChange};
 use crate::iam;
 use crate::rejection::Rejection;
-use crate::table::Users;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
-use barque_store::{Commit, IAM_LEVEL, Key, Store, StoreRejection, Write};
+use barque_store::{Commit, Key, Store, StoreRejection, Write};
 
 pub(super) fn commit(change: &mut Change<'_>, command: &Commit) -> Result<Output, Rejection> {
-    let has_effects = writes_iam(command) && change.state.feature_level >= IAM_LEVEL;
-    let before = has_effects.then(|| change.state.store.clone());
+    let before = writes_iam(command).then(|| change.state.store.clone());
     let changed = change.state.store.commit(change.index, command).map_err(Rejection::Store)?;
     if let Some(before) = before {
         let revocations = Arc::clone(&change.state.revocations);
@@ -59,21 +57,14 @@ fn apply_iam_effects(
     before: &Store,
     changed: &BTreeSet<Key>,
 ) -> Result<(), Rejection> {
-    if before.get(&iam::migrated_key()).is_none() {
-        if iam::is_migrated(change.state) {
-            change.state.users = Users::default();
-            change.state.policies.clear();
-        }
-        return Ok(());
-    }
     let after = change.state.store.clone();
     let entries = |index| (index_values(before, changed, index), index_values(&after, changed, index));
     let (old, new) = entries(iam::CERTIFICATE_INDEX);
     for (identity, _) in old.difference(&new) {
         revocation::add(change, identity)?;
     }
-    let user: fn(String, RowChange) -> AccessChange = AccessChange::UserRow;
-    for (index, event) in [(iam::USER_INDEX, user), (iam::POLICY_INDEX, AccessChange::PolicyRow)] {
+    let user: fn(String, RowChange) -> AccessChange = AccessChange::User;
+    for (index, event) in [(iam::USER_INDEX, user), (iam::POLICY_INDEX, AccessChange::Policy)] {
         let (old, new) = entries(index);
         for name in old.union(&new).map(|(name, _)| *name).collect::<BTreeSet<_>>() {
             let row_change = match (old.contains(&(name, true)), new.contains(&(name, true))) {

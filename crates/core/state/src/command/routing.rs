@@ -1,5 +1,5 @@
-//! Commands that report what load balancers know about tasks. Both require
-//! [`NETWORK_LEVEL`](barque_store::NETWORK_LEVEL), are idempotent, and skip the tasks they do not apply to.
+//! Commands that report what load balancers know about tasks. Both are idempotent,
+//! and skip the tasks they do not apply to.
 
 use alloc::vec::Vec;
 use barque_model::{TargetHealth, TaskId};

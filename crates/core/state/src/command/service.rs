@@ -123,13 +123,7 @@ pub enum DeploymentStep {
     Complete,
     /// Removes an older deployment that has no more tasks that should run.
     Retire,
-    /// Backs off after failed starts. Only older releases propose this step.
-    Delay {
-        /// Time of the next attempt.
-        next_start_at: Timestamp,
-    },
-    /// Counts tasks that fit on no instance as failed. Requires
-    /// [`SCHEDULING_LEVEL`](crate::SCHEDULING_LEVEL).
+    /// Counts tasks that fit on no instance as failed.
     Unplaced {
         /// How many tasks count as failed.
         count: u32,

@@ -2,7 +2,7 @@
 
 use crate::command::Command;
 use crate::event::{AccessChange, Event};
-use crate::rejection::{AccessRejection, CapacityRejection, NetworkRejection, Rejection};
+use crate::rejection::{CapacityRejection, NetworkRejection, Rejection};
 use barque_store::StoreRejection;
 
 pub(super) fn of_command(command: &Command) -> u64 {
@@ -51,14 +51,6 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::CreateSecurityGroup(_) => 600,
         Command::ChangeSecurityGroupRules(_) => 601,
         Command::DeleteSecurityGroup(_) => 602,
-        Command::CreateUser(_) => 640,
-        Command::DeleteUser(_) => 641,
-        Command::ChangeUserPolicies(_) => 642,
-        Command::CreateAccessKey(_) => 643,
-        Command::SetAccessKeyStatus(_) => 644,
-        Command::DeleteAccessKey(_) => 645,
-        Command::PutPolicy(_) => 646,
-        Command::DeletePolicy(_) => 647,
         Command::RevokeIdentity(_) => 648,
         Command::RecordCalls(_) => 649,
         Command::CompleteCall(_) => 680,
@@ -96,11 +88,9 @@ pub(super) fn of_event(event: &Event) -> u64 {
         Event::CapacityProviderUpdated(_) => 182,
         Event::NetworkChanged => 500,
         Event::SecurityGroupChanged(_) => 600,
-        Event::AccessChanged(AccessChange::User(_)) => 640,
-        Event::AccessChanged(AccessChange::Policy(_)) => 641,
         Event::AccessChanged(AccessChange::Identity(_)) => 642,
-        Event::AccessChanged(AccessChange::UserRow(..)) => 643,
-        Event::AccessChanged(AccessChange::PolicyRow(..)) => 644,
+        Event::AccessChanged(AccessChange::User(..)) => 643,
+        Event::AccessChanged(AccessChange::Policy(..)) => 644,
         Event::MasterChanged(_) => 720,
         Event::ResourceChanged(_) => 760,
     }
@@ -140,7 +130,6 @@ pub(super) fn of_rejection(rejection: &Rejection) -> u64 {
         Rejection::TooManyTaskSets(_) => 380,
         Rejection::Capacity(rejection) => of_capacity(rejection),
         Rejection::Network(rejection) => of_network(rejection),
-        Rejection::Access(rejection) => of_access(rejection),
         Rejection::Store(rejection) => of_store(rejection),
     }
 }
@@ -154,18 +143,6 @@ fn of_store(rejection: &StoreRejection) -> u64 {
         StoreRejection::QuotaExceeded { .. } => 764,
         StoreRejection::Full => 765,
         StoreRejection::Invalid(_) => 766,
-    }
-}
-
-fn of_access(rejection: &AccessRejection) -> u64 {
-    match rejection {
-        AccessRejection::UserNotFound(_) => 640,
-        AccessRejection::UserExists(_) => 641,
-        AccessRejection::TooManyKeys(_) => 642,
-        AccessRejection::TooManyPolicies(_) => 643,
-        AccessRejection::KeyNotFound(_) => 644,
-        AccessRejection::PolicyNotFound(_) => 645,
-        AccessRejection::PolicyInUse(..) => 646,
     }
 }
 

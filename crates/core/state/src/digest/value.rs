@@ -4,7 +4,7 @@
 use super::Fold;
 use barque_model::{
     ContainerInstance, Deployment, Port, Protocol, Resources, Routing, Service, TargetGroup, Task,
-    TaskDefinition, Timestamp, User,
+    TaskDefinition, Timestamp,
 };
 
 /// Tag for a container's restart count, which is hashed only if it is nonzero.
@@ -27,19 +27,6 @@ impl Fold {
         for attribute in &instance.attributes {
             self.text(&attribute.name);
             self.text(attribute.value.as_deref().unwrap_or_default());
-        }
-    }
-
-    pub(super) fn user(&mut self, user: &User) {
-        self.text(&user.id);
-        self.write_u64(u64::from(user.is_limited));
-        self.write_u64(user.policies.len() as u64);
-        for policy in &user.policies {
-            self.text(policy.as_str());
-        }
-        for key in &user.access_keys {
-            self.text(&key.id);
-            self.write_u64(u64::from(key.is_active));
         }
     }
 

@@ -4,7 +4,7 @@ use barque_model::CapacityProviderName;
 use barque_model::capacity_provider::ProviderSettings;
 use barque_state::builder::Builder;
 use barque_state::command::{CreateCapacityProvider, DeleteCapacityProvider};
-use barque_state::{Command, DELETED_PROVIDERS_LEVEL, State};
+use barque_state::{Command, State};
 
 fn create_and_delete(world: &mut Builder, number: u32) -> CapacityProviderName {
     let name = CapacityProviderName::new(&format!("spare-{number}")).unwrap();
@@ -19,12 +19,9 @@ fn create_and_delete(world: &mut Builder, number: u32) -> CapacityProviderName {
 }
 
 #[test]
-fn deleted_providers_are_retained_from_level_4_up_to_a_limit() {
+fn deleted_providers_are_retained_up_to_a_limit() {
     let mut world = Builder::new("default");
-    let before_upgrade = create_and_delete(&mut world, 0);
-    assert!(world.state().deleted_capacity_provider(&before_upgrade).is_none());
 
-    world.accept(Command::RaiseFeatureLevel(DELETED_PROVIDERS_LEVEL));
     let names: Vec<_> = (1..=101).map(|number| create_and_delete(&mut world, number)).collect();
     let restored = State::from_parts(world.state().to_parts());
     let retained = names.iter().filter(|name| restored.deleted_capacity_provider(name).is_some());

@@ -140,7 +140,6 @@ fn override_replaces_gpu_requirements() {
 #[test]
 fn gpu_of_stopping_task_is_reassigned_last() {
     let mut world = Builder::new("default");
-    world.accept(Command::RaiseFeatureLevel(barque_state::EARLY_RELEASE_LEVEL));
     register_gpu_instance(&mut world, 2);
     let definition = gpu_definition(&mut world, &["1"]);
     let first = world.task(1, &definition, InstanceId(1));

@@ -1,25 +1,17 @@
-//! The replacement of the tables of users and policies by IAM's rows.
+//! The effects of IAM's rows, and revocations.
 
 use crate::support::show;
 use crate::{apply_and_show, check};
-use barque_model::{Revocation, UserName, limits};
+use barque_model::{Revocation, limits};
 use barque_state::builder::Builder;
-use barque_state::command::CreateUser;
-use barque_state::store::{Commit, IAM_LEVEL, IndexEntry, Key, Row, Write};
+use barque_state::command::RevokeIdentity;
+use barque_state::store::{BASE_LEVEL, Commit, IndexEntry, Key, Row, Write};
 use barque_state::{Command, Entry, RequestId, State, StateParts, iam};
 use expect_test::expect;
 use std::sync::Arc;
 
-fn create_user(name: &str) -> Command {
-    Command::CreateUser(CreateUser {
-        name: UserName::new(name).unwrap(),
-        id: "AIDA1".into(),
-        tags: Vec::new(),
-    })
-}
-
 fn commit(write: Write) -> Command {
-    Command::Commit(Commit { level: IAM_LEVEL, conditions: Vec::new(), writes: vec![write] })
+    Command::Commit(Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: vec![write] })
 }
 
 fn put(key: Key, indexes: Vec<IndexEntry>) -> Command {
@@ -36,48 +28,27 @@ fn delete_user() -> Command {
 }
 
 #[test]
-fn level_freezes_tables_and_marker_replaces_them() {
+fn rows_emit_user_events_and_revoke_certificates() {
     check(
         |world| {
             let commands = [
-                create_user("ann"),
-                Command::RaiseFeatureLevel(IAM_LEVEL),
-                create_user("bob"),
                 put_limited_user(),
-                put(iam::migrated_key(), Vec::new()),
                 put(Key::new("iam:access-key", "AKIA1"), vec![IndexEntry::new(iam::USER_INDEX, "ann")]),
                 delete_user(),
             ];
-            let step = |command| {
-                let text = apply_and_show(world, command);
-                format!("{text}  users in the table: {}\n", world.state().users().count())
-            };
-            commands.map(step).concat()
+            commands.map(|command| apply_and_show(world, command)).concat()
         },
         expect![[r#"
             done
               UserChanged ann
-              users in the table: 1
-            done
-              FeatureLevelRaised 6
-              users in the table: 1
-            rejected: Users and policies are IAM resources from feature level 6 on.
-              users in the table: 1
-            done
               ResourceChanged iam:user/ann
-              users in the table: 1
-            done
-              ResourceChanged iam:migration/complete
-              users in the table: 0
             done
               UserChanged ann
               ResourceChanged iam:access-key/AKIA1
-              users in the table: 0
             done
               IdentityRevoked operator/ann
               UserChanged ann
               ResourceChanged iam:user/ann
-              users in the table: 0
         "#]],
     );
 }
@@ -85,11 +56,7 @@ fn level_freezes_tables_and_marker_replaces_them() {
 #[test]
 fn keeps_user_whose_certificate_cannot_be_revoked() {
     let mut world = Builder::new("default");
-    for command in
-        [Command::RaiseFeatureLevel(IAM_LEVEL), put(iam::migrated_key(), Vec::new()), put_limited_user()]
-    {
-        world.accept(command);
-    }
+    world.accept(put_limited_user());
     let revocation = |number| Revocation { identity: format!("operator/{number}"), revoked_at: world.now() };
     let revocations = (0..limits::REVOCATIONS_MAX).map(revocation).collect();
     let mut state = State::from_parts(StateParts { revocations, ..world.state().to_parts() });
@@ -106,4 +73,27 @@ fn keeps_user_whose_certificate_cannot_be_revoked() {
     "#]]
     .assert_eq(&show(&applied));
     assert!(state.store() == world.state().store());
+}
+
+#[test]
+fn agent_revocations_expire_with_certificates() {
+    check(
+        |world| {
+            let revoke =
+                |identity: &str| Command::RevokeIdentity(RevokeIdentity { identity: identity.into() });
+            let mut text = apply_and_show(world, revoke("agent/1"));
+            text += &apply_and_show(world, revoke("operator/ann"));
+            world.wait_ms(limits::AGENT_REVOCATION_RETENTION_MS);
+            text += &apply_and_show(world, revoke("agent/2"));
+            text + &format!("{:?}", world.state().revocations().keys())
+        },
+        expect![[r#"
+            done
+              IdentityRevoked agent/1
+            done
+              IdentityRevoked operator/ann
+            done
+              IdentityRevoked agent/2
+            ["agent/2", "operator/ann"]"#]],
+    );
 }

@@ -23,7 +23,6 @@ mod store;
 mod tag;
 mod task;
 mod task_definition;
-mod user;
 mod vpc;
 mod waiting;
 

@@ -7,15 +7,13 @@ use barque_model::{
 };
 use barque_state::builder::{Builder, load_balanced, target_group_arn, timed_out};
 use barque_state::command::{CreateService, ServiceChanges, UpdateService};
-use barque_state::store::NETWORK_LEVEL;
 use barque_state::{Command, Rejection};
 
 const TASK: TaskId = TaskId(7);
 
 /// Returns a world with one RUNNING task of the service `site`.
-fn running(level: u32, routing: Routing) -> Builder {
+fn running(routing: Routing) -> Builder {
     let mut world = Builder::new("default");
-    world.accept(Command::RaiseFeatureLevel(level));
     let instance = world.instance(1, "a", 1024, 1024);
     let server = world.server_definition("server");
     world.create(CreateService { routing, ..world.new_service("site", &server, 1) });
@@ -41,7 +39,7 @@ fn update(world: &mut Builder, changes: ServiceChanges) -> Result<usize, Rejecti
 
 #[test]
 fn assignment_changes_only_after_the_release_and_the_ttl() {
-    let mut world = running(NETWORK_LEVEL, load_balanced());
+    let mut world = running(load_balanced());
     let generation = task(&world).generation;
     world.stop(TASK);
     let drain = task(&world).drain.unwrap();
@@ -60,13 +58,12 @@ fn assignment_changes_only_after_the_release_and_the_ttl() {
 #[test]
 fn only_tasks_that_clients_can_find_are_drained() {
     let awaits = |mut world: Builder| task(world.stop(TASK)).drain.map(|drain| drain.awaits_proxies);
-    let disconnected = |routing| running(NETWORK_LEVEL, routing).set_connected(InstanceId(1), false).clone();
-    assert_eq!(awaits(running(NETWORK_LEVEL, Routing::default())), Some(false));
-    assert_eq!(awaits(running(NETWORK_LEVEL - 1, Routing::default())), None);
+    let disconnected = |routing| running(routing).set_connected(InstanceId(1), false).clone();
+    assert_eq!(awaits(running(Routing::default())), Some(false));
     assert_eq!(awaits(disconnected(Routing::default())), None);
     assert_eq!(awaits(disconnected(load_balanced())), Some(true));
 
-    let mut world = running(NETWORK_LEVEL, load_balanced());
+    let mut world = running(load_balanced());
     let (server, worker) = (world.server_definition("server"), world.definition("worker", 1, 6, &[]));
     world.service("worker", &worker, 1);
     let pending = world.service_task(8, "site", InstanceId(1));
@@ -80,7 +77,7 @@ fn only_tasks_that_clients_can_find_are_drained() {
 #[test]
 fn exit_ends_the_drain() {
     for status in [TaskStatus::Stopping, TaskStatus::Stopped] {
-        let mut world = running(NETWORK_LEVEL, load_balanced());
+        let mut world = running(load_balanced());
         world.stop(TASK).report(TASK, status);
         assert_eq!((task(&world).visible_status(), world.state().draining_tasks().count()), (status, 0));
     }
@@ -88,20 +85,20 @@ fn exit_ends_the_drain() {
 
 #[test]
 fn health_is_recorded_only_for_registered_targets() {
-    let mut world = running(NETWORK_LEVEL, load_balanced());
+    let mut world = running(load_balanced());
     assert!(task(world.set_target_health(TASK, timed_out())).is_unhealthy());
     world
         .stop(TASK)
         .set_target_health(TASK, TargetHealth::Healthy)
         .set_target_health(TaskId(99), timed_out());
     assert!(task(&world).is_unhealthy());
-    let mut plain = running(NETWORK_LEVEL, Routing::default());
+    let mut plain = running(Routing::default());
     assert_eq!(task(plain.set_target_health(TASK, timed_out())).target_health, TargetHealth::Initial);
 }
 
 #[test]
 fn routing_change_starts_a_deployment() {
-    let mut world = running(NETWORK_LEVEL, load_balanced());
+    let mut world = running(load_balanced());
     let change = |list| {
         let routing = RoutingChange { load_balancers: Some(list), ..RoutingChange::default() };
         ServiceChanges { routing, ..ServiceChanges::default() }
@@ -116,7 +113,7 @@ fn routing_change_starts_a_deployment() {
 fn update_is_checked_against_the_load_balancers() {
     let mut routing = load_balanced();
     routing.load_balancers[0].advanced = None;
-    let mut world = running(NETWORK_LEVEL, routing);
+    let mut world = running(routing);
     let portless =
         ServiceChanges { definition: Some(world.definition("worker", 1, 6, &[])), ..Default::default() };
     let message = update(&mut world, portless).unwrap_err().to_string();
@@ -129,6 +126,6 @@ fn update_is_checked_against_the_load_balancers() {
 #[test]
 fn first_revision_joins_the_group_that_has_the_traffic() {
     let active_alternates = [target_group_arn("green")].into();
-    let world = running(NETWORK_LEVEL, Routing { active_alternates, ..load_balanced() });
+    let world = running(Routing { active_alternates, ..load_balanced() });
     assert_eq!((targets(&world, "blue"), targets(&world, "green")), (0, 1));
 }

@@ -197,14 +197,22 @@ fn deployment_steps_are_validated_and_idempotent() {
             world.report(old, TaskStatus::Running);
             world.accept(update(2, ServiceChanges { definition: Some(two), ..ServiceChanges::default() }));
             let mut text = String::new();
-            let next_start_at = Timestamp(5);
+            let next_count_at = Timestamp(5);
             text += &apply_and_show(
                 world,
-                advance(2, DeploymentStep::Delay { next_start_at }, &["(service site) is waiting."]),
+                advance(
+                    2,
+                    DeploymentStep::Unplaced { count: 0, next_count_at },
+                    &["(service site) is waiting."],
+                ),
             );
             text += &apply_and_show(
                 world,
-                advance(2, DeploymentStep::Delay { next_start_at }, &["(service site) is waiting."]),
+                advance(
+                    2,
+                    DeploymentStep::Unplaced { count: 0, next_count_at },
+                    &["(service site) is waiting."],
+                ),
             );
             text += &apply_and_show(world, advance(1, DeploymentStep::Complete, &[]));
             text += &apply_and_show(world, advance(2, DeploymentStep::Retire, &[]));

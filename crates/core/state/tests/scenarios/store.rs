@@ -7,7 +7,7 @@ use barque_state::store::limits::{
     ID_BYTES_MAX, READ_UNITS_MAX, ROW_BYTES_MAX, STORE_BYTES_MAX, WRITE_UNITS_MAX,
 };
 use barque_state::store::{
-    Commit, Condition, IndexEntry, Key, OnDelete, Reference, Row, STORE_LEVEL, Selector, Store,
+    BASE_LEVEL, Commit, Condition, IndexEntry, Key, OnDelete, Reference, Row, Selector, Store,
     StoreRejection, VersionedRow, Write,
 };
 use barque_state::{Command, State};
@@ -32,7 +32,7 @@ fn put(row: Row) -> Write {
 }
 
 fn commit(writes: Vec<Write>) -> Commit {
-    Commit { level: STORE_LEVEL, conditions: Vec::new(), writes }
+    Commit { level: BASE_LEVEL, conditions: Vec::new(), writes }
 }
 
 fn store_of(rows: impl Iterator<Item = Row>) -> Store {

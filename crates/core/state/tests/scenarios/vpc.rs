@@ -11,13 +11,13 @@ use barque_model::{
 };
 use barque_state::builder::{Builder, new_task};
 use barque_state::command::{ChangeNetwork, NetworkChange, NewTask, RegisterInstance, StartTasks};
-use barque_state::store::{Commit, Key, NETWORK_LEVEL, Row, StoreRejection, Write};
+use barque_state::store::{BASE_LEVEL, Commit, Key, Row, StoreRejection, Write};
 use barque_state::{Command, NetworkRejection, Rejection};
 use expect_test::expect;
 use std::sync::Arc;
 
 fn command(changes: Vec<NetworkChange>) -> ChangeNetwork {
-    let commit = Commit { level: NETWORK_LEVEL, conditions: Vec::new(), writes: Vec::new() };
+    let commit = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: Vec::new() };
     ChangeNetwork { changes, version: None, commit }
 }
 

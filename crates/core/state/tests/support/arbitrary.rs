@@ -12,10 +12,10 @@ use barque_model::{
     AccountSettingName, Attribute, AuditRecord, CapacityProviderName, ClusterCapacity, ClusterName,
     ContainerDefinition, ContainerReport, DeploymentConfiguration, DeploymentConfigurationChange,
     DeploymentId, DeploymentStrategy, FailureCause, Family, HealthStatus, InstanceId, InstanceStatus,
-    LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementRules, PolicyName, Port,
-    Protocol, Resources, RolloutChange, Routing, SchedulingStrategy, SecurityGroupId, SecurityGroupRule,
-    ServiceName, Share, StopCode, SubnetId, Tag, TaggedResource, TaskDefinitionId, TaskId, TaskOverride,
-    TaskReport, TaskSet, TaskStatus, Timestamp, UserName, Verbatim, capability,
+    LaunchType, LifecycleStage, NetworkConfiguration, PlacementConstraint, PlacementRules, Port, Protocol,
+    Resources, RolloutChange, Routing, SchedulingStrategy, SecurityGroupId, SecurityGroupRule, ServiceName,
+    Share, StopCode, SubnetId, Tag, TaggedResource, TaskDefinitionId, TaskId, TaskOverride, TaskReport,
+    TaskSet, TaskStatus, Timestamp, Verbatim, capability,
 };
 use barque_state::command::*;
 use barque_state::{Command, Entry, RequestId};
@@ -145,7 +145,7 @@ fn command() -> impl Strategy<Value = Command> {
         2 => access_command(),
         1 => select(&["10.0.0.0/24", "10.1.0.0/16", "10.0.0.0/28"][..]).prop_map(network_range),
         3 => security_group_command(),
-        1 => (0..=barque_state::EARLY_RELEASE_LEVEL).prop_map(Command::RaiseFeatureLevel),
+        1 => (0..=4_u32).prop_map(Command::RaiseFeatureLevel),
         1 => select(&["m-1", "m-2"][..]).prop_map(|master| {
             Command::RecordMasterEvent(RecordMasterEvent { master: master.into(), message: "it left".into() })
         }),
@@ -153,24 +153,7 @@ fn command() -> impl Strategy<Value = Command> {
 }
 
 fn access_command() -> impl Strategy<Value = Command> {
-    let user = || select(&["ann", "bob"][..]).prop_map(|name| UserName::new(name).unwrap());
-    let policy = || select(&["read", "all"][..]).prop_map(|name| PolicyName::new(name).unwrap());
-    let key = || select(&["AKIA1", "AKIA2", "AKIA3"][..]).prop_map(str::to_owned);
     prop_oneof![
-        2 => user().prop_map(|name| Command::CreateUser(CreateUser { name, id: "AIDA".into(), tags: vec![] })),
-        1 => user().prop_map(|name| Command::DeleteUser(DeleteUser { name })),
-        2 => (user(), vec(policy(), 0..2), vec(policy(), 0..2)).prop_map(|(user, attached, detached)| {
-            Command::ChangeUserPolicies(ChangeUserPolicies { user, attached, detached })
-        }),
-        2 => (user(), key()).prop_map(|(user, id)| {
-            Command::CreateAccessKey(CreateAccessKey { user, id, sealed_secret: vec![7] })
-        }),
-        1 => (key(), any::<bool>())
-            .prop_map(|(id, is_active)| Command::SetAccessKeyStatus(SetAccessKeyStatus { id, is_active })),
-        1 => key().prop_map(|id| Command::DeleteAccessKey(DeleteAccessKey { id })),
-        2 => (policy(), select(&["{}", "[]"][..]))
-            .prop_map(|(name, text)| Command::PutPolicy(PutPolicy { name, document: text.into() })),
-        1 => policy().prop_map(|name| Command::DeletePolicy(DeletePolicy { name })),
         1 => select(&["ecs:RunTask", "ecs:StopTask"][..]).prop_map(call),
         1 => select(&["operator/ann", "agent/1"][..])
             .prop_map(|text| Command::RevokeIdentity(RevokeIdentity { identity: text.into() })),
@@ -435,7 +418,7 @@ fn step() -> impl Strategy<Value = DeploymentStep> {
     prop_oneof![
         1 => Just(DeploymentStep::Complete),
         6 => Just(DeploymentStep::Retire),
-        1 => (0..9_u64).prop_map(|offset| DeploymentStep::Delay { next_start_at: Timestamp(offset) }),
+        1 => (0..9_u64).prop_map(|offset| DeploymentStep::Unplaced { count: 1, next_count_at: Timestamp(offset) }),
         2 => (select(FailureCause::ALL), option::of(any_deployment()))
             .prop_map(|(cause, rollback_to)| DeploymentStep::Fail { cause, rollback_to }),
         1 => option::of(any_deployment())

@@ -14,8 +14,7 @@ use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
-use barque_service_kit::{NETWORK_LEVEL, Service};
-use barque_state::Command;
+use barque_service_kit::Service;
 use barque_test_support::master::{NoAgents, start_single};
 use chaos_tests::wire::Wire;
 use http::{Request, Response};
@@ -100,8 +99,6 @@ impl Master {
             node.aws_addr = HOST.into();
         })
         .await;
-        let raised = replica.propose("fuzz", Command::RaiseFeatureLevel(NETWORK_LEVEL)).await;
-        raised.expect("the proposal should be applied").outcome.expect("the level should be supported");
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
         let operations = barque_gateway::install(Operations::new(replica, scope, Arc::new(NoAgents)));

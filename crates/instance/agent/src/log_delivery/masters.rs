@@ -73,11 +73,7 @@ impl LogStore for Source {
             events: events.into_iter().map(encode).collect(),
         };
         self.client.put(request).await.map_err(|status| {
-            let cause = if status.code() == Code::Unimplemented {
-                "the master's release does not store logs; upgrade the masters"
-            } else {
-                status.message()
-            };
+            let cause = status.message();
             let reason = format!(
                 "failed to {operation} Cloudwatch log stream {}/{}: {cause}",
                 stream.group, stream.name

@@ -41,7 +41,7 @@ enum OpenError {
     Timeout,
 }
 
-/// Maximum gRPC message size. Masters of earlier releases send all assignments of an instance in one message.
+/// Maximum gRPC message size.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// HTTP/2 flow control window per stream, sized for receiving images of hundreds of megabytes.
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;

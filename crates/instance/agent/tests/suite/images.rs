@@ -39,16 +39,6 @@ async fn pulls_with_secret_or_host_credentials() {
 }
 
 #[tokio::test]
-async fn master_of_earlier_release_cannot_supply_missing_secret() {
-    let fixture = Fixture::new(1);
-    let _agent = fixture.start();
-    fixture.control.assign(with_containers(TASK, vec![container("app", "r.example/app:1", "registry")]));
-    fixture.stopped(TASK).await;
-    let report = fixture.control.read(|state| state.report(TASK).cloned()).expect("task has a report");
-    assert!(report.reason.contains("secret registry was not found on this container instance"), "{report:?}");
-}
-
-#[tokio::test]
 async fn pulls_pinned_image_by_digest() {
     let fixture = Fixture::new(1);
     let _agent = fixture.start();

@@ -120,13 +120,3 @@ async fn refusal_becomes_stop_reason() {
         assert_eq!(fixture.created(), []);
     }
 }
-
-#[tokio::test]
-async fn secrets_of_host_work_with_master_of_earlier_release() {
-    let mut fixture = Fixture::new(1);
-    fixture.config.secrets.values.insert("key".into(), "host".into());
-    let _agent = fixture.start();
-    fixture.control.assign(assignment(&["key"]));
-    fixture.running(TASK).await;
-    assert_eq!(fixture.variable(TASK, "app", "key").as_deref(), Some("host"));
-}

@@ -12,10 +12,8 @@ pub struct Limits {
     pub memory_reservation_bytes: i64,
     pub pids: i64,
     /// Swap allowed in addition to the memory limit, or `None` if no swap was requested.
-    #[serde(default)]
     pub swap_bytes: Option<i64>,
     /// 0 to 100, or `None` to use the host's setting.
-    #[serde(default)]
     pub swappiness: Option<u32>,
 }
 

@@ -312,7 +312,7 @@ fn resources<'a>(
         resources["pids"] = json!({ "limit": limits.pids });
     }
     if *cgroups == CgroupLayout::V2 {
-        let task_limits = task.limits.unwrap_or_default();
+        let task_limits = task.limits;
         resources["unified"] = json!(cgroup::unified_files(limits, &task.cgroup, &task_limits));
     }
     if !cgroups.has_controller("memory") {

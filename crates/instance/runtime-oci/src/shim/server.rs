@@ -116,9 +116,7 @@ impl Server {
         drop(self.listener);
         // Remove the cgroup, since no agent may ever return. Empty cgroups use memory, and on cgroup v1 each
         // one slows down creating the next.
-        if self.shared.record.limits.is_some() {
-            cgroup::remove(&self.cgroups, &self.shared.record.cgroup);
-        }
+        cgroup::remove(&self.cgroups, &self.shared.record.cgroup);
         Ok(())
     }
 
@@ -353,7 +351,7 @@ impl Server {
         let specs = self.containers.values().map(|container| &container.spec);
         let proxies = specs.clone().filter(|spec| !spec.ports.is_empty()).count();
         let limit = |pids: i64| u64::try_from(pids).ok().filter(|limit| *limit > 0);
-        let of_task = self.shared.record.limits.and_then(|limits| limit(limits.pids));
+        let of_task = limit(self.shared.record.limits.pids);
         of_task
             .or_else(|| specs.map(|spec| limit(spec.limits.pids)).sum())
             .map(|sum| sum + 1 + proxies as u64)

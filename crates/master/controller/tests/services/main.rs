@@ -331,7 +331,7 @@ impl AlarmSource for FakeAlarms {
             // A time ahead of the masters' clocks is treated as now.
             Alarm { name, state, reason, changed_at: Timestamp(u64::MAX) }
         };
-        Box::pin(std::future::ready(Ok(Some(names.iter().map(alarm).collect()))))
+        Box::pin(std::future::ready(Ok(names.iter().map(alarm).collect())))
     }
 }
 
@@ -415,7 +415,6 @@ async fn repeated_plan_failure_emits_service_event() {
 async fn releases_a_task_after_the_ttl_of_its_name() {
     let (masters, controller, _, _agents) = one_master().await;
     let replica = masters.only();
-    accept(replica, Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL)).await;
     let server = define(replica, spec("server", 10, 64, &[80])).await;
     accept(replica, create_service(&server, 1)).await;
     let id = until_running(replica, 1).await[0];

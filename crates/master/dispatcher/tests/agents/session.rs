@@ -47,7 +47,6 @@ async fn sends_assignments_for_started_and_stopped_tasks() {
 async fn sends_the_stop_when_the_drain_ends() {
     let world = World::one().await;
     let replica = world.replica();
-    accept(replica, Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL)).await;
     let server = define(replica, spec("server", 10, 64, &[80])).await;
     let mut agent = world.agent(hello(1)).await;
     let service = Builder::new("default").new_service("site", &server, 1);

@@ -77,7 +77,7 @@ pub(crate) fn access_requests(
     if has_tags(attempt) && requires_tag_authorization(operations, state, attempt) {
         questions.extend(questions.first().map(|created| tag_request(&names, created.clone())));
     }
-    if rule.action == "iam:CreateUser" && has_tags(attempt) && operations.user_store(state).is_some() {
+    if rule.action == "iam:CreateUser" && has_tags(attempt) {
         let tag_user = |created| AccessRequest { action: "iam:TagUser".to_owned(), ..created };
         questions.extend(questions.first().cloned().map(tag_user));
     }

@@ -61,7 +61,7 @@ pub struct AccessKey {
 /// An IAM role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Role {
-    /// The role's ID, ARN and tags. The ID is empty only for the roles of [`TableDirectory`].
+    /// The role's ID, ARN and tags.
     pub identity: Identity,
     /// The JSON document of the trust policy.
     pub trust_policy: String,
@@ -84,19 +84,29 @@ pub struct OidcProvider {
 /// Looks up principals. Lookups run while the state is locked, so they must not block.
 pub trait Directory: Send + Sync {
     /// Returns a user by name.
-    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<User>;
+    fn user(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<User> {
+        Ok(None)
+    }
 
     /// Returns the policies of a user.
-    fn user_policies(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Documents>;
+    fn user_policies(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Documents> {
+        Ok(None)
+    }
 
     /// Returns an access key by ID.
-    fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey>;
+    fn access_key(&self, _snapshot: Snapshot<'_>, _id: &str) -> Lookup<AccessKey> {
+        Ok(None)
+    }
 
     /// Returns the decrypted secret of an access key.
-    fn secret_access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<String>;
+    fn secret_access_key(&self, _snapshot: Snapshot<'_>, _id: &str) -> Lookup<String> {
+        Ok(None)
+    }
 
     /// Returns a role by its name without the path.
-    fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role>;
+    fn role(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Role> {
+        Ok(None)
+    }
 
     /// Returns the policies of a role, by its name without the path.
     fn role_policies(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Documents> {
@@ -119,57 +129,7 @@ pub trait Directory: Send + Sync {
     }
 }
 
-/// The users and policies in the state machine's own tables, which serve an installation until it migrates to IAM.
-///
-/// Every valid name is a role that tasks may assume. Such a role has no ID, and its sessions have the permissions
-/// of the user of the same name, if there is one.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct TableDirectory;
+/// The directory of a master without the IAM service.
+pub(super) struct EmptyDirectory;
 
-const TASKS_TRUST_POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow",
-    "Principal":{"Service":"ecs-tasks.amazonaws.com"},"Action":"sts:AssumeRole"}]}"#;
-
-impl Directory for TableDirectory {
-    fn user(&self, Snapshot { state, scope, .. }: Snapshot<'_>, name: &str) -> Lookup<User> {
-        let Some(user) = UserName::new(name).ok().and_then(|name| state.user(&name)) else { return Ok(None) };
-        let identity = Identity {
-            id: user.id.clone(),
-            arn: format!("arn:aws:iam::{}:user/{name}", scope.account),
-            tags: user.tags.clone(),
-        };
-        Ok(Some(User { identity, is_limited: user.is_limited }))
-    }
-
-    fn user_policies(&self, Snapshot { state, .. }: Snapshot<'_>, name: &str) -> Lookup<Documents> {
-        let Some(user) = UserName::new(name).ok().and_then(|name| state.user(&name)) else { return Ok(None) };
-        let policies = user.policies.iter().filter_map(|name| state.policy(name));
-        Ok(Some(Documents {
-            policies: policies.map(|policy| policy.document.clone()).collect(),
-            boundary: None,
-        }))
-    }
-
-    fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey> {
-        let found = snapshot.state.access_key(id);
-        Ok(found.map(|(user, key)| AccessKey { user: user.name.clone(), is_active: key.is_active }))
-    }
-
-    fn secret_access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<String> {
-        let Some(((_, key), sealer)) = snapshot.state.access_key(id).zip(snapshot.sealer) else {
-            return Ok(None);
-        };
-        let secret = sealer.open(id, &key.sealed_secret).and_then(|secret| String::from_utf8(secret).ok());
-        let message = "The access key was encrypted under a different CA. Create a new key.";
-        secret.map(Some).ok_or_else(|| OperationError::client(message))
-    }
-
-    fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role> {
-        let arn = format!("arn:aws:iam::{}:role/{name}", snapshot.scope.account);
-        Ok(UserName::new(name).is_ok().then(|| Role {
-            identity: Identity { arn, ..Identity::default() },
-            trust_policy: TASKS_TRUST_POLICY.to_owned(),
-            trusted_ids: BTreeMap::new(),
-            max_session_duration_s: 3600,
-        }))
-    }
-}
+impl Directory for EmptyDirectory {}

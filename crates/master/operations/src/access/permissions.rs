@@ -85,13 +85,6 @@ impl Operations {
     ) -> Result<Option<Policies>, OperationError> {
         let Some(role) = self.role_of(state, session) else { return Ok(None) };
         let (directory, snapshot) = (self.directory(), self.snapshot(state));
-        if role.identity.id.is_empty()
-            && let Some(user) = directory.user(snapshot, session.role_name())?
-        {
-            let (name, identity) = (session.role_name(), user.identity);
-            let documents = directory.user_policies(snapshot, name)?;
-            return Ok(Some(self.identity_policies(PrincipalKind::User, name, identity, documents)));
-        }
         let documents = match session.pull_repositories() {
             Some(repositories) => {
                 let policies = repositories.iter().map(|repository| pull_policy(self.scope(), repository));

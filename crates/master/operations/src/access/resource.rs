@@ -212,7 +212,7 @@ impl NameResolver<'_> {
     }
 
     fn policy(&self, name: Option<&PolicyName>) -> Resource {
-        let store = self.operations.user_store(self.state);
+        let store = self.operations.user_store.as_ref();
         match name.and_then(|name| store?.policy_resource(self.state, self.scope, name)) {
             Some((arn, tags)) => Resource { tags, ..Resource::new(arn) },
             None => Resource::new(self.iam_arn("policy", name.map(PolicyName::as_str))),

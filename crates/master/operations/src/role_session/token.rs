@@ -100,7 +100,6 @@ fn open(sealer: &Sealer, access_key_id: &str, session_token: &str, now: Timestam
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{Value, json};
 
     const ROLE: &str = "arn:aws:iam::000000000000:role/web";
 
@@ -127,20 +126,5 @@ mod tests {
         assert!(open(&sealer(), "ASIAAAAAAAAAAAAAAAAA", token, Timestamp(1)).is_none());
         assert!(open(&Sealer::from_secret(b"another key").unwrap(), id, token, Timestamp(1)).is_none());
         assert!(open(&sealer(), id, "no token", Timestamp(1)).is_none());
-    }
-
-    #[test]
-    fn token_is_compatible_with_previous_release() {
-        let issued = issue(&sealer(), &session()).unwrap();
-        let previous =
-            json!({"role": ROLE, "session": "0a", "secret": issued.secret_access_key, "until": 1000});
-        let written = sealer().open(&issued.access_key_id, &hex::decode(&issued.session_token).unwrap());
-        let written: Value = serde_json::from_slice(&written.unwrap()).unwrap();
-        for (name, value) in previous.as_object().unwrap() {
-            assert_eq!(&written[name], value);
-        }
-        let token = hex::encode(sealer().seal("ASIA", previous.to_string().as_bytes()).unwrap());
-        let read = open(&sealer(), "ASIA", &token, Timestamp(1)).unwrap().session;
-        assert!(read == session() && !read.is_detached, "{read:?}");
     }
 }

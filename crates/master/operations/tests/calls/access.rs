@@ -2,9 +2,7 @@
 
 use crate::world::{World, service};
 use barque_model::{AuditRecord, Scope, Timestamp};
-use barque_operations::access::directory::{
-    AccessKey, Directory, Documents, Lookup, Role, Snapshot, TableDirectory, User,
-};
+use barque_operations::access::directory::{Directory, Documents, Lookup, Snapshot, User};
 use barque_operations::access::{
     Attempt, Conversion, Field, Principal, Requester, ResourceType, Rule, Vocabulary,
 };
@@ -117,29 +115,19 @@ async fn rejected_calls_do_not_evict_audit_records() {
 }
 
 /// Counts how often policies are read.
-#[derive(Default)]
-struct CountingDirectory(AtomicUsize);
+struct CountingDirectory {
+    inner: Operations,
+    reads: AtomicUsize,
+}
 
 impl Directory for CountingDirectory {
     fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<User> {
-        TableDirectory.user(snapshot, name)
+        self.inner.directory().user(snapshot, name)
     }
 
     fn user_policies(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Documents> {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        TableDirectory.user_policies(snapshot, name)
-    }
-
-    fn access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<AccessKey> {
-        TableDirectory.access_key(snapshot, id)
-    }
-
-    fn secret_access_key(&self, snapshot: Snapshot<'_>, id: &str) -> Lookup<String> {
-        TableDirectory.secret_access_key(snapshot, id)
-    }
-
-    fn role(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Role> {
-        TableDirectory.role(snapshot, name)
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        self.inner.directory().user_policies(snapshot, name)
     }
 }
 
@@ -148,7 +136,8 @@ async fn each_call_reads_current_policies_once() {
     let world = World::new().await;
     allow(&world.operations, &json!({"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"}))
         .await;
-    let directory = Arc::new(CountingDirectory::default());
+    let directory =
+        Arc::new(CountingDirectory { inner: world.operations.clone(), reads: AtomicUsize::new(0) });
     let operations = world.operations.clone().with_directory(Arc::<CountingDirectory>::clone(&directory));
     let (ann, input) = (ann(), json!({}));
     let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
@@ -162,7 +151,7 @@ async fn each_call_reads_current_policies_once() {
     let other = json!({"Statement": {"Effect": "Allow", "Action": "ecs:ListTasks", "Resource": "*"}});
     world.operations.put_policy(&root(), "hers", &other.to_string()).await.unwrap();
     assert!(!call().await, "the cached document no longer applies");
-    assert_eq!(directory.0.load(Ordering::Relaxed), 3);
+    assert_eq!(directory.reads.load(Ordering::Relaxed), 3);
 }
 
 /// The policy is detached on the leader, and the call is authorized on a follower that lags behind.
@@ -170,8 +159,9 @@ async fn each_call_reads_current_policies_once() {
 async fn detached_policy_is_enforced_on_followers() {
     let masters = Masters::three().await;
     let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-    let operations_on =
-        |id: u64| Operations::new(masters.running[&id].clone(), scope.clone(), Arc::new(NoAgents));
+    let operations_on = |id: u64| {
+        barque_iam::install(Operations::new(masters.running[&id].clone(), scope.clone(), Arc::new(NoAgents)))
+    };
     let leader = operations_on(masters.leader().await);
     let follower = operations_on(masters.followers().await[0]);
     allow(&leader, &json!({"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"})).await;

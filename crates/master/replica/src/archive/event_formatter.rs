@@ -74,19 +74,10 @@ impl EventFormatter {
             }
             (Event::MasterChanged(change), _) => change.message.clone(),
             (Event::FeatureLevelRaised(_), _) => format!("the feature level was raised to {id}"),
-            (Event::AccessChanged(AccessChange::User(_)), subject) => {
-                let created_at = if let Subject::User(user) = subject { Some(user.created_at) } else { None };
-                format!("user {id} was {}", self.change_verb(created_at))
-            }
-            (Event::AccessChanged(AccessChange::Policy(_)), subject) => {
-                let created_at =
-                    if let Subject::Policy(policy) = subject { Some(policy.created_at) } else { None };
-                format!("policy {id} was {}", self.change_verb(created_at))
-            }
-            (Event::AccessChanged(AccessChange::UserRow(_, change)), _) => {
+            (Event::AccessChanged(AccessChange::User(_, change)), _) => {
                 format!("user {id} was {}", verb(*change))
             }
-            (Event::AccessChanged(AccessChange::PolicyRow(_, change)), _) => {
+            (Event::AccessChanged(AccessChange::Policy(_, change)), _) => {
                 format!("policy {id} was {}", verb(*change))
             }
             (Event::AccessChanged(AccessChange::Identity(_)), _) => {
@@ -95,16 +86,6 @@ impl EventFormatter {
             _ => return Vec::new(),
         };
         vec![message]
-    }
-
-    /// Returns the verb for a change to a resource created at `created_at`, which is `None` if it was
-    /// deleted.
-    fn change_verb(&self, created_at: Option<Timestamp>) -> &'static str {
-        verb(match created_at {
-            None => RowChange::Deleted,
-            Some(at) if at == self.now => RowChange::Created,
-            Some(_) => RowChange::Updated,
-        })
     }
 
     /// Returns the service's new events. If a user changed the service without adding one, describes its
@@ -216,11 +197,7 @@ fn related_resources(event: &Event, seen: &ObservedSubject) -> Vec<String> {
             names.extend(service.definition.iter().map(|definition| definition.family.to_string()));
         }
         Subject::TaskDefinition(definition) => names.push(definition.id.family.to_string()),
-        Subject::Absent
-        | Subject::Cluster(_)
-        | Subject::CapacityProvider(_)
-        | Subject::User(_)
-        | Subject::Policy(_) => {}
+        Subject::Absent | Subject::Cluster(_) | Subject::CapacityProvider(_) => {}
     }
     names.dedup();
     names

@@ -2,7 +2,7 @@
 
 use barque_replica::{ProposeError, Replica};
 use barque_state::command::{DeleteCluster, RegisterInstance};
-use barque_state::store::{Key, STORE_LEVEL, Write as RowWrite};
+use barque_state::store::{Key, Write as RowWrite};
 use barque_state::{Command, RequestId};
 use barque_test_support::master::{
     accept, commit, create_cluster, has_cluster, linearizable, put_row, register_instance, start_single,
@@ -81,7 +81,6 @@ async fn full_disk_rejects_new_work_without_halting() {
     for cluster in ["default", "old"] {
         accept(&replica, create_cluster(cluster)).await;
     }
-    accept(&replica, Command::RaiseFeatureLevel(STORE_LEVEL)).await;
     accept(&replica, put_row("old")).await;
     wait::until_some("the reserve is allocated", || {
         disk.0.path().join("raft/RESERVE").exists().then_some(())

@@ -3,8 +3,7 @@
 use barque_consensus::{Node, StartError};
 use barque_replica::{ProposeError, Replica, StateCopy, Survivor};
 use barque_seal::Sealer;
-use barque_state::store::STORE_LEVEL;
-use barque_state::{Command, RequestId};
+use barque_state::RequestId;
 use barque_test_support::master::{
     CLUSTER_ID, Masters, accept, config, create_cluster, has_cluster, has_row, linearizable, listening_node,
     put_row, start_member,
@@ -86,7 +85,6 @@ async fn survivor_forms_new_cluster_that_excludes_old_members() {
 async fn state_copy_creates_new_cluster() {
     let masters = Masters::one().await;
     accept(masters.only(), create_cluster("blue")).await;
-    accept(masters.only(), Command::RaiseFeatureLevel(STORE_LEVEL)).await;
     accept(masters.only(), put_row("blue")).await;
     let mut bytes = Vec::new();
     let copy = masters.only().copy().await.unwrap();

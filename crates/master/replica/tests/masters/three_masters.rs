@@ -1,8 +1,6 @@
 //! Tests with three masters.
 
 use barque_replica::Consistency;
-use barque_state::Command;
-use barque_state::store::STORE_LEVEL;
 use barque_test_support::master::{
     Masters, accept, create_cluster, has_cluster, has_row, linearizable, put_row,
 };
@@ -65,7 +63,6 @@ async fn snapshot_installation_expires_cursors_and_matches_leader() {
     let known = masters.running[&lagging].with_state(barque_state::State::last_applied);
     masters.stop(lagging).await;
     let leader = masters.leader().await;
-    accept(&masters.running[&leader], Command::RaiseFeatureLevel(STORE_LEVEL)).await;
     accept(&masters.running[&leader], put_row("missed")).await;
     let mut written = 0;
     while masters.running[&leader].consensus().status().purged_index < Some(known + 100) {

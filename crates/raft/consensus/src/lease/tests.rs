@@ -46,7 +46,7 @@ fn lease_needs_majority_of_each_voter_set() {
 }
 
 #[test]
-fn response_of_earlier_release_grants_nothing() {
+fn response_without_lease_grants_nothing() {
     let leases = Leases::default();
     leases.record(in_term(7), 2, Duration::ZERO, Duration::ZERO);
     assert!(!is_held(&leases, 7, &[&[1, 2, 3]], 0));

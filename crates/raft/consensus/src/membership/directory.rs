@@ -33,7 +33,7 @@ impl Directory {
                 return Err(StartError::LogMissing(path.to_owned()));
             }
             None => {
-                // A log without an identity comes from an earlier release, from `recover` or from `restore`.
+                // A log without an identity comes from `recover` or from `restore`.
                 let identity =
                     DirectoryIdentity { is_established: !storage.log.is_pristine(), ..new_identity() };
                 storage.log.save_identity(identity).await?;

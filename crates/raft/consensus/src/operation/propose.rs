@@ -15,7 +15,6 @@ use barque_proto::raft::v1::propose_response::Result as Reply;
 use barque_storage::types::LeaderId;
 use barque_storage::wire;
 use bytes::Bytes;
-use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -183,20 +182,18 @@ async fn forward_all(core: Arc<Core>) {
         core.proposals.requeue(batch.split_off(end.unwrap_or(batch.len()).max(1)));
         let (commands, reply): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|((_, command), reply)| (command, reply)).unzip();
-        let (first, others) = submissions(forward(&core, leader, commands).await);
-        for (reply, submission) in reply.into_iter().zip(iter::once(first).chain(iter::repeat(others))) {
+        let submission = submission_of(forward(&core, leader, commands).await);
+        for reply in reply {
             // The caller has often received its outcome already and dropped the receiver.
             let _ = reply.send(submission);
         }
     }
 }
 
-/// Maps the leader's response to the submission result of the first command and that of the others.
-fn submissions(response: Result<Option<Reply>, Status>) -> (Submission, Submission) {
-    let submission = match response {
+/// Maps the leader's response to the submission result of all commands in the batch.
+fn submission_of(response: Result<Option<Reply>, Status>) -> Submission {
+    match response {
         Ok(Some(Reply::Appended(proto::Empty {}))) => Submission::Accepted,
-        // A master of an earlier release accepts only one command per call.
-        Ok(Some(Reply::Committed(_))) => return (Submission::Accepted, Submission::Rejected(None)),
         Ok(Some(Reply::NotLeader(other))) => Submission::Rejected(other.leader_id),
         Ok(Some(Reply::Unknown(proto::Empty {})) | None) => Submission::Unknown,
         Err(status) if never_sent(&status) => Submission::Rejected(None),
@@ -204,8 +201,7 @@ fn submissions(response: Result<Option<Reply>, Status>) -> (Submission, Submissi
             tracing::debug!(%status, "forwarded proposals have an unknown outcome");
             Submission::Unknown
         }
-    };
-    (submission, submission)
+    }
 }
 
 /// Sends commands to the leader in one call.
@@ -215,10 +211,8 @@ async fn forward(core: &Core, leader: LeaderId, commands: Vec<Bytes>) -> Result<
     let Ok(mut client) = core.peers.client(leader.node_id, &node.raft_addr, Lane::Forward) else {
         return not_leader;
     };
-    let mut commands = commands.into_iter();
-    let command = commands.next().unwrap_or_default();
     let expected = Some(wire::leadership(&leader));
-    let mut request = Request::new(proto::ProposeRequest { command, expected, more: commands.collect() });
+    let mut request = Request::new(proto::ProposeRequest { commands, expected });
     request.set_timeout(if buggify!(ForwardTimesOut) {
         Duration::from_millis(1)
     } else {
@@ -235,17 +229,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn earlier_release_accepts_only_first_command() {
-        let committed = Reply::Committed(proto::LogId::default());
-        assert_eq!(submissions(Ok(Some(committed))), (Submission::Accepted, Submission::Rejected(None)));
-        let taken = Reply::Appended(proto::Empty {});
-        assert_eq!(submissions(Ok(Some(taken))), (Submission::Accepted, Submission::Accepted));
-    }
-
-    #[test]
     fn possibly_delivered_batch_is_unknown() {
         let lost = Status::deadline_exceeded("timed out");
-        assert_eq!(submissions(Err(lost)), (Submission::Unknown, Submission::Unknown));
-        assert_eq!(submissions(Ok(None)), (Submission::Unknown, Submission::Unknown));
+        assert_eq!(submission_of(Err(lost)), Submission::Unknown);
+        assert_eq!(submission_of(Ok(None)), Submission::Unknown);
     }
 }

@@ -9,7 +9,6 @@ use barque_proto::raft::v1 as proto;
 use barque_proto::raft::v1::raft_service_server::{RaftService, RaftServiceServer};
 use barque_storage::wire::{self, Malformed};
 use barque_storage::{IncomingSnapshot, SnapshotFile};
-use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use openraft::storage::Snapshot;
@@ -184,11 +183,10 @@ impl RaftService for Service {
         request: Request<proto::ProposeRequest>,
     ) -> Result<Response<proto::ProposeResponse>, Status> {
         use proto::propose_response::Result as Reply;
-        let proto::ProposeRequest { command, expected, more } = request.into_inner();
+        let proto::ProposeRequest { commands, expected } = request.into_inner();
         let expected = wire::read_leadership(expected).map_err(malformed)?;
-        let commands: Vec<Bytes> = std::iter::once(command).chain(more).collect();
         let sizes = REQUEST_ID_BYTES..=REQUEST_ID_BYTES + PAYLOAD_BYTES_MAX;
-        if !commands.iter().all(|command| sizes.contains(&command.len())) {
+        if commands.is_empty() || !commands.iter().all(|command| sizes.contains(&command.len())) {
             return Err(Status::invalid_argument(
                 "a command must consist of a request ID and a payload of at most 1 MiB",
             ));

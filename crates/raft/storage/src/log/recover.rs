@@ -75,7 +75,7 @@ fn recover<F: FileSystem>(
     let last = check_entries(&engine, sealer, purged.as_ref(), void_from)
         .map_err(|error| corrupt_log(error.to_string()))?;
     let start = engine.first_index(REGION).unwrap_or(0).max(tail::end(purged.as_ref()));
-    // Earlier releases could store a committed index ahead of the log. It is only a hint, so fall back to the
+    // The committed index is only a hint. If it is ahead of the log, fall back to the
     // purged index, which is certainly committed. The last entry may not be, because the missing range may
     // have been a snapshot that supersedes it.
     let committed = committed.filter(|committed| committed.index < tail::end(last.as_ref())).or(purged);

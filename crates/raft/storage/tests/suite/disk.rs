@@ -231,7 +231,6 @@ async fn ignores_committed_index_beyond_log() {
     storage.log.save_committed(Some(log_id(1, 4))).await.expect("committed is saved");
     append(&mut storage, 1, 0..5).await;
     drop(storage);
-    // Produces the state that earlier releases could leave after a crash.
     let mut storage = open(dir.path()).expect("the directory opens");
     storage.log.truncate_after(Some(log_id(1, 2))).await.expect("the log is truncated");
     drop(storage);

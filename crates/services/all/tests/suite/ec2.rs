@@ -74,8 +74,8 @@ async fn register_instance(master: &Master, number: u128, zone: &str) {
 }
 
 #[tokio::test]
-async fn default_vpc_is_complete_before_an_upgrade_is_finalized() {
-    let master = Master::start_before_store().await;
+async fn default_vpc_is_complete() {
+    let master = Master::start().await;
     register_instance(&master, 1, "rack-1").await;
     let vpc = text(&master, "DescribeVpcs", filter("isDefault", &["true"]), "/Vpcs/0/VpcId").await;
     let in_vpc = filter("vpc-id", &[&vpc]);
@@ -91,7 +91,6 @@ async fn default_vpc_is_complete_before_an_upgrade_is_finalized() {
     ] {
         assert_eq!(text(&master, operation, in_vpc.clone(), pointer).await, expected);
     }
-    assert_fails(&master, "CreateVpc", json!({"CidrBlock": "10.0.0.0/16"}), "UnsupportedOperation").await;
     let detach = json!({"VpcId": vpc, "InternetGatewayId": gateway});
     assert_fails(&master, "DetachInternetGateway", detach, "OperationNotPermitted").await;
     assert_fails(&master, "DeleteVpc", json!({"VpcId": vpc}), "OperationNotPermitted").await;

@@ -6,7 +6,7 @@ mod lifecycle;
 use barque_aws_protocol::shape::Blob;
 use barque_codec::{ProposedEntry, encode_entry};
 use barque_operations::access::Principal;
-use barque_service_kit::{Code, IAM_LEVEL};
+use barque_service_kit::{BASE_LEVEL, Code};
 use barque_state::{Command, RequestId};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl Master {
     pub(crate) async fn advance_clock(&self, hours: u64) {
         let replica = self.operations.replica();
         let proposed_at = replica.now().plus_ms(hours * 3_600_000 + 1000);
-        let (request, command) = (RequestId(proposed_at.0.into()), Command::RaiseFeatureLevel(IAM_LEVEL));
+        let (request, command) = (RequestId(proposed_at.0.into()), Command::RaiseFeatureLevel(BASE_LEVEL));
         let entry =
             ProposedEntry { proposed_at, request, principal: "test".to_owned(), calls: Vec::new(), command };
         replica

@@ -16,7 +16,6 @@ mod every_operation;
 mod examples;
 mod generated;
 mod iam_access;
-mod iam_migration;
 mod iam_policies;
 mod iam_roles;
 mod iam_users;

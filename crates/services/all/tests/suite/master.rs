@@ -8,7 +8,7 @@ use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_replica::Consistency;
-use barque_service_kit::{Caller, Error, KUBERNETES_LEVEL, Request, Service};
+use barque_service_kit::{Caller, Error, Request, Service};
 use barque_state::Command;
 use barque_streams::Streams;
 use barque_test_support::master::{NoAgents, start_single};
@@ -21,17 +21,9 @@ pub(crate) struct Master {
 }
 
 impl Master {
-    /// Starts a master without rate limits, at the latest feature level and with the migration of IAM complete.
+    /// Starts a master without rate limits.
     pub(crate) async fn start() -> Self {
         Self::start_with_agents(Arc::new(NoAgents)).await
-    }
-
-    /// Like [`Master::start`], with `agents` as the other end of all streams.
-    pub(crate) async fn start_with_agents(agents: Arc<dyn Streams>) -> Self {
-        let master = Self::start_at_initial_level(agents).await;
-        master.propose(Command::RaiseFeatureLevel(KUBERNETES_LEVEL)).await;
-        master.ok("iam:ListUsers", json!({})).await;
-        master
     }
 
     /// Proposes a command that must be accepted.
@@ -40,12 +32,8 @@ impl Master {
         applied.expect("the proposal is applied").outcome.expect("the command is accepted");
     }
 
-    /// Starts a master whose upgrade has not been finalized.
-    pub(crate) async fn start_before_store() -> Self {
-        Self::start_at_initial_level(Arc::new(NoAgents)).await
-    }
-
-    async fn start_at_initial_level(agents: Arc<dyn Streams>) -> Self {
+    /// Like [`Master::start`], with `agents` as the other end of all streams.
+    pub(crate) async fn start_with_agents(agents: Arc<dyn Streams>) -> Self {
         let data = tempfile::tempdir().expect("the temporary directory is created");
         let replica = start_single(data.path(), |_| {}).await;
         let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };

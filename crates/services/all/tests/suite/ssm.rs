@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use barque_operations::access::Principal;
 use barque_service_kit::Code;
 use serde_json::{Value, json};
 
@@ -251,20 +250,6 @@ async fn policies_see_arns_tags_and_condition_keys() {
         let code = master.call_as(&user, action, input.clone()).await.err().map(|error| error.code);
         assert_eq!(code, (!is_allowed).then_some(Code::AccessDenied), "{action} {input}");
     }
-}
-
-#[tokio::test]
-async fn writes_wait_for_finalized_upgrade() {
-    let master = Master::start_before_store().await;
-    let error = master.call_as(&Principal::Root, PUT, put("a", json!({}))).await.unwrap_err();
-    assert!(!error.code.is_fault() && error.message.contains("barque upgrade --finalize"), "{error}");
-
-    let condition = json!({"Bool": {"SSM:Overwrite": "false"}});
-    let statement = json!({"Effect": "Allow", "Action": PUT, "Resource": "*", "Condition": condition});
-    let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
-    let root = barque_operations::Caller { principal: "root".to_owned() };
-    let error = master.operations.put_policy(&root, "new-key", &policy).await.unwrap_err();
-    assert!(error.message.contains("barque upgrade --finalize"), "{error}");
 }
 
 #[tokio::test]

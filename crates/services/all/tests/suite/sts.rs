@@ -86,13 +86,6 @@ async fn start() -> (Master, Principal) {
 }
 
 #[tokio::test]
-async fn only_get_caller_identity_works_before_upgrade_is_finalized() {
-    let master = Master::start_before_store().await;
-    assert_eq!(master.ok("sts:GetCallerIdentity", json!({})).await["Arn"], "arn:aws:iam::000000000000:root");
-    assert_eq!(outcome(&master, &Principal::Root, json!({})).await, "UnsupportedOperation");
-}
-
-#[tokio::test]
 async fn trust_policy_decides_who_assumes_role() {
     let (master, ann) = start().await;
     let (bob, administrator) = (master.user("bob", &[]).await, master.user("admin", &[allow("*")]).await);
@@ -246,7 +239,7 @@ async fn deny_on_token_issue_time_revokes_only_older_sessions() {
 async fn ciphertext_of_a_parameter_is_not_a_session_token() {
     let (master, _) = start().await;
     let claims =
-        json!({"role": ROLE, "session": "forged", "until": u64::MAX, "detached": true, "secret": "known"});
+        json!({"role": ROLE, "session": "forged", "until": u64::MAX, "index": u64::MAX, "secret": "known"});
     master
         .ok("ssm:PutParameter", json!({"Name": "own", "Type": "SecureString", "Value": claims.to_string()}))
         .await;

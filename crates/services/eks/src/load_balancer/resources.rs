@@ -11,9 +11,7 @@ use barque_routing::elb::{
     Action, Forward, HealthCheck, Listener, LoadBalancer, LoadBalancerType, Protocol, Rule, Target,
     TargetGroup, TargetType, WeightedGroup, attribute,
 };
-use barque_service_kit::{
-    KUBERNETES_LEVEL, Reference, Resource, StoreError, StoreRejection, Stored, Transaction,
-};
+use barque_service_kit::{Reference, Resource, StoreError, StoreRejection, Stored, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
@@ -29,10 +27,6 @@ impl Resource for ServiceLoadBalancer {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Cluster::key(&self.cluster))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        KUBERNETES_LEVEL
     }
 }
 

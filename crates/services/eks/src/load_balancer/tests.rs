@@ -7,7 +7,7 @@ use super::{ClusterNetwork, resources, security_groups, settings};
 use crate::stored::{Cluster, ServiceLoadBalancer};
 use barque_model::{Scope, SecurityGroupId, SubnetId, Timestamp, VpcId};
 use barque_routing::elb::{Listener, LoadBalancer, Target, TargetGroup, Zone};
-use barque_service_kit::{KUBERNETES_LEVEL, Resource, StoreError, Transaction, View};
+use barque_service_kit::{Resource, StoreError, Transaction, View};
 use barque_state::Command;
 use barque_state::builder::Builder;
 use barque_state::command::CreateSecurityGroup;
@@ -158,7 +158,6 @@ struct World {
 impl World {
     fn new() -> Self {
         let mut builder = Builder::new("default");
-        builder.accept(Command::RaiseFeatureLevel(KUBERNETES_LEVEL));
         builder.instance(1, "a", 1024, 1024);
         let group = CreateSecurityGroup { name: "nodes".into(), description: String::new() };
         builder.accept(Command::CreateSecurityGroup(group));

@@ -1,10 +1,10 @@
-//! Applies the native commands to IAM's rows, with the rules and rejections that they have on the tables.
+//! Applies the native commands to IAM's rows.
 
-use barque_model::{PolicyName, UserName, limits};
+use barque_model::{PolicyName, Tag, UserName, limits};
+use barque_operations::user::NewAccessKey;
+use barque_operations::user_store::{UserCommand, not_found};
 use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::{Resource, Transaction, View};
-use barque_state::command::{ChangeUserPolicies, CreateAccessKey, CreateUser, PutPolicy};
-use barque_state::{AccessRejection, Command, Rejection};
 
 use super::get_policy;
 use crate::entity::{self, Entity};
@@ -12,79 +12,88 @@ use crate::policy::VERSIONS_MAX;
 use crate::shapes::PolicyUsageType;
 use crate::stored::{AccessKey, Policy, User};
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "other commands do not concern users or policies")]
-pub(super) fn apply(tx: &mut Transaction<'_>, command: &Command) -> Result<(), OperationError> {
+pub(super) fn apply(tx: &mut Transaction<'_>, command: &UserCommand) -> Result<(), OperationError> {
     match command {
-        Command::CreateUser(command) => create_user(tx, command)?,
-        // Unlike IAM's DeleteUser, this includes the user's keys, policies and memberships.
-        Command::DeleteUser(command) => _ = tx.delete::<User>(&find_user(tx, &command.name)?.id())?,
-        Command::ChangeUserPolicies(command) => change_policies(tx, command)?,
-        Command::CreateAccessKey(command) => create_access_key(tx, command)?,
-        Command::SetAccessKeyStatus(command) => {
-            tx.put(&AccessKey { is_active: command.is_active, ..find_key(tx, &command.id)? })?;
+        UserCommand::CreateUser(name, tags) => create_user(tx, name, tags)?,
+        UserCommand::DeleteUser(name) => _ = tx.delete::<User>(&find_user(tx, name)?.id())?,
+        UserCommand::ChangeUserPolicies { user, attached, detached } => {
+            change_policies(tx, user, attached, detached)?
         }
-        Command::DeleteAccessKey(command) => _ = tx.delete::<AccessKey>(&find_key(tx, &command.id)?.id)?,
-        Command::PutPolicy(command) => put_policy(tx, command)?,
-        Command::DeletePolicy(command) => delete_policy(tx, &command.name)?,
-        _ => {
-            return Err(OperationError::new(
-                ErrorKind::Server,
-                "The command does not concern users or policies.",
-            ));
+        UserCommand::CreateAccessKey(key) => create_access_key(tx, key)?,
+        UserCommand::SetAccessKeyStatus { id, is_active } => {
+            tx.put(&AccessKey { is_active: *is_active, ..find_key(tx, id)? })?;
         }
+        UserCommand::DeleteAccessKey(id) => _ = tx.delete::<AccessKey>(&find_key(tx, id)?.id)?,
+        UserCommand::PutPolicy(name, document) => put_policy(tx, name, document)?,
+        UserCommand::DeletePolicy(name) => delete_policy(tx, name)?,
     }
     Ok(())
 }
 
-fn create_user(
-    tx: &mut Transaction<'_>,
-    CreateUser { name, id, tags }: &CreateUser,
-) -> Result<(), OperationError> {
+fn create_user(tx: &mut Transaction<'_>, name: &UserName, tags: &[Tag]) -> Result<(), OperationError> {
     if let Some(existing) = entity::get_by_name::<User>(tx, name.as_str())? {
-        return Err(rejected(AccessRejection::UserExists(UserName::new(&existing.name)?)));
+        return Err(OperationError::new(
+            ErrorKind::Conflict,
+            format!("User {} already exists.", existing.name),
+        ));
     }
-    let (name, path, unique_id) = (name.to_string(), entity::path(None), id.clone());
-    let user = User { name, path, unique_id, created_at_ms: tx.now().0, ..User::default() };
+
+    let user = User {
+        name: name.to_string(),
+        path: entity::path(None),
+        unique_id: entity::unique_id(tx, "AIDA"),
+        created_at_ms: tx.now().0,
+        ..User::default()
+    };
     tx.put(&user)?;
-    Ok(tx.set_tags::<User>(&user.id(), tags.clone())?)
+    Ok(tx.set_tags::<User>(&user.id(), tags.to_vec())?)
 }
 
-fn change_policies(tx: &mut Transaction<'_>, command: &ChangeUserPolicies) -> Result<(), OperationError> {
-    let mut user = find_user(tx, &command.user)?;
+fn change_policies(
+    tx: &mut Transaction<'_>,
+    user_name: &UserName,
+    to_attach: &[PolicyName],
+    to_detach: &[PolicyName],
+) -> Result<(), OperationError> {
+    let mut user = find_user(tx, user_name)?;
     let attached = &mut user.policies.get_or_insert_default().attached;
     let count_before = attached.len();
-    for name in &command.attached {
+    for name in to_attach {
         let arn = find_policy(tx, name)?.arn(tx.scope());
         if !attached.contains(&arn) {
             attached.push(arn);
         }
     }
-    for name in &command.detached {
+    for name in to_detach {
         let arn = get_policy(tx, name)?.map(|policy| policy.arn(tx.scope()));
         attached.retain(|each| Some(each) != arn.as_ref());
     }
     // IAM allows more policies, which must not prevent detaching one.
     if attached.len() > limits::POLICIES_PER_USER_MAX.max(count_before) {
-        return Err(rejected(AccessRejection::TooManyPolicies(command.user.clone())));
+        let message =
+            format!("User {user_name} can have at most {} policies.", limits::POLICIES_PER_USER_MAX);
+        return Err(OperationError::new(ErrorKind::LimitExceeded, message));
     }
     user.is_limited |= !attached.is_empty();
     Ok(tx.put(&user)?)
 }
 
-fn create_access_key(tx: &mut Transaction<'_>, command: &CreateAccessKey) -> Result<(), OperationError> {
-    let user = find_user(tx, &command.user)?;
+fn create_access_key(tx: &mut Transaction<'_>, key: &NewAccessKey) -> Result<(), OperationError> {
+    let user = find_user(tx, &key.user)?;
     if AccessKey::of(tx, &user)?.len() >= limits::ACCESS_KEYS_PER_USER_MAX {
-        return Err(rejected(AccessRejection::TooManyKeys(command.user.clone())));
+        let message = format!(
+            "User {} has {} access keys, and cannot have more: delete one first.",
+            key.user,
+            limits::ACCESS_KEYS_PER_USER_MAX
+        );
+        return Err(OperationError::new(ErrorKind::LimitExceeded, message));
     }
-    tx.put(&AccessKey::new(&user, &command.id, tx.now().0))?;
-    Ok(tx.import_secret::<AccessKey>(&command.id, command.sealed_secret.clone())?)
+    tx.put(&AccessKey::new(&user, &key.id, tx.now().0))?;
+    Ok(tx.set_secret::<AccessKey>(&key.id, Some(key.secret.as_bytes()))?)
 }
 
 /// Creates a policy, or adds a default version to it. The oldest version makes room if necessary.
-fn put_policy(
-    tx: &mut Transaction<'_>,
-    PutPolicy { name, document }: &PutPolicy,
-) -> Result<(), OperationError> {
+fn put_policy(tx: &mut Transaction<'_>, name: &PolicyName, document: &str) -> Result<(), OperationError> {
     let mut policy = match tx.get::<Policy>(&entity::id(name.as_str()))? {
         None => Policy::new(tx, name.as_str(), None),
         Some(existing) if existing.name != name.as_str() => {
@@ -107,7 +116,8 @@ fn delete_policy(tx: &mut Transaction<'_>, name: &PolicyName) -> Result<(), Oper
     let policy = find_policy(tx, name)?;
     let usage = PolicyUsageType::PermissionsPolicy;
     if let Some(user) = tx.find::<User>(usage.as_str(), &policy.arn(tx.scope()), None).next() {
-        return Err(rejected(AccessRejection::PolicyInUse(name.clone(), UserName::new(&user?.name)?)));
+        let message = format!("User {} has the policy {name}: detach it before you delete it.", user?.name);
+        return Err(OperationError::new(ErrorKind::ResourceInUse, message));
     }
     // The store rejects this if a role, a group or a permissions boundary uses the policy.
     tx.delete::<Policy>(&policy.id())?;
@@ -116,19 +126,15 @@ fn delete_policy(tx: &mut Transaction<'_>, name: &PolicyName) -> Result<(), Oper
 
 fn find_user(view: &View<'_>, name: &UserName) -> Result<User, OperationError> {
     let user = User::get_exact(view, name.as_str())?.map(|user| user.value);
-    user.ok_or_else(|| rejected(AccessRejection::UserNotFound(name.clone())))
+    user.ok_or_else(|| not_found("user", name.as_str()))
 }
 
 fn find_key(view: &View<'_>, id: &str) -> Result<AccessKey, OperationError> {
     let key = view.get::<AccessKey>(id)?.map(|key| key.value);
-    key.ok_or_else(|| rejected(AccessRejection::KeyNotFound(id.to_owned())))
+    key.ok_or_else(|| not_found("access key", id))
 }
 
 fn find_policy(view: &View<'_>, name: &PolicyName) -> Result<Policy, OperationError> {
     let policy = get_policy(view, name)?.map(|policy| policy.value);
-    policy.ok_or_else(|| rejected(AccessRejection::PolicyNotFound(name.clone())))
-}
-
-fn rejected(rejection: AccessRejection) -> OperationError {
-    Rejection::from(rejection).into()
+    policy.ok_or_else(|| not_found("policy", name.as_str()))
 }

@@ -4,8 +4,8 @@ use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_model::limits::ACCESS_KEYS_PER_USER_MAX;
 use barque_operations::user::NewAccessKey;
 use barque_service_kit::{
-    Access, Caller, Error, IAM_LEVEL, IndexEntry, Key, Kind, Mutation, Query, Reference, Resource, Service,
-    StoreError, Transaction, View,
+    Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, StoreError,
+    Transaction, View,
 };
 use barque_state::iam::USER_INDEX;
 
@@ -37,15 +37,6 @@ impl Resource for AccessKey {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(User::key(&self.user))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        IAM_LEVEL
-    }
-
-    /// The tables bound a secret to its key's ID, so the migration can copy ciphertexts without decrypting them.
-    fn secret_owner(key: &Key) -> String {
-        key.id.clone()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use barque_aws_protocol::shape::Empty;
 use barque_service_kit::{
-    Access, Caller, Error, MONITORING_LEVEL, Mutation, Page, Query, Reference, Resource, Transaction, View,
+    Access, Caller, Error, Mutation, Page, Query, Reference, Resource, Transaction, View,
 };
 
 use super::points::Compiled;
@@ -28,10 +28,6 @@ impl Resource for MetricFilter {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Group::key(&self.group))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

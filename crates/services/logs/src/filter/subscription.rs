@@ -4,8 +4,8 @@ use barque_aws_protocol::shape::Empty;
 use barque_operations::Consistency;
 use barque_operations::access::Requester;
 use barque_service_kit::{
-    Access, Action, Caller, Code, Context, Error, MONITORING_LEVEL, Mutation, Page, Query, Reference,
-    Resource, Services, Transaction, View, read, transact,
+    Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Reference, Resource, Services,
+    Transaction, View, read, transact,
 };
 use serde_json::json;
 
@@ -30,10 +30,6 @@ impl Resource for Subscription {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Group::key(&self.group))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -1,6 +1,6 @@
 //! The history of all alarms: a ring of the newest items.
 
-use barque_service_kit::{IndexEntry, MONITORING_LEVEL, Resource, StoreError, Transaction};
+use barque_service_kit::{IndexEntry, Resource, StoreError, Transaction};
 use serde_json::Value;
 
 use crate::stored::{Alarm, AlarmHistoryCursor, AlarmHistoryItem};
@@ -34,10 +34,6 @@ impl Resource for AlarmHistoryItem {
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::new(ALARM_INDEX, &self.alarm_name)]
     }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
-    }
 }
 
 impl Resource for AlarmHistoryCursor {
@@ -45,10 +41,6 @@ impl Resource for AlarmHistoryCursor {
 
     fn id(&self) -> String {
         CURSOR_ID.to_owned()
-    }
-
-    fn feature_level(&self) -> u32 {
-        MONITORING_LEVEL
     }
 }
 

@@ -1,7 +1,7 @@
 //! The IDs, ARNs, indexes and references of the rows.
 
 use barque_model::Scope;
-use barque_service_kit::{IndexEntry, NETWORK_LEVEL, Reference, Resource, StoreError, Stored, View};
+use barque_service_kit::{IndexEntry, Reference, Resource, StoreError, Stored, View};
 
 use super::{Instance, Namespace, Operation, Service};
 
@@ -69,10 +69,6 @@ impl Resource for Namespace {
     fn indexes(&self) -> Vec<IndexEntry> {
         vec![IndexEntry::unique(BY_NAME, self.name_key()), IndexEntry::unique(BY_HTTP_NAME, &self.http_name)]
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Service {
@@ -131,10 +127,6 @@ impl Resource for Service {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::restrict(Namespace::key(&self.namespace))]
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Resource for Instance {
@@ -147,10 +139,6 @@ impl Resource for Instance {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Service::key(&self.service))]
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Resource for Operation {
@@ -158,9 +146,5 @@ impl Resource for Operation {
 
     fn id(&self) -> String {
         self.id.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
     }
 }

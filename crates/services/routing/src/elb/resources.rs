@@ -1,7 +1,7 @@
 //! The IDs, indexes and references of the rows.
 
 use barque_reconcile::listeners::{NODE_KIND, NODES_BY_PORT};
-use barque_service_kit::{IndexEntry, NETWORK_LEVEL, Reference, Resource};
+use barque_service_kit::{IndexEntry, Reference, Resource};
 
 use super::{
     Action, Certificate, Listener, LoadBalancer, LoadBalancerType, Node, Protocol, Rule, Target, TargetGroup,
@@ -61,10 +61,6 @@ impl Resource for LoadBalancer {
         let groups = self.security_groups.iter().map(|group| IndexEntry::new(BY_SECURITY_GROUP, group));
         name.into_iter().chain(subnets).chain(groups).collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Listener {
@@ -104,10 +100,6 @@ impl Resource for Listener {
         let certificates = self.all_certificates().map(|id| Reference::restrict(Certificate::key(id)));
         certificates.chain([Reference::cascade(LoadBalancer::key(&self.load_balancer))]).collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Rule {
@@ -145,10 +137,6 @@ impl Resource for Rule {
             self.groups().iter().map(|group| Reference::restrict(TargetGroup::key(&group.target_group)));
         groups.chain([Reference::cascade(Listener::key(&self.listener))]).collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl TargetGroup {
@@ -181,10 +169,6 @@ impl Resource for TargetGroup {
         let owner = self.is_classic().then(|| LoadBalancer::key(&self.classic_load_balancer));
         owner.map(Reference::cascade).into_iter().collect()
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Resource for Target {
@@ -203,10 +187,6 @@ impl Resource for Target {
             TargetGroup::key(&self.target_group)
         })]
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Resource for TargetHealth {
@@ -219,10 +199,6 @@ impl Resource for TargetHealth {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(TargetGroup::key(&self.target_group))]
-    }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
     }
 }
 
@@ -241,10 +217,6 @@ impl Resource for Node {
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(LoadBalancer::key(&self.load_balancer))]
     }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
-    }
 }
 
 impl Resource for Certificate {
@@ -253,9 +225,5 @@ impl Resource for Certificate {
 
     fn id(&self) -> String {
         self.uuid.clone()
-    }
-
-    fn feature_level(&self) -> u32 {
-        NETWORK_LEVEL
     }
 }

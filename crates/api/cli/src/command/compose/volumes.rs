@@ -195,10 +195,6 @@ async fn search(
     });
     let mut found = BTreeMap::<String, Vec<String>>::new();
     for (instance, listed) in stream::iter(listings).buffered(PARALLEL_LISTINGS).collect::<Vec<_>>().await {
-        // An agent of an earlier release cannot list its volumes, and has none that this command created.
-        if listed.as_ref().is_err_and(|status| status.code() == tonic::Code::Unimplemented) {
-            continue;
-        }
         let failure = |status: tonic::Status| {
             Error::CheckFailed(format!(
                 "failed to list the volumes of {}: {}",

@@ -6,7 +6,8 @@
 use crate::error::Error;
 use barque_model::limits::ALARMS_MAX;
 use barque_proto::control::v1::alarms_client::AlarmsClient;
-use barque_proto::control::v1::{ListAlarmsRequest, SetAlarmStateRequest, SetAlarmStateResponse};
+use barque_proto::control::v1::drills_client::DrillsClient;
+use barque_proto::control::v1::{ListAlarmsRequest, WriteProbeRequest, WriteProbeResponse};
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use std::cell::RefCell;
@@ -139,9 +140,9 @@ impl Probe {
             history.issued += 1;
             format!("{}{:04}", self.prefix, history.issued)
         };
-        let alarm = set(channel, name.clone(), "OK").await?.alarm;
+        let response = send(channel, WriteProbeRequest { name: name.clone(), delete: false }).await?;
         let mut history = self.history.borrow_mut();
-        history.started_at_ms = history.started_at_ms.or(alarm.map(|alarm| alarm.changed_at_ms));
+        history.started_at_ms.get_or_insert(response.written_at_ms);
         history.acknowledged.push(name);
         Ok(())
     }
@@ -189,14 +190,13 @@ fn is_expired(name: &str, now_s: i64) -> bool {
     expires.is_some_and(|(expires_s, _)| expires_s.parse().is_ok_and(|expires_s: i64| expires_s < now_s))
 }
 
-async fn set(channel: &Channel, name: String, state: &str) -> Result<SetAlarmStateResponse, Status> {
-    let request = SetAlarmStateRequest { name, state: state.to_owned(), reason: String::new() };
-    bounded(AlarmsClient::new(channel.clone()).set_alarm_state(request)).await
+async fn send(channel: &Channel, request: WriteProbeRequest) -> Result<WriteProbeResponse, Status> {
+    bounded(DrillsClient::new(channel.clone()).write_probe(request)).await
 }
 
 async fn delete(channel: &Channel, names: impl IntoIterator<Item = String>) -> Result<(), Status> {
     let delete_one = async |name: String| loop {
-        match set(channel, name.clone(), "").await {
+        match send(channel, WriteProbeRequest { name: name.clone(), delete: true }).await {
             Err(status) if is_throttled(&status) => tokio::time::sleep(INTERVAL_MIN).await,
             result => return result.map(drop),
         }

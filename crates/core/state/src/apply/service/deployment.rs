@@ -173,7 +173,6 @@ fn is_due(
             }
             Ok(true)
         }
-        DeploymentStep::Delay { next_start_at } => Ok(entry.next_start_at != *next_start_at),
         DeploymentStep::Unplaced { next_count_at, .. } => {
             require(service.active_deployment().is_some_and(|record| record.effective_target() == id))?;
             Ok(entry.next_start_at != *next_count_at)
@@ -230,10 +229,6 @@ fn apply_step(service: &mut Service, command: &AdvanceDeployment, now: Timestamp
         | DeploymentStep::Proceed { .. }
         | DeploymentStep::ShiftTraffic { .. }
         | DeploymentStep::Resume { .. } => progress::apply_step(service, &command.step, now),
-        DeploymentStep::Delay { next_start_at } => {
-            entry.next_start_at = *next_start_at;
-            entry.updated_at = now;
-        }
         DeploymentStep::Unplaced { count, next_count_at } => {
             entry.failed_tasks = entry.failed_tasks.saturating_add(*count);
             entry.next_start_at = *next_count_at;

@@ -15,11 +15,10 @@ use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
 use barque_model::routing::{Drain, NAME_DRAIN_MS};
 use barque_model::{HealthStatus, TargetGroup, TargetHealth, Task};
-use barque_store::NETWORK_LEVEL;
 
 /// Returns the drain that must precede the task's stop, or `None` if no client can have found the task.
 pub(super) fn drain_for(change: &Change<'_>, task: &Task) -> Option<Drain> {
-    if change.state.feature_level() < NETWORK_LEVEL || task.service.is_none() || !task.is_registered() {
+    if task.service.is_none() || !task.is_registered() {
         return None;
     }
     // Proxies may still reach a task whose agent is disconnected, so its drain is not skipped.

@@ -3,7 +3,6 @@
 
 use super::routing::{drain_for, record_registrations};
 use super::transition::{request_stop, set_stopped};
-use crate::SCHEDULING_LEVEL;
 use crate::apply::change::{Change, task_ref};
 use crate::command::StopTasks;
 use crate::entry::Output;
@@ -90,8 +89,8 @@ impl StopBudgets {
         let Some(service) = active else { return Ok(()) };
         let is_healthy = match health_of(state, service, &summary, definition_of(state, task)) {
             Some(Health::Healthy) => true,
-            Some(Health::Pending(_)) if state.feature_level() >= SCHEDULING_LEVEL => false,
-            Some(Health::Pending(_) | Health::Unhealthy) | None => return Ok(()),
+            Some(Health::Pending(_)) => false,
+            Some(Health::Unhealthy) | None => return Ok(()),
         };
         let task_set = Some(summary.deployment).filter(|_| has_per_deployment_counts(service));
         let budget =

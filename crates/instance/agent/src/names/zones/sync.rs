@@ -17,15 +17,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 /// The file in the agent's data directory.
 const FILE_NAME: &str = "dns-zones.pb";
 /// Retry backoff before reopening an ended stream on the same connection.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// Retry backoff if the master's release has no zones.
-const UNSUPPORTED_BACKOFF: Duration = Duration::from_secs(10);
 /// Minimum time between writes of the file.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -103,10 +101,7 @@ impl ZoneSync {
             let Err(error) = self.subscribe(&mut client, changes).await else { continue };
             tracing::debug!(%error, "DNS zone stream ended");
             self.names.expect_zones(false);
-            // With TLS, a master of an earlier release denies services that it does not know.
-            let is_unsupported = matches!(error.code(), Code::Unimplemented | Code::PermissionDenied);
-            let backoff = if is_unsupported { UNSUPPORTED_BACKOFF } else { RETRY_BACKOFF };
-            tokio::time::sleep(backoff.mul_f64(0.5 + rand::random::<f64>())).await;
+            tokio::time::sleep(RETRY_BACKOFF.mul_f64(0.5 + rand::random::<f64>())).await;
         }
     }
 

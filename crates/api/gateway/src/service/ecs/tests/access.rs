@@ -1,7 +1,7 @@
 //! Tests of authorization and the audit trail.
 
 use barque_operations::Consistency;
-use barque_operations::access::{Conversion, Effect, Rule};
+use barque_operations::access::{Conversion, Effect, Principal, Requester, Rule};
 use barque_operations::user::NewAccessKey;
 use expect_test::expect;
 use http::Request;
@@ -31,6 +31,35 @@ impl Master {
         }
         self.operations.change_user_policies(&caller, name, &names, &[]).await.unwrap();
         self.operations.create_access_key(&caller, name).await.unwrap()
+    }
+
+    /// Creates a role without permissions that tasks may assume.
+    pub(super) async fn role(&self, name: &str) {
+        let trust = json!({"Version": "2012-10-17", "Statement": [{"Effect": "Allow",
+            "Principal": {"Service": "ecs-tasks.amazonaws.com"}, "Action": "sts:AssumeRole"}]});
+        self.iam("CreateRole", json!({"RoleName": name, "AssumeRolePolicyDocument": trust.to_string()}))
+            .await;
+    }
+
+    /// Sets the inline policy `own` of a role.
+    pub(super) async fn put_role_policy(&self, name: &str, document: &Value) {
+        let input = json!({"RoleName": name, "PolicyName": "own", "PolicyDocument": document.to_string()});
+        self.iam("PutRolePolicy", input).await;
+    }
+
+    /// Makes an IAM call as the root user that must succeed.
+    pub(super) async fn iam(&self, operation: &str, input: Value) {
+        let scope = self.operations.scope();
+        let caller = barque_service_kit::Caller {
+            account: scope.account.clone(),
+            arn: Principal::Root.arn(scope),
+            user_id: String::new(),
+            principal: Principal::Root,
+        };
+        let requester =
+            Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: false };
+        let request = barque_service_kit::Request { operation, caller: &caller, requester: &requester };
+        barque_iam::service().call(&self.operations, request, input).await.unwrap();
     }
 
     /// Sends a request and returns its error type and message, or an empty string on success.
@@ -284,7 +313,7 @@ async fn task_has_permissions_of_its_role() {
     assert!(error.contains("assumed-role/web/") && error.starts_with("AccessDenied"), "{error}");
     let reads = json!({ "Version": "2012-10-17",
         "Statement": [{ "Effect": "Allow", "Action": "ecs:List*", "Resource": "*" }] });
-    master.user("web", &[("reads", reads)]).await;
+    master.put_role_policy("web", &reads).await;
     assert_eq!(call(&credentials.session_token).await, "");
     assert!(call(&other.session_token).await.starts_with("UnrecognizedClient"));
 
@@ -300,7 +329,7 @@ async fn task_credentials_expire_when_task_stops() {
     let task = master.task_with_role("web").await;
     let reads = json!({ "Version": "2012-10-17",
         "Statement": [{ "Effect": "Allow", "Action": "ecs:List*", "Resource": "*" }] });
-    master.user("web", &[("reads", reads)]).await;
+    master.put_role_policy("web", &reads).await;
     let credentials = master.operations.role_credentials(&task).unwrap();
     let call = async || {
         let key = (credentials.access_key_id.as_str(), credentials.secret_access_key.as_str());

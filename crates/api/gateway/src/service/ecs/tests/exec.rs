@@ -133,7 +133,7 @@ async fn role_terminal_closes_when_permission_is_revoked() {
     master.report(task.id, TaskStatus::Running).await;
     let all = json!({"Version": "2012-10-17",
         "Statement": [{"Effect": "Allow", "Action": "ecs:ExecuteCommand", "Resource": "*"}]});
-    master.user("deployer", &[("exec", all)]).await;
+    master.put_role_policy("deployer", &all).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let served = tokio::spawn(serve(master.gateway.clone(), listener, plain(), CancellationToken::new()));
@@ -154,8 +154,7 @@ async fn role_terminal_closes_when_permission_is_revoked() {
         "a ticket can be used only once"
     );
 
-    let caller = barque_operations::Caller { principal: "root".to_owned() };
-    master.operations.change_user_policies(&caller, "deployer", &[], &["exec".to_owned()]).await.unwrap();
+    master.iam("DeleteRolePolicy", json!({"RoleName": "deployer", "PolicyName": "own"})).await;
     let closed = plugin.closed().await.expect("a channel_closed message is sent");
     let reason = closed["Output"].as_str().unwrap();
     assert!(reason.contains("is not authorized to perform: ecs:ExecuteCommand"), "{reason}");

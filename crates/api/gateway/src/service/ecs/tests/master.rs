@@ -66,7 +66,7 @@ impl Master {
         .await;
         let scope = Scope { region: "us-east-1".to_owned(), account: ACCOUNT.to_owned() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
-        let operations = Operations::new(replica.clone(), scope, agents)
+        let operations = barque_iam::install(Operations::new(replica.clone(), scope, agents))
             .with_sealer(sealer)
             .with_routing_validator(Arc::new(AnyRouting));
         let key = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
@@ -177,6 +177,7 @@ impl Master {
 impl Master {
     /// Starts a task with a role, execute command enabled, and one container named `main`.
     pub(super) async fn task_with_role(&self, role: &str) -> Arc<barque_model::Task> {
+        self.role(role).await;
         self.register_instance(&[("com.amazonaws.ecs.capability.task-iam-role", "")]).await;
         let definition = serde_json::json!({
             "family": "web", "taskRoleArn": format!("arn:aws:iam::000000000000:role/{role}"),

@@ -224,12 +224,14 @@ async fn tasks_get_requested_tags_and_roles() {
     let definition = json!({"family": "web", "containerDefinitions": [container],
         "tags": [tag("team", "sea"), tag("tier", "front")]});
     master.ok("RegisterTaskDefinition", definition).await;
+    master.role("start").await;
+    master.role("task").await;
     let run = json!({"taskDefinition": "web", "tags": [tag("team", "land")], "propagateTags": "TASK_DEFINITION",
-        "enableECSManagedTags": true, "referenceId": "4711", "overrides": {"executionRoleArn": "role/start"}});
+        "enableECSManagedTags": true, "referenceId": "4711", "overrides": {"executionRoleArn": "start"}});
     let task = master.ok("RunTask", run.clone()).await["tasks"][0].clone();
     let tags = json!([tag("tier", "front"), tag("team", "land"), tag("aws:ecs:clusterName", "default")]);
     assert_eq!(task["tags"], tags);
-    assert_eq!(task["overrides"]["executionRoleArn"], "role/start");
+    assert_eq!(task["overrides"]["executionRoleArn"], "start");
 
     let mut service_tags = run.clone();
     service_tags["propagateTags"] = "SERVICE".into();
@@ -238,7 +240,7 @@ async fn tasks_get_requested_tags_and_roles() {
 
     // The instance does not support task roles, so the task must not be placed there.
     let mut with_role = run;
-    with_role["overrides"] = json!({"taskRoleArn": "role/task"});
+    with_role["overrides"] = json!({"taskRoleArn": "task"});
     let failures = master.ok("RunTask", with_role).await["failures"].clone();
     assert_eq!(failures[0]["reason"], "ATTRIBUTE", "{failures}");
 }

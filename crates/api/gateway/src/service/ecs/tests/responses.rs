@@ -1,6 +1,5 @@
 //! Tests of response members that Barque derives, and of errors whose form or wording ECS defines.
 
-use barque_state::Command;
 use expect_test::expect;
 use serde_json::{Value, json};
 
@@ -124,7 +123,6 @@ async fn only_fargate_tasks_report_ephemeral_storage() {
 #[tokio::test]
 async fn deleted_provider_is_inactive_until_its_name_is_reused() {
     let master = master().await;
-    master.propose(Command::RaiseFeatureLevel(4)).await;
     let create = json!({"name": "spare", "autoScalingGroupProvider": {"autoScalingGroupArn": "workers"}});
     let show = async |input: Value| {
         let described = master.ok("DescribeCapacityProviders", input).await;
@@ -186,9 +184,6 @@ async fn task_set_tags_can_be_changed() {
     let arn = master.ok("CreateTaskSet", create).await["taskSet"]["taskSetArn"].clone();
     let tags = json!([{"key": "b", "value": "2"}]);
     let tag = json!({"resourceArn": arn, "tags": tags});
-    let (status, body) = master.call("TagResource", tag.clone()).await;
-    assert!(status != 200 && body.to_string().contains("feature level 4"), "{body}");
-    master.propose(Command::RaiseFeatureLevel(4)).await;
     master.ok("TagResource", tag).await;
     master.ok("UntagResource", json!({"resourceArn": arn, "tagKeys": ["a"]})).await;
     assert_eq!(master.ok("ListTagsForResource", json!({"resourceArn": arn})).await["tags"], tags);

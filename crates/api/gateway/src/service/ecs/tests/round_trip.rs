@@ -71,7 +71,8 @@ struct Harness {
 impl Harness {
     async fn start() -> Self {
         let master = Master::start(recorded_at).await;
-        master.propose(Command::RaiseFeatureLevel(barque_state::store::NETWORK_LEVEL)).await;
+        master.role("task").await;
+        master.role("execution").await;
         let (name, description) = ("web".to_owned(), "Web servers".to_owned());
         master.propose(Command::CreateSecurityGroup(CreateSecurityGroup { name, description })).await;
         let name = ClusterName::new("services").unwrap();
@@ -306,14 +307,4 @@ async fn update_replaces_only_the_members_that_it_names() {
         let update = json!({"service": "web", "placementStrategy": strategy});
         assert_eq!(master.ok("UpdateService", update).await["service"]["placementStrategy"], strategy);
     }
-}
-
-#[tokio::test]
-async fn empty_members_are_accepted_before_an_upgrade_is_finalized() {
-    let master = Master::start(recorded_at).await;
-    master.propose(Command::RaiseFeatureLevel(3)).await;
-    let definition = json!({"family": "web",
-        "containerDefinitions": [{"name": "app", "image": "a", "memory": 64, "dockerLabels": {}}]});
-    let registered = master.ok("RegisterTaskDefinition", definition).await;
-    assert_eq!(registered["taskDefinition"]["containerDefinitions"][0].get("dockerLabels"), None);
 }

@@ -1,8 +1,6 @@
 //! Load balancers, service registries and Service Connect on services and task sets.
 
 use barque_model::TaskStatus;
-use barque_state::Command;
-use barque_state::store::NETWORK_LEVEL;
 use expect_test::expect;
 use serde_json::{Value, json};
 
@@ -10,12 +8,6 @@ use super::master::Master;
 use crate::testing::recorded_at;
 
 const ELB: &str = "arn:aws:elasticloadbalancing:r:0";
-
-/// Raises the feature level and registers the task definition `server`.
-pub(super) async fn prepare(master: &Master) {
-    master.propose(Command::RaiseFeatureLevel(NETWORK_LEVEL)).await;
-    register_server(master).await;
-}
 
 /// Registers a task definition with a dynamic and a static host port, and returns its ARN.
 pub(super) async fn register_server(master: &Master) -> String {
@@ -29,7 +21,7 @@ pub(super) async fn register_server(master: &Master) -> String {
 
 async fn start() -> Master {
     let master = Master::start(recorded_at).await;
-    prepare(&master).await;
+    register_server(&master).await;
     master
 }
 

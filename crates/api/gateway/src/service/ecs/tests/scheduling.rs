@@ -3,7 +3,6 @@
 use barque_model::{TaskStatus, attribute};
 use barque_operations::Consistency;
 use barque_operations::placement::PlanRequest;
-use barque_state::{Command, EARLY_RELEASE_LEVEL};
 use serde_json::{Value, json};
 
 use super::master::{INSTANCE, Master};
@@ -12,7 +11,6 @@ use crate::testing::recorded_at;
 #[tokio::test]
 async fn stop_task_returns_resources_and_ports() {
     let master = Master::start(recorded_at).await;
-    master.propose(Command::RaiseFeatureLevel(EARLY_RELEASE_LEVEL)).await;
     let container = json!({"name": "app", "image": "busybox:1", "memory": 64, "cpu": 1500,
         "portMappings": [{"containerPort": 80, "hostPort": 8080}]});
     master.ok("RegisterTaskDefinition", json!({"family": "web", "containerDefinitions": [container]})).await;

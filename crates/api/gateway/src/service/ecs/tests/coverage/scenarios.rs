@@ -12,7 +12,8 @@ use super::Recorder;
 use crate::service::ecs::tests::routing;
 
 pub(super) async fn run(api: &mut Recorder) {
-    api.master.propose(Command::RaiseFeatureLevel(4)).await;
+    api.master.role("job").await;
+    api.master.role("pull").await;
     cluster(api).await;
     task_definitions(api).await;
     let instance = instance(api).await;
@@ -148,7 +149,6 @@ async fn blue_green_service(api: &mut Recorder) {
 }
 
 async fn function_hook(api: &mut Recorder) {
-    api.master.propose(Command::RaiseFeatureLevel(barque_state::store::MONITORING_LEVEL)).await;
     api.ok("CreateService", json!({"serviceName": "cart", "taskDefinition": "own", "desiredCount": 0})).await;
     advance(api, "cart", DeploymentStep::Complete).await;
     let hook = json!({"hookTargetArn": "arn:aws:lambda:us-east-1:123456789012:function:check", "roleArn": "deploy",
@@ -189,7 +189,7 @@ async fn fargate(api: &mut Recorder) {
 }
 
 async fn load_balanced_service(api: &mut Recorder) {
-    routing::prepare(&api.master).await;
+    routing::register_server(&api.master).await;
     api.ok("CreateService", routing::service(json!({"loadBalancers": [routing::blue_green()]}))).await;
     describe_history(api, "site").await;
 }
