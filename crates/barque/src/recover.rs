@@ -28,6 +28,7 @@ pub(crate) struct RecoverOptions {
 pub(crate) fn run(options: &RecoverOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
     let config = options.of.read()?;
+    barque_storage::check_format(&config.data_dir)?;
     let service = MasterService::find(&options.of.file, &HostOptions::default())?;
     let requested = options.data_dir.as_ref().unwrap_or(&config.data_dir);
     let data_dir = requested.canonicalize().map_err(at(requested))?;

@@ -244,7 +244,10 @@ fn read_secret(config: &ServerConfig, key_file: Option<&Path>) -> Result<Vec<u8>
 fn open(bytes: Vec<u8>, secret: &[u8]) -> Result<Backup, Error> {
     Backup::read(bytes, secret).map_err(|error| match error {
         BackupError::WrongSecret => format!("{error}: pass the correct one with --key-file").into(),
-        BackupError::Damaged(_) | BackupError::Store { .. } | BackupError::NotReady(_) => error.into(),
+        BackupError::Damaged(_)
+        | BackupError::DroppedFormat(_)
+        | BackupError::Store { .. }
+        | BackupError::NotReady(_) => error.into(),
     })
 }
 

@@ -85,6 +85,7 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
     descriptors::raise_limit();
     let config: ServerConfig = file::read(&options.config)?;
+    barque_storage::check_format(&config.data_dir)?;
     let _spans = crate::otlp::start("barque-master", Some(&config.name));
     let (binary, mut updates) = InstalledBinary::new(&config)?;
     let path = binary.path().to_owned();

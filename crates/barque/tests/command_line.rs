@@ -1,8 +1,10 @@
 //! Tests the binary's version, help and error output for invalid options and configuration.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 fn barque(arguments: &[&str]) -> Output {
@@ -212,4 +214,51 @@ fn jemalloc_feature_selects_the_allocator_of_c_libraries() {
 
     let uses_glibc = providers.iter().any(|provider| provider.contains("libc.so"));
     assert_eq!(uses_glibc, !cfg!(feature = "jemalloc"), "{providers:#?}");
+}
+
+/// Returns every path below `dir`, with the contents of the files.
+fn tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(tree(&path));
+        }
+        found.insert(path.clone(), fs::read(&path).ok());
+    }
+    found
+}
+
+#[test]
+fn refuses_dropped_formats_and_changes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+    fs::create_dir_all(dir.path().join("masters/master-1/raft")).unwrap();
+    write("masters/master-1/raft/node.json", r#"{"layout_version":1,"node_id":1,"cluster_id":"c"}"#);
+    write("backup", "BQBACK\0\x01 followed by the key and the state");
+
+    let member = "name = 'master-1'\nzone = 'z'\nraft_addr = '127.0.0.1:1'\n\
+                  control_addr = '127.0.0.1:2'\naws_addr = '127.0.0.1:3'\n";
+    for (file, data_dir) in [("old.toml", "masters/master-1"), ("new.toml", "empty")] {
+        write(file, &format!("{member}data_dir = '{data_dir}'\n[[masters]]\n{member}"));
+    }
+    let before = tree(dir.path());
+
+    for arguments in [
+        "server --stop-with-stdin --config old.toml",
+        "recover --config old.toml",
+        "recover --dry-run --config old.toml",
+        "dev --runtime sim --data-dir .",
+        "restore ./backup --config new.toml",
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_barque"));
+        command.args(arguments.split(' ')).current_dir(dir.path()).env("BARQUE_BACKUP_KEY", "k".repeat(32));
+        let output = command.output().unwrap();
+
+        let text = output_text(&output);
+        assert!(!output.status.success(), "{arguments}: {text}");
+        assert!(text.contains("is in format 1, which is no longer supported"), "{arguments}: {text}");
+        assert!(text.contains("the build of Barque that wrote it"), "{arguments}: {text}");
+        assert_eq!(tree(dir.path()), before, "{arguments}");
+    }
 }

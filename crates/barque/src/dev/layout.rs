@@ -81,13 +81,19 @@ impl Layout {
             Some(dir) => std::path::absolute(dir)?,
             None => home()?.join(".barque/dev"),
         };
+        let masters: Vec<Master> =
+            (0..options.masters).map(|number| master(options, &data_dir, number)).collect();
+        for master in &masters {
+            barque_storage::check_format(&master.data_dir).map_err(|error| {
+                format!("{error} (pass another --data-dir, or remove {})", data_dir.display())
+            })?;
+        }
+
         for dir in ["masters", "agents", "logs"] {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(data_dir.join(dir))?;
         }
         let access = access_key(&data_dir.join("access-key.json"))?;
         let tls = options.tls.then(|| Tls::prepare(&data_dir)).transpose()?;
-        let masters: Vec<Master> =
-            (0..options.masters).map(|number| master(options, &data_dir, number)).collect();
         let agents: Vec<Agent> =
             (0..options.agents).map(|number| agent(options, &data_dir, number)).collect();
         let (region, listen) = (options.region.clone(), options.listen);

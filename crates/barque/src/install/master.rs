@@ -142,6 +142,7 @@ impl MasterPlan {
                 (with_initial_member(configure(old.table.clone(), options, &[])?)?, old.ca()?, None)
             }
             Some(old) => {
+                barque_storage::check_format(&old.config.data_dir)?;
                 let table = configure(old.table.clone(), options, &[])?;
                 host::check_unchanged(&old.table, &table, &IDENTIFYING_KEYS)?;
                 let ca = old.ca()?.ok_or(

@@ -9,6 +9,12 @@ pub enum BackupError {
     /// The data is not a backup, or is truncated or corrupt.
     #[error("the backup cannot be read: {0}")]
     Damaged(String),
+    /// The backup is in a format that this build no longer reads.
+    #[error(
+        "the backup is in format {0}, which is no longer supported. Nothing was changed: restore it with \
+         the build of Barque that wrote it"
+    )]
+    DroppedFormat(u8),
     /// The store cannot be read or written.
     #[error("{location}: {reason}")]
     Store {

@@ -1,7 +1,7 @@
 //! The backup file format.
 //!
 //! ```text
-//! "BQBACK\0\x01" | length: u32le | key, wrapped by the operator's secret (JSON) | sealed: header length: u32le | BackupHeader | zstd(state)
+//! "BQBACK\0\x02" | length: u32le | key, wrapped by the operator's secret (JSON) | sealed: header length: u32le | BackupHeader | zstd(state)
 //! ```
 //! Each backup has its own data key. `barque-seal` defines the key wrapping and the encryption.
 
@@ -12,7 +12,8 @@ use barque_seal::{DataKey, SealedFile, SealedWriter, Sealer, WrappedKey};
 use prost::Message as _;
 use std::io::{self, BufReader, Read, Write};
 
-const MAGIC: &[u8; 8] = b"BQBACK\0\x01";
+/// The last byte is the version of the file, which can be checked without the secret.
+const MAGIC: &[u8; 8] = b"BQBACK\0\x02";
 /// Format version of the encrypted part.
 const FORMAT: u32 = 1;
 /// Backups are rarely read and kept for a long time, so they use stronger compression.
@@ -57,14 +58,18 @@ impl Backup {
     ///
     /// # Errors
     ///
-    /// Returns an error if the secret is wrong, or the backup is corrupt or from a later release.
+    /// Returns an error if the secret is wrong, or the backup is corrupt, in a dropped format or from a later release.
     pub fn read(mut bytes: Vec<u8>, secret: &[u8]) -> Result<Self, BackupError> {
         let damaged = |error: &dyn std::fmt::Display| BackupError::Damaged(error.to_string());
         let mut rest = bytes.as_slice();
         let mut magic = [0; MAGIC.len()];
-        if rest.read_exact(&mut magic).is_err() || &magic != MAGIC {
+        if rest.read_exact(&mut magic).is_err() || magic[..7] != MAGIC[..7] {
             return Err(damaged(&"the file has no valid backup header"));
         }
+        if magic[7] < MAGIC[7] {
+            return Err(BackupError::DroppedFormat(magic[7]));
+        }
+
         let wrapped = read_part(&mut rest).map_err(|error| damaged(&error))?;
         let wrapped: WrappedKey = serde_json::from_slice(&wrapped).map_err(|error| damaged(&error))?;
         let begin = bytes.len() - rest.len();
@@ -74,7 +79,7 @@ impl Backup {
         let mut plaintext = BufReader::with_capacity(1 << 20, PlaintextReader { sealed, offset: 0 });
         let header = read_part(&mut plaintext).map_err(|error| damaged(&error))?;
         let header = BackupHeader::decode(header.as_slice()).map_err(|error| damaged(&error))?;
-        if header.format > FORMAT {
+        if &magic != MAGIC || header.format > FORMAT {
             return Err(damaged(&"it was created by a later release: restore it with that release"));
         }
         let mut state = zstd::Decoder::with_buffer(plaintext).map_err(|error| damaged(&error))?;

@@ -45,7 +45,9 @@ impl From<BackupError> for OperationError {
     fn from(error: BackupError) -> Self {
         let kind = match &error {
             BackupError::Store { .. } | BackupError::NotReady(_) => ErrorKind::Unavailable,
-            BackupError::WrongSecret | BackupError::Damaged(_) => ErrorKind::Server,
+            BackupError::WrongSecret | BackupError::Damaged(_) | BackupError::DroppedFormat(_) => {
+                ErrorKind::Server
+            }
         };
         Self::new(kind, error.to_string())
     }

@@ -8,8 +8,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Version of the directory layout. Any other version is rejected.
-const LAYOUT_VERSION: u32 = 1;
+/// Version of the directory's layout and contents. Any other version is rejected.
+const LAYOUT_VERSION: u32 = 2;
 
 /// Delay between attempts to take the lock. A killed process releases it within a second or two.
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -30,6 +30,8 @@ impl Directory {
         lock_timeout: Duration,
     ) -> Result<Self, OpenError> {
         let root = data_dir.join("raft");
+        check_format(data_dir)?;
+
         create_dir_durably(&root)?;
         let lock = lock(&root, lock_timeout)?;
         let directory = Self { root, _lock: lock };
@@ -98,6 +100,18 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), OpenError> {
     File::open(dir).and_then(|opened| opened.sync_all()).map_err(OpenError::io(dir))
 }
 
+/// Checks, without writing to it, that a data directory is not in a dropped format.
+///
+/// # Errors
+///
+/// Returns [`OpenError::DroppedFormat`]. Other problems are reported when the directory is opened.
+pub fn check_format(data_dir: &Path) -> Result<(), OpenError> {
+    match Owner::from_data_dir(data_dir) {
+        Err(error @ OpenError::DroppedFormat { .. }) => Err(error),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 /// The node and cluster that own a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
@@ -137,11 +151,15 @@ impl Owner {
             offset: error.column() as u64,
             reason: error.to_string(),
         })?;
-        if found.layout_version != LAYOUT_VERSION {
+        if found.layout_version < LAYOUT_VERSION {
+            let data_dir = root.parent().unwrap_or(root).to_owned();
+            return Err(OpenError::DroppedFormat { data_dir, version: found.layout_version });
+        }
+        if found.layout_version > LAYOUT_VERSION {
             return Err(OpenError::Engine {
                 dir: root.to_owned(),
                 reason: format!(
-                    "layout version {} was written by another release; this release supports version \
+                    "layout version {} was written by a later release; this release supports version \
                      {LAYOUT_VERSION}",
                     found.layout_version
                 ),

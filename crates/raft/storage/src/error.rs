@@ -34,6 +34,17 @@ pub enum OpenError {
         /// Configured cluster ID.
         cluster_id: String,
     },
+    /// The directory is in a format that this build no longer reads.
+    #[error(
+        "the data directory {data_dir} is in format {version}, which is no longer supported. Nothing was \
+         changed: use the build of Barque that wrote it, or create a new installation in an empty directory"
+    )]
+    DroppedFormat {
+        /// Path of the data directory.
+        data_dir: PathBuf,
+        /// Layout version recorded in the directory.
+        version: u32,
+    },
     /// Acknowledged data can no longer be read. The node must not vote or serve from this directory.
     #[error(
         "{file} is damaged at byte {offset}: {reason}. The other masters hold the data: move `raft` \

@@ -47,7 +47,7 @@ pub mod wire;
 mod worker;
 
 pub use cluster_seed::ClusterSeed;
-pub use directory::Owner;
+pub use directory::{Owner, check_format};
 pub use error::{Fatal, Halt, OpenError};
 pub use log::{LogReader, LogStore};
 pub use machine::{DurableMachine, Encode, Machine, Usage};
