@@ -1,6 +1,6 @@
 //! What the state machine knows about IAM's rows in the store.
 //!
-//! Row bodies are opaque. Three index entries tell the state machine which events and revocations a commit causes.
+//! Row bodies are opaque. Three index entries determine which events and revocations a commit causes.
 
 /// The prefix of IAM's resource kinds.
 pub const KIND_PREFIX: &str = "iam:";

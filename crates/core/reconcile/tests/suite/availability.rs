@@ -1,6 +1,7 @@
 //! Services stay available through bad revisions, broken instances and drains.
 
 use crate::world::{World, daemon_world, world};
+use barque_model::routing::NAME_DRAIN_MS;
 use barque_model::{
     DeploymentConfigurationChange, HealthStatus, InstanceId, InstanceStatus, PlacementConstraint,
     PlacementStrategy, RolloutState, ServiceDeploymentStatus, TaskStatus,
@@ -248,7 +249,7 @@ fn failures_on_only_free_instance_count_unless_old_revision_also_fails() {
             world.broken = world.tasks()[0].instance;
             world.kill(world.tasks()[0].id).run_for_ms(5000);
         } else {
-            world.scale(2).run_for_ms(1000).configure(100, 200);
+            world.scale(2).run_for_ms(NAME_DRAIN_MS + 1000).configure(100, 200);
         }
         let next = world.builder.definition(family, 128, 256, &[80]);
         world.enable_circuit_breaker(true).deploy(&next).run_for_ms(10 * MINUTE_MS);
@@ -298,7 +299,7 @@ fn binpacked_bad_revision_trips_breaker() {
 fn drain_stops_to_lower_bound_when_replacement_is_unplaceable() {
     for (min, left) in [(50, 2), (0, 2), (100, 3)] {
         for mut world in [steady(3, (min, 200), &[80]), just_started(3, (min, 200), &[80])] {
-            world.set_status(1, InstanceStatus::Draining).run_for_ms(1000);
+            world.set_status(1, InstanceStatus::Draining).run_for_ms(NAME_DRAIN_MS + 1000);
             assert_eq!(world.tasks().len(), left, "at {min} %: {}", world.show());
         }
     }

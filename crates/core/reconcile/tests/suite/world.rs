@@ -13,7 +13,7 @@ use barque_model::{
     TaskDefinitionId, TaskId, TaskStatus,
 };
 use barque_reconcile::view::UncachedPlacer;
-use barque_reconcile::{Plan, plan, plan_full};
+use barque_reconcile::{Plan, plan, plan_drains, plan_full};
 use barque_state::builder::{Builder, task_report};
 use barque_state::command::{ReportTasks, ServiceChanges, UpdateService};
 use barque_state::{Command, Output};
@@ -181,6 +181,18 @@ impl World {
         planned
     }
 
+    /// Ends the drains that are due, and plans once. The plan also wakes for the next drain.
+    fn step_controller(&mut self) -> Plan {
+        for command in plan_drains(self.builder.state(), self.builder.now()).commands {
+            self.builder.accept(command);
+        }
+
+        let mut planned = self.plan();
+        let next_drain_at = plan_drains(self.builder.state(), self.builder.now()).wake_at;
+        planned.wake_at = planned.wake_at.into_iter().chain(next_drain_at).min();
+        planned
+    }
+
     /// Asserts that a few more plans converge to an empty plan without time passing.
     fn check_convergence(&self) {
         let mut builder = self.builder.clone();
@@ -239,7 +251,7 @@ impl World {
     pub(crate) fn settle_within_ms(&mut self, limit_ms: u64) -> &mut Self {
         let end = self.builder.now().plus_ms(limit_ms);
         loop {
-            let planned = self.plan();
+            let planned = self.step_controller();
             if self.step_agents() || !planned.is_empty() {
                 self.builder.wait_ms(10);
                 assert!(self.builder.now() <= end, "still busy: {}", planned.report);
@@ -257,7 +269,7 @@ impl World {
     pub(crate) fn run_for_ms(&mut self, duration_ms: u64) -> &mut Self {
         let end = self.builder.now().plus_ms(duration_ms);
         while self.builder.now() < end {
-            let planned = self.plan();
+            let planned = self.step_controller();
             assert!(
                 self.builder.state().tasks().count() < 400,
                 "tasks are started in a loop: {}",

@@ -56,7 +56,7 @@ fn batch_starts_fitting_tasks_and_rejects_rest() {
 }
 
 #[test]
-fn resources_and_ports_are_released_only_when_stopped() {
+fn port_of_stopping_task_is_reassigned_once() {
     check(
         |world| {
             let i1 = one_instance(world);
@@ -71,9 +71,9 @@ fn resources_and_ports_are_released_only_when_stopped() {
         },
         expect![[r#"
             rejected 2: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
-            rejected 3: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
-            task 4 PENDING->RUNNING v1
-              TaskStarted 4
+            task 3 PENDING->RUNNING v1
+              TaskStarted 3
+            rejected 4: Port 80/tcp of container instance 00000000000000000000000000000001 is taken.
         "#]],
     );
 }

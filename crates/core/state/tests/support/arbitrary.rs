@@ -252,7 +252,7 @@ fn start_tasks() -> impl Strategy<Value = Command> {
 fn new_task() -> impl Strategy<Value = NewTask> {
     let service = option::weighted(0.5, (select(&SERVICES[..]), any_deployment()));
     let group = select(&["lonely", "family:web"][..]);
-    let cpu_units = option::weighted(0.2, 0..400_u32);
+    let cpu_units = option::weighted(0.2, prop_oneof![3 => 0..400_u32, 1 => 400..4000_u32]);
     let other_instance = option::weighted(0.1, any_instance());
     let is_waiting = prop::bool::weighted(0.2);
     let subnet = option::weighted(0.1, select(&["", "elsewhere"][..]).prop_map(SubnetId::of));
@@ -418,7 +418,7 @@ fn step() -> impl Strategy<Value = DeploymentStep> {
     prop_oneof![
         1 => Just(DeploymentStep::Complete),
         6 => Just(DeploymentStep::Retire),
-        1 => (0..9_u64).prop_map(|offset| DeploymentStep::Unplaced { count: 1, next_count_at: Timestamp(offset) }),
+        1 => (0..9_u64).prop_map(|offset| DeploymentStep::Unplaced { count: 0, next_count_at: Timestamp(offset) }),
         2 => (select(FailureCause::ALL), option::of(any_deployment()))
             .prop_map(|(cause, rollback_to)| DeploymentStep::Fail { cause, rollback_to }),
         1 => option::of(any_deployment())
