@@ -15,7 +15,7 @@ async fn welcome_contains_instance_id_and_masters() {
     let id: InstanceId = welcome.instance.parse().expect("the master generates an instance ID");
     assert!(world.instance(id).is_some_and(|instance| instance.connected && instance.name == "i-a"));
     assert_eq!(welcome.heartbeat_interval_ms, 50);
-    assert_eq!(welcome.lost_after_ms, 60_000);
+    assert_eq!(welcome.lost_after_ms, 120_000);
     assert_eq!((welcome.cluster_id.as_str(), welcome.cluster.as_str()), ("test", "default"));
     assert_eq!((welcome.region.as_str(), welcome.account.as_str()), ("us-east-1", "000000000000"));
     assert_eq!(welcome.masters.unwrap().grpc, [world.addresses[&1].clone()]);

@@ -17,7 +17,9 @@ use barque_state::{Command, Output};
 use barque_test_support::master::{CLUSTER_ID, Masters, accept, create_cluster, define, name, spec};
 use barque_test_support::wait::{self, TIMEOUT};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -33,6 +35,17 @@ pub(crate) struct World {
     pub(crate) dispatchers: BTreeMap<u64, Dispatcher>,
     pub(crate) addresses: BTreeMap<u64, String>,
     _servers: JoinSet<()>,
+}
+
+impl Drop for World {
+    /// A dispatcher's liveness reporter runs on its master's own thread and keeps the master alive. The masters of
+    /// finished tests would accumulate until their heartbeats starve the running test.
+    fn drop(&mut self) {
+        for dispatcher in self.dispatchers.values() {
+            // The first poll cancels the dispatcher's tasks.
+            let _ = pin!(dispatcher.shutdown()).poll(&mut Context::from_waker(Waker::noop()));
+        }
+    }
 }
 
 impl World {
