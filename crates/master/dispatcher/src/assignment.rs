@@ -256,13 +256,13 @@ mod tests {
             sent.next_set(&delta).map_or_else(|| "nothing".to_owned(), |set| line(&set))
         };
         let mut sent = SentAssignments::default();
-        expect!["Complete 0..6 [b RUNNING g6] removed []"].assert_eq(&next_set(&mut sent, &world));
+        expect!["Complete 0..5 [b RUNNING g5] removed []"].assert_eq(&next_set(&mut sent, &world));
         world.report(task, TaskStatus::Running).stop(task);
         expect!["nothing"].assert_eq(&next_set(&mut sent, &world));
         let reconnected = next_set(&mut SentAssignments::default(), &world);
-        expect!["Complete 0..8 [b RUNNING g6] removed []"].assert_eq(&reconnected);
+        expect!["Complete 0..7 [b RUNNING g5] removed []"].assert_eq(&reconnected);
         world.wait_ms(barque_model::routing::NAME_DRAIN_MS).release_drain(task);
-        expect!["Incremental 6..9 [b STOPPED g9] removed []"].assert_eq(&next_set(&mut sent, &world));
+        expect!["Incremental 5..8 [b STOPPED g8] removed []"].assert_eq(&next_set(&mut sent, &world));
     }
 
     #[test]

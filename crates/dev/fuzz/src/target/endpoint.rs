@@ -50,6 +50,7 @@ impl Agent {
     /// Creates the tasks by sending ECS requests to a real master.
     fn start() -> Self {
         let master = Master::start();
+        master.create_task_role("own");
         for (operation, input) in SETUP_CALLS {
             let (status, body) = master.call_aws(operation, input.as_bytes());
             assert!(status == 200 && !body.contains("reason"), "{operation}: {body}");

@@ -30,6 +30,8 @@ use tower::ServiceExt;
 const KEY: &str = "AKIAIOSFODNN7EXAMPLE";
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
 const HOST: &str = "127.0.0.1:7030";
+const ROOT: Requester =
+    Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: false };
 /// Timeout of a call. Some streaming calls never end on their own.
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// Setup calls that create resources for inputs to refer to.
@@ -117,6 +119,18 @@ impl Master {
         send(&self.runtime, &self.aws, &head, body).expect("the request should be well-formed")
     }
 
+    /// Creates a role without permissions that tasks may assume.
+    pub(super) fn create_task_role(&self, name: &str) {
+        let trust = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow",
+            "Principal": {"Service": "ecs-tasks.amazonaws.com"}, "Action": "sts:AssumeRole"}]}"#;
+        let input = serde_json::json!({"RoleName": name, "AssumeRolePolicyDocument": trust});
+
+        let services = barque_services::shared();
+        let created =
+            self.runtime.block_on(services.invoke(&self.operations, &ROOT, "iam:CreateRole", input));
+        created.expect("the role should be created");
+    }
+
     /// Sends one message and returns the gRPC status code, or `None` on timeout.
     fn call_grpc(&self, path: &str, message: &[u8]) -> Option<String> {
         let length = u32::try_from(message.len()).ok()?.to_be_bytes();
@@ -180,10 +194,8 @@ pub fn services(data: &[u8]) {
 /// Calls an operation of an awsQuery service with a decoded input, because the seeds are JSON.
 fn invoke(action: &str, body: &[u8]) {
     let Ok(input) = serde_json::from_slice(body) else { return };
-    let requester =
-        Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: false };
     let services = barque_services::shared();
-    match MASTER.runtime.block_on(services.invoke(&MASTER.operations, &requester, action, input)) {
+    match MASTER.runtime.block_on(services.invoke(&MASTER.operations, &ROOT, action, input)) {
         Ok(output) => placeholder::record(&output),
         Err(error) => assert!(!error.code.is_fault() && !error.message.is_empty(), "{error}"),
     }

@@ -44,7 +44,11 @@ async fn only_latest_slot_runs_after_outage_although_workers_overlap() {
         row.body.splice(start..start + old.len(), new);
     }
     let writes = vec![barque_state::store::Write::Put { row: row.into(), quota: 1 }];
-    let commit = barque_state::store::Commit { level: 8, conditions: Vec::new(), writes };
+    let commit = barque_state::store::Commit {
+        level: barque_state::store::BASE_LEVEL,
+        conditions: Vec::new(),
+        writes,
+    };
     fixture.master.propose(barque_state::Command::Commit(commit)).await;
 
     fixture.start_workers();
