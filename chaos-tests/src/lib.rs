@@ -10,7 +10,7 @@
 //! - Nothing sleeps except [`wait::until`], which polls a condition.
 //! - Everything that a test starts is stopped with it, even if it fails. The next run cleans up after a
 //!   killed test.
-//! - At most two installations run on a host at once, across all test processes.
+//! - By default, at most two installations run on a host at once, across all test processes.
 //! - A missing prerequisite fails the test, so a test that has one is not in the default tier.
 //!
 //! **Not here**: tests of a single crate (they live in that crate), and simulated faults.

@@ -5,7 +5,8 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Maximum number of concurrent installations. More would slow each other down and distort the tests' timing.
+/// Maximum number of concurrent installations, unless `BARQUE_TEST_SLOTS` is set. On a small host, more would slow
+/// each other down and distort the tests' timing.
 const SLOTS: usize = 2;
 /// Timeout for acquiring a slot. Long, because tests queue behind each other.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(1200);
@@ -31,8 +32,11 @@ impl Slot {
     ///
     /// Panics if none becomes free in time.
     pub async fn acquire() -> Self {
+        let slots = std::env::var("BARQUE_TEST_SLOTS")
+            .map_or(SLOTS, |slots| slots.parse().expect("BARQUE_TEST_SLOTS should be a number"));
+
         crate::wait::until("a free slot for an installation", ACQUIRE_TIMEOUT, async || {
-            (0..SLOTS).find_map(Self::try_acquire).ok_or_else(|| "all slots are in use".to_owned())
+            (0..slots).find_map(Self::try_acquire).ok_or_else(|| "all slots are in use".to_owned())
         })
         .await
     }

@@ -1,7 +1,7 @@
 //! Tests unmodified boto3 and the AWS CLI, configured only with an endpoint and an access key.
 
 use chaos_tests::installation::DevFile;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::python::{aws_ecs, aws_raw, aws_terminal, script};
 use chaos_tests::{Installation, Options, Runtime, image, workload};
 use serde_json::{Value, json};
@@ -19,9 +19,11 @@ async fn boto3_scenario(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs the AWS clients"]
+#[ignore = "ci: needs containers and the AWS clients"]
 async fn boto3_runs_task_and_deploys_service() {
-    boto3_scenario(need::best_runtime()).await;
+    require(&[Need::Oci]);
+
+    boto3_scenario(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,11 +78,11 @@ fn string_at(response: &Value, pointer: &str) -> String {
 
 /// Covers common AWS CLI workflows. `operations.py` covers every operation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs the AWS clients"]
+#[ignore = "ci: needs containers and the AWS clients"]
 async fn aws_cli_supports_common_workflows() {
-    require(&[Need::AwsClients]);
+    require(&[Need::Oci, Need::AwsClients]);
 
-    let installation = Installation::start(Options::new(need::best_runtime())).await;
+    let installation = Installation::start(Options::new(Runtime::Oci)).await;
     workload::load_image(&installation);
     let file = installation.file();
     clusters(&file);
@@ -152,9 +154,7 @@ fn tasks(file: &DevFile, instance: &str) {
     aws_ecs(file, &["wait", "tasks-running", "--tasks", &first, &third]);
     let described = aws_ecs(file, &["describe-tasks", "--tasks", &first]);
     assert_eq!(at(&described, "/tasks/0/lastStatus"), "RUNNING");
-    if need::best_runtime().is_real() {
-        execute_command(file, &first);
-    }
+    execute_command(file, &first);
     let listed = aws_ecs(file, &["list-tasks", "--family", "web"]);
     assert_eq!(at(&listed, "/taskArns").as_array().map(Vec::len), Some(3), "{listed}");
     let paged = aws_ecs(file, &["list-tasks", "--page-size", "1", "--max-items", "2"]);

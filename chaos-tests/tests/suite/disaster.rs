@@ -10,7 +10,7 @@ use chaos_tests::need::{self, Need, require};
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::runbook::Operator;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, binary, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, binary, processes, workload};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -138,11 +138,11 @@ async fn wait_for_task_status(installation: &Installation, task: &str, status: &
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs the AWS clients"]
+#[ignore = "ci: needs containers and the AWS clients"]
 async fn restores_old_backup_under_running_agents() {
-    require(&[Need::AwsClients]);
+    require(&[Need::Oci, Need::AwsClients]);
 
-    let options = Options { masters: 1, agents: 1, ..Options::new(need::best_runtime()).with_tls() };
+    let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci).with_tls() };
     let installation = Installation::start(options.no_restart()).await;
     let inst = &installation;
     let etc = inst.scratch_dir().display();

@@ -11,7 +11,7 @@ use barque_proto::types::v1::{
 };
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, image, python, workload};
 use serde_json::Value;
@@ -284,9 +284,9 @@ aws ecs start-task --cluster $cluster --region $region --task-definition web --c
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/runtimes: slow"]
 async fn user_data_starts_task_on_new_instance() {
-    require(&[Need::AwsClients, Need::Programs(&["curl", "jq", "awk"])]);
+    require(&[Need::Oci, Need::AwsClients, Need::Programs(&["curl", "jq", "awk"])]);
 
-    let installation = Installation::start(Options::new(need::best_runtime())).await;
+    let installation = Installation::start(Options::new(Runtime::Oci)).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
     workload::register_web(&installation, "web", "1").await;

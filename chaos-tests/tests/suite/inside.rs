@@ -276,7 +276,6 @@ async fn cp_port_forward_and_terminal_on_docker() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "full/runtimes: slow"]
 async fn cp_and_port_forward_on_sim() {
     run_checks(Runtime::Sim).await;
 }

@@ -4,7 +4,7 @@ use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest, S
 use barque_proto::types::v1::LogConfiguration;
 use chaos_tests::api::Api;
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, processes, workload};
@@ -142,12 +142,11 @@ async fn docker_awslogs_delivers_every_line_across_agent_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn merges_logs_of_service_tasks() {
-    let runtime = need::best_runtime();
-    if !runtime.is_real() {
-        return;
-    }
-    let installation = Installation::start(Options { masters: 1, ..Options::new(runtime) }).await;
+    require(&[Need::Oci]);
+
+    let installation = Installation::start(Options { masters: 1, ..Options::new(Runtime::Oci) }).await;
     let api = Api::first(&installation);
     workload::load_image(&installation);
     workload::register_web(&installation, "web", "1").await;

@@ -3,7 +3,7 @@
 use crate::metrics::{aws, curl};
 use barque_proto::control::v1::{CreateServiceRequest, RunTaskRequest, UpdateServiceRequest};
 use chaos_tests::api::Api;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, processes, python, workload};
 use serde::Deserialize;
@@ -108,12 +108,12 @@ async fn span(receiver: &python::Server, request: &str, trace: &str, name: &str)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/services: slow"]
 async fn exports_spans_from_api_to_agent() {
-    require(&[Need::Programs(&["curl"]), Need::Python("opentelemetry.proto")]);
+    require(&[Need::Oci, Need::Programs(&["curl"]), Need::Python("opentelemetry.proto")]);
 
     let receiver = python::Server::start("otlp_receiver.py");
     let otlp_port = Some(processes::port_of(&receiver.address));
     let installation =
-        Installation::start(Options { agents: 1, otlp_port, ..Options::new(need::best_runtime()) }).await;
+        Installation::start(Options { agents: 1, otlp_port, ..Options::new(Runtime::Oci) }).await;
     let file = installation.file();
     workload::load_image(&installation);
     workload::register_web(&installation, "web", "1").await;

@@ -112,7 +112,6 @@ async fn resumes_after_stop_on_docker() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "full/runtimes: slow"]
 async fn resumes_after_stop_on_sim() {
     assert_resumes_after_stop(Runtime::Sim).await;
 }
@@ -177,8 +176,10 @@ async fn rejects_restart_with_different_options() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/runtimes: slow"]
 async fn two_installations_run_concurrently() {
-    let first = start_with_service(Options::new(need::best_runtime())).await;
-    let second = Installation::start_beside(&first, Options::new(need::best_runtime()).custom_scope()).await;
+    require(&[Need::Oci]);
+
+    let first = start_with_service(Options::new(Runtime::Oci)).await;
+    let second = Installation::start_beside(&first, Options::new(Runtime::Oci).custom_scope()).await;
     let api = Api::first(&second);
     assert!(api.tasks_of("web", "ALL").await.is_err(), "the installations share no state");
     workload::load_image(&second);

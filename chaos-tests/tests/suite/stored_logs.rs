@@ -4,7 +4,7 @@ use barque_proto::control::v1::RegisterTaskDefinitionRequest;
 use barque_proto::types::v1::LogConfiguration;
 use chaos_tests::api::{self, Api};
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, command_line, processes, python, workload};
 use serde_json::json;
@@ -68,11 +68,11 @@ async fn assert_logs_outlive_machines(runtime: Runtime) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn logs_outlive_task_instance_and_disk_of_leader() {
-    let runtime = need::best_runtime();
-    if runtime.is_real() {
-        assert_logs_outlive_machines(runtime).await;
-    }
+    require(&[Need::Oci]);
+
+    assert_logs_outlive_machines(Runtime::Oci).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,19 +5,19 @@ use chaos_tests::command_line::{command, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::python::aws_ecs;
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, image, processes, workload};
+use chaos_tests::{Installation, Options, Runtime, image, processes, workload};
 use std::fs;
 use std::time::{Duration, SystemTime};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs the AWS clients"]
+#[ignore = "ci: needs containers and the AWS clients"]
 async fn tls_installation_works_and_rejects_unauthorized_callers() {
-    require(&[Need::AwsClients]);
+    require(&[Need::Oci, Need::AwsClients]);
 
-    let installation = Installation::start(Options::new(need::best_runtime()).with_tls()).await;
+    let installation = Installation::start(Options::new(Runtime::Oci).with_tls()).await;
     let inst = &installation;
     workload::load_image(inst);
     let file = inst.file();
@@ -27,9 +27,7 @@ async fn tls_installation_works_and_rejects_unauthorized_callers() {
     let run = json(inst, &["run", "--image", &inst.image(), "--wait", "--", "serve", "80", "x"]);
     let task = run["tasks"][0]["task"]["id"].as_str().unwrap();
     assert!(text(inst, &["task", "show", task]).contains("RUNNING"));
-    if inst.runtime().is_real() {
-        assert!(text(inst, &["exec", task, "--", image::PROGRAM, "say", "hello"]).contains("hello"));
-    }
+    assert!(text(inst, &["exec", task, "--", image::PROGRAM, "say", "hello"]).contains("hello"));
     let listed = aws_ecs(&file, &["list-tasks"]);
     assert_eq!(listed["taskArns"].as_array().map(Vec::len), Some(1), "{listed}");
 

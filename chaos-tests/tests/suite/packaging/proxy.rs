@@ -2,7 +2,7 @@
 
 use super::{boot, package};
 use chaos_tests::image;
-use chaos_tests::machines::{self, Network};
+use chaos_tests::machines::Network;
 use chaos_tests::need::{Need, require};
 use std::fs;
 use std::process::{Child, Stdio};

@@ -1,7 +1,7 @@
 //! The units and the maintainer scripts, under systemd and dpkg.
 
 use super::{boot, package};
-use chaos_tests::machines::{self, Machine, Network};
+use chaos_tests::machines::{Machine, Network};
 
 const UNITS: [&str; 2] = ["barque-server", "barque-agent"];
 

@@ -2,8 +2,8 @@
 
 use super::site::{Site, ZONES, assert_followed, master_token};
 use chaos_tests::binary;
+use chaos_tests::machines::Machine;
 use chaos_tests::machines::guide::Guide;
-use chaos_tests::machines::{self, Machine};
 use std::fs;
 
 /// The pages whose command blocks this scenario must all run.

@@ -2,7 +2,7 @@
 //! input, repeated, interrupted and in unusual orders.
 
 use super::site::{agent_token, master_token};
-use chaos_tests::machines::{self, Machine, Network};
+use chaos_tests::machines::{Machine, Network};
 use chaos_tests::{binary, image};
 use serde_json::json;
 

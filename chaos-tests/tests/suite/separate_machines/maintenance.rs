@@ -2,8 +2,8 @@
 
 use super::site::{AGENTS, LIST_CONTAINERS, Site, ZONES, agent_token, assert_followed};
 use barque_codec::FEATURE_LEVEL;
+use chaos_tests::binary;
 use chaos_tests::machines::guide::Guide;
-use chaos_tests::{binary, machines};
 
 /// The pages whose command blocks this scenario must all run.
 pub(super) const PAGES: [&str; 5] = [

@@ -1,7 +1,7 @@
 //! Tests that hosts and `bridge` tasks reach the `awsvpc` tasks of other hosts.
 
 use super::site::{Site, agent_token};
-use chaos_tests::{binary, image, machines};
+use chaos_tests::{binary, image};
 use serde_json::json;
 
 #[test]

@@ -1,8 +1,8 @@
 //! The conformance suite, which checks the [`Runtime`](barque_runtime::Runtime) contract against every
 //! runtime.
 //!
-//! `cargo test -p barque-runtime-conformance [-- FILTER]...` runs the cases whose `runtime/case` name
-//! contains every FILTER. Its output has the format of the standard harness. A case whose prerequisite this host
+//! `cargo test -p barque-runtime-conformance [FILTER]` runs the cases whose `runtime/case` name
+//! contains FILTER. Its output has the format of the standard harness. A case whose prerequisite this host
 //! lacks is reported as ignored, which `cargo xtask verify` counts as a failure.
 
 mod backend;
@@ -19,6 +19,7 @@ use std::time::Duration;
 use barque_runtime::TaskKey;
 use barque_test_support::need::{self, Missing};
 use futures::StreamExt;
+use libtest_mimic::Arguments;
 use tokio_util::task::AbortOnDropHandle;
 
 use backend::{Backend, Kind};
@@ -36,20 +37,20 @@ fn main() -> ExitCode {
     if let Some(code) = backend::run_as_shim() {
         return code;
     }
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments = Arguments::from_args();
     // Every case is in the default tier.
-    if arguments.iter().any(|argument| argument == "--ignored") {
+    if arguments.ignored {
         return ExitCode::SUCCESS;
     }
-    if arguments.iter().any(|argument| argument == "--list") {
+    if arguments.list {
         for case in cases::all() {
             println!("{}: test", case.name);
         }
         return ExitCode::SUCCESS;
     }
-    let filters: Vec<String> = arguments.into_iter().filter(|argument| !argument.starts_with('-')).collect();
+
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("start tokio");
-    if runtime.block_on(run(&filters)) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if runtime.block_on(run(&arguments)) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// The outcome of one case.
@@ -79,7 +80,7 @@ impl Totals {
     }
 }
 
-async fn run(filters: &[String]) -> bool {
+async fn run(arguments: &Arguments) -> bool {
     let mut totals = Totals::default();
     let mut subprocess_passed = true;
 
@@ -89,7 +90,7 @@ async fn run(filters: &[String]) -> bool {
             Some(_) if kind == Kind::Oci => cases::for_cgroups(),
             Some(_) => continue,
         };
-        selected.retain(|case| case.applies_to(kind) && is_selected(kind, case, filters));
+        selected.retain(|case| case.applies_to(kind) && is_selected(kind, case, arguments));
         if selected.is_empty() || (backend::rootless::is_subprocess() && kind != Kind::Rootless) {
             continue;
         }
@@ -99,7 +100,7 @@ async fn run(filters: &[String]) -> bool {
                 totals.report(kind, case, Outcome::Ignored(missing.clone()));
             }
         } else if kind == Kind::Rootless && !backend::rootless::is_unprivileged() {
-            subprocess_passed = backend::rootless::run_unprivileged(filters);
+            subprocess_passed = backend::rootless::run_unprivileged();
         } else {
             run_cases(kind, &selected, &mut totals).await;
         }
@@ -112,9 +113,11 @@ async fn run(filters: &[String]) -> bool {
     failed == 0 && subprocess_passed
 }
 
-fn is_selected(kind: Kind, case: &Case, filters: &[String]) -> bool {
+fn is_selected(kind: Kind, case: &Case, arguments: &Arguments) -> bool {
     let full_name = format!("{}/{}", kind.name(), case.name);
-    filters.iter().all(|filter| full_name.contains(filter.as_str()))
+    let matches = |text: &String| if arguments.exact { full_name == *text } else { full_name.contains(text) };
+
+    arguments.filter.iter().all(matches) && !arguments.skip.iter().any(matches)
 }
 
 async fn run_cases(kind: Kind, cases: &[&'static Case], totals: &mut Totals) {

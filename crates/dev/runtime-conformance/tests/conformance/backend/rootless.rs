@@ -20,14 +20,14 @@ pub(crate) fn is_unprivileged() -> bool {
 }
 
 /// Runs the suite as an unprivileged user, and returns whether it passed.
-pub(crate) fn run_unprivileged(filters: &[String]) -> bool {
+pub(crate) fn run_unprivileged() -> bool {
     let home = tempfile::tempdir().expect("create a directory");
     std::os::unix::fs::chown(home.path(), Some(UNPRIVILEGED_ID), Some(UNPRIVILEGED_ID))
         .expect("change its owner");
 
     // Use `/proc/self/exe`, because the binary's real path may be inaccessible to other users.
     Command::new("/proc/self/exe")
-        .args(filters)
+        .args(std::env::args_os().skip(1))
         .uid(UNPRIVILEGED_ID)
         .gid(UNPRIVILEGED_ID)
         .current_dir("/")
