@@ -6,13 +6,11 @@
 //! All machines mount the same directory at [`SHARED_DIR`].
 //!
 //! ```no_run
-//! # use chaos_tests::machines::{self, Network};
-//! if machines::available() {
-//!     let network = Network::start();
-//!     let machine = network.boot("master-1", "10.0.1.10");
-//!     machine.copy_in(chaos_tests::binary::path(), "/usr/bin/barque");
-//!     machine.run("barque init");
-//! }
+//! # use chaos_tests::machines::Network;
+//! let network = Network::start();
+//! let machine = network.boot("master-1", "10.0.1.10");
+//! machine.copy_in(chaos_tests::binary::path(), "/usr/bin/barque");
+//! machine.run("barque init");
 //! ```
 
 mod base;

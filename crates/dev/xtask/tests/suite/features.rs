@@ -36,6 +36,8 @@ fn development_builds_share_their_dependencies() {
         let selected = feature_sets(selection);
         let missing: Vec<&String> = selected
             .difference(&workspace)
+            // This small crate omits its masters on purpose, so that the tests of lower layers build without them.
+            .filter(|line| !line.starts_with("barque-test-support "))
             .filter_map(|line| line.split_once(" [").map(|(package, _)| package))
             .flat_map(|package| workspace.iter().filter(move |line| line.starts_with(package)))
             .collect();
