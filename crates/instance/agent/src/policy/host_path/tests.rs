@@ -31,7 +31,13 @@ fn check(policy: &TaskPolicy, root: &Path, read_only: bool, expected: &[(&str, &
 
 /// Checks whitespace-separated absolute paths against the default policy.
 fn check_default(paths: &str, read_only: bool, expected_error: &str) {
-    let expected: Vec<_> = paths.split_whitespace().map(|path| (path, expected_error)).collect();
+    // An ordinary user cannot look into some directories, such as Docker's, and the policy rejects those too.
+    let error_of = |path| match fs::metadata(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => "Permission denied",
+        Ok(_) | Err(_) => expected_error,
+    };
+
+    let expected: Vec<_> = paths.split_whitespace().map(|path| (path, error_of(path))).collect();
     check(&TaskPolicy::default(), Path::new("/"), read_only, &expected);
 }
 
