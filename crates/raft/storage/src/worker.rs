@@ -14,9 +14,10 @@ use tokio::sync::oneshot;
 /// The `nice` value of background work, which gets about a tenth of the CPU of a competing thread.
 const BACKGROUND_NICE: i32 = 10;
 
-/// The `nice` value of heartbeats and their timers, which get as much CPU as 28 competing threads. At the normal
-/// priority, a busy host delays them until the leader appears to have slow links and is replaced.
-const URGENT_NICE: i32 = -15;
+/// The `nice` value of heartbeats and their timers, which get as much CPU as nine competing threads. At the normal
+/// priority, a busy host delays them until the leader appears to have slow links and is replaced. A much
+/// higher priority would starve the API of a master that has only a small share of a processor.
+const URGENT_NICE: i32 = -10;
 
 /// Provides threads, runtimes and the lease clock. Production uses [`Threads`]; simulations supply a
 /// deterministic implementation.
