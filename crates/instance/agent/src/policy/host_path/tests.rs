@@ -33,7 +33,7 @@ fn check(policy: &TaskPolicy, root: &Path, read_only: bool, expected: &[(&str, &
 fn check_default(paths: &str, read_only: bool, expected_error: &str) {
     // An ordinary user cannot look into some directories, such as Docker's, and the policy rejects those too.
     let error_of = |path| match fs::metadata(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => "Permission denied",
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => "Permission denied",
         Ok(_) | Err(_) => expected_error,
     };
 
