@@ -97,7 +97,7 @@ pub struct Installation {
     executable: Option<PathBuf>,
     /// `DOCKER_HOST` of the daemon that runs the containers, if it is not the host's.
     docker_host: Option<String>,
-    _slot: Option<Slot>,
+    _slots: Vec<Slot>,
 }
 
 impl Installation {
@@ -108,30 +108,36 @@ impl Installation {
     /// Panics with the tail of its logs if it does not become ready.
     pub async fn start(options: Options) -> Self {
         let slot = Slot::acquire().await;
-        Self::start_with(options, Some(slot), None, None).await
+        Self::start_with(options, vec![slot], None, None).await
+    }
+
+    /// Starts an installation beside which no other runs. Browser tests need this, because Chromium aborts its
+    /// requests whenever a network interface of the host changes.
+    pub async fn start_alone(options: Options) -> Self {
+        Self::start_with(options, Slot::acquire_all().await, None, None).await
     }
 
     /// Starts an installation that uses the Docker daemon at `docker_host`.
     pub async fn start_with_engine(options: Options, docker_host: String) -> Self {
         let slot = Slot::acquire().await;
-        Self::start_with(options, Some(slot), Some(docker_host), None).await
+        Self::start_with(options, vec![slot], Some(docker_host), None).await
     }
 
     /// Starts a second installation that shares the first one's slot, because waiting for another slot could
     /// deadlock.
     pub async fn start_beside(_first: &Self, options: Options) -> Self {
-        Self::start_with(options, None, None, None).await
+        Self::start_with(options, Vec::new(), None, None).await
     }
 
     /// Starts an installation with the binary of another release.
     pub async fn start_with_binary(executable: PathBuf, options: Options) -> Self {
         let slot = Slot::acquire().await;
-        Self::start_with(options, Some(slot), None, Some(executable)).await
+        Self::start_with(options, vec![slot], None, Some(executable)).await
     }
 
     async fn start_with(
         options: Options,
-        slot: Option<Slot>,
+        slots: Vec<Slot>,
         docker_host: Option<String>,
         executable: Option<PathBuf>,
     ) -> Self {
@@ -147,7 +153,7 @@ impl Installation {
         }
         let switch = options.switched.then(|| Switch::start(dir.path()));
         let mut installation =
-            Self { options, dev: None, ports, switch, dir, executable, docker_host, _slot: slot };
+            Self { options, dev: None, ports, switch, dir, executable, docker_host, _slots: slots };
         installation.route_to_masters();
         if !options.secrets.is_empty() {
             fs::create_dir(installation.data_dir()).expect("the directory should be created");

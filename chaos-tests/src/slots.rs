@@ -25,6 +25,11 @@ pub fn lock_dir() -> PathBuf {
     dir
 }
 
+fn count() -> usize {
+    std::env::var("BARQUE_TEST_SLOTS")
+        .map_or(SLOTS, |slots| slots.parse().expect("BARQUE_TEST_SLOTS should be a number"))
+}
+
 impl Slot {
     /// Waits for a free slot.
     ///
@@ -32,13 +37,20 @@ impl Slot {
     ///
     /// Panics if none becomes free in time.
     pub async fn acquire() -> Self {
-        let slots = std::env::var("BARQUE_TEST_SLOTS")
-            .map_or(SLOTS, |slots| slots.parse().expect("BARQUE_TEST_SLOTS should be a number"));
-
         crate::wait::until("a free slot for an installation", ACQUIRE_TIMEOUT, async || {
-            (0..slots).find_map(Self::try_acquire).ok_or_else(|| "all slots are in use".to_owned())
+            (0..count()).find_map(Self::try_acquire).ok_or_else(|| "all slots are in use".to_owned())
         })
         .await
+    }
+
+    /// Waits for every slot. All callers take them in the same order, and therefore cannot deadlock.
+    pub(crate) async fn acquire_all() -> Vec<Self> {
+        let mut slots = Vec::new();
+        for number in 0..count() {
+            let acquire = async || Self::try_acquire(number).ok_or("the slot is in use");
+            slots.push(crate::wait::until("no other installation runs", ACQUIRE_TIMEOUT, acquire).await);
+        }
+        slots
     }
 
     fn try_acquire(number: usize) -> Option<Self> {

@@ -22,7 +22,7 @@ async fn sessions_are_single_use_restricted_and_revocable() {
 async fn run_in_browser(scenario: &str, options: Options) {
     require(&[Need::Browser]);
 
-    let installation = Installation::start(options).await;
+    let installation = Installation::start_alone(options).await;
     let file = installation.file_path();
     python::script(&installation.file(), "console_frame.py", &[scenario, &file.to_string_lossy()]);
 }

@@ -6,7 +6,7 @@ use chaos_tests::{Installation, Options, Runtime, python};
 async fn run(scenario: &str, runtime: Runtime) {
     require(&[Need::Browser]);
 
-    let installation = Installation::start(Options { masters: 1, ..Options::new(runtime) }).await;
+    let installation = Installation::start_alone(Options { masters: 1, ..Options::new(runtime) }).await;
     let port = installation.ports().extra(0).to_string();
     python::script(&installation.file(), "console_pages.py", &[scenario, &port]);
 }
