@@ -21,7 +21,9 @@ const CALLERS: (usize, usize) = (36, 6);
 /// Minimum number of calls by each of the user's callers. In total, that is ten times the rate limit for a minute.
 const USER_CALLS_MIN: usize = 350;
 /// Number of threads per processor that compete with the masters on an overloaded host.
-const BUSY_THREADS: usize = 25;
+const BUSY_THREADS: usize = 100;
+/// How long the host is overloaded. A leader steps down only after several slow probes in a row.
+const BUSY_DURATION: Duration = Duration::from_secs(30);
 
 /// Operations that the user calls in rotation, with their ECS burst size and sustained rate per second.
 static CALLS: [(&str, usize, usize); 3] =
@@ -176,7 +178,8 @@ async fn busy_host_causes_no_election() {
 
     let file = installation.file();
     let wire = Wire::new(&file, &file.aws);
-    for number in 0..20 {
+    let started = Instant::now();
+    for number in (0..).take_while(|_| started.elapsed() < BUSY_DURATION) {
         let response =
             wire.call("CreateCluster", input("CreateCluster", &format!("busy-{number}")).as_bytes()).await;
         assert_eq!(response.status, 200, "{}", response.error_type());
