@@ -153,7 +153,8 @@ async fn transaction_reads_its_own_writes_and_changes_nothing_on_error() {
 
 #[tokio::test]
 async fn failed_proposal_is_not_retried() {
-    let (world, mut attempts) = (World::start().await, 0);
+    let world = World::start().await;
+    let mut attempts = 0;
     let outcome = transact(&world, |tx| {
         attempts += 1;
         world.operations.replica().halt("stopped by the test");

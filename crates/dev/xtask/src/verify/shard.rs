@@ -8,7 +8,7 @@
 //! #[ignore = "full/kubernetes: known failure: kubernetes case 2"]
 //! ```
 
-/// A part of the full tier that takes at most 30 minutes on two cores once the tests are built.
+/// A part of the full tier. Split a shard that takes more than 30 minutes on two cores once the tests are built.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Shard {
     /// The value of `--shard`.

@@ -34,7 +34,8 @@ impl Master {
     pub(crate) async fn advance_clock(&self, hours: u64) {
         let replica = self.operations.replica();
         let proposed_at = replica.now().plus_ms(hours * 3_600_000 + 1000);
-        let (request, command) = (RequestId(proposed_at.0.into()), Command::RaiseFeatureLevel(BASE_LEVEL));
+        let request = RequestId(proposed_at.0.into());
+        let command = Command::RaiseFeatureLevel(BASE_LEVEL);
         let entry =
             ProposedEntry { proposed_at, request, principal: "test".to_owned(), calls: Vec::new(), command };
         replica
