@@ -67,8 +67,13 @@ pub fn mentioning(dir: &Path) -> BTreeSet<Process> {
 /// per task.
 #[must_use]
 pub fn oci_containers(dir: &Path) -> BTreeMap<String, Process> {
+    all_oci_containers(dir).into_iter().collect()
+}
+
+/// Returns the task and the init process of each `oci` container of the agents in `dir`.
+fn all_oci_containers(dir: &Path) -> Vec<(String, Process)> {
     let parents = parents();
-    let mut found = BTreeMap::new();
+    let mut found = Vec::new();
     for shim in mentioning(dir) {
         let Some(task) = shim_task(shim.pid) else { continue };
         let children = parents.iter().filter(|(_, parent)| **parent == shim.pid);
@@ -121,7 +126,7 @@ pub fn docker(host: Option<&str>, arguments: &[&str]) -> String {
 /// Simulates a power loss by killing an agent and all of its shims and containers.
 pub fn power_off(agent_pid: u32, agent_dir: &Path) {
     kill_now(agent_pid);
-    let containers: Vec<Process> = oci_containers(agent_dir).into_values().collect();
+    let containers = all_oci_containers(agent_dir).into_iter().map(|(_, init)| init);
     for process in mentioning(agent_dir).into_iter().chain(containers) {
         process.signal(Signal::SIGKILL);
     }
@@ -135,7 +140,7 @@ pub fn clean_up(dir: &Path) {
     if !dir.is_absolute() || dir.components().count() < 3 {
         return;
     }
-    let containers: Vec<Process> = oci_containers(dir).into_values().collect();
+    let containers = all_oci_containers(dir).into_iter().map(|(_, init)| init);
     // Kill agents first, or they would restart the other processes.
     let (agents, rest): (Vec<Process>, Vec<Process>) =
         mentioning(dir).into_iter().partition(|process| shim_task(process.pid).is_none());
@@ -185,8 +190,8 @@ fn remove_cgroups(dir: &Path) {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
         entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect()
     };
-    let agents = subdirs(&dir.join("data/agents"));
-    let tasks: Vec<PathBuf> = agents.iter().flat_map(|agent| subdirs(&agent.join("oci/tasks"))).collect();
+    let agents = subdirs(dir).into_iter().flat_map(|data_dir| subdirs(&data_dir.join("agents")));
+    let tasks: Vec<PathBuf> = agents.flat_map(|agent| subdirs(&agent.join("oci/tasks"))).collect();
     let hierarchies =
         subdirs(Path::new("/sys/fs/cgroup")).into_iter().chain([PathBuf::from("/sys/fs/cgroup")]);
     for group in hierarchies.map(|hierarchy| hierarchy.join("barque")).filter(|group| group.is_dir()) {
