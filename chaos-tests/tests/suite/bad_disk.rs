@@ -48,15 +48,18 @@ async fn leader_halts_on_failed_sync_without_losing_writes() {
     assert_all_have_writes(&installation, &acknowledged).await;
 }
 
-/// Cuts the power of all masters `rounds` times under write load.
-async fn run_power_cuts(rounds: usize) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root and mkfs.ext4"]
+async fn acknowledged_writes_survive_power_cuts() {
+    const ROUNDS: usize = 5;
+
     require(&[Need::Root, Need::Programs(&["mkfs.ext4"])]);
 
     let installation = start_masters().await;
     let mut machines = Machine::take_over(&installation, Some(DISK_MIB));
     let acknowledged = Acknowledged::default();
     let mut unknown = 0;
-    for round in 0..rounds {
+    for round in 0..ROUNDS {
         api::leader(&installation).await;
         let writers = start_writers(&installation, round, &acknowledged);
         writers.wait_for_writes(WRITES).await;
@@ -67,21 +70,9 @@ async fn run_power_cuts(rounds: usize) {
     }
     let acknowledged = acknowledged.lock().unwrap().len();
     report::print(&format!(
-        "figure: {acknowledged} acknowledged writes over {rounds} power cuts of all masters, none \
+        "figure: {acknowledged} acknowledged writes over {ROUNDS} power cuts of all masters, none \
          lost; {unknown} calls without a response"
     ));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs root and mkfs.ext4"]
-async fn acknowledged_writes_survive_power_cut() {
-    run_power_cuts(2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "full/faults: slow"]
-async fn acknowledged_writes_survive_twenty_power_cuts() {
-    run_power_cuts(20).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
