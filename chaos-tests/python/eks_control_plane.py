@@ -1,19 +1,22 @@
 """Failures and maintenance of a Kubernetes control plane.
 
-Usage: eks_control_plane.py DEV_JSON SCRATCH_DIR PORT [STAGE]...
+Usage: eks_control_plane.py DEV_JSON SCRATCH_DIR PORT STAGE...
 
-The installation is a `barque dev` with four agents, so that the first zone has two. Without STAGE, all stages run. A
-stage finds what the earlier ones created, so it can be repeated by hand.
+The installation is a `barque dev` with four agents, so that the first zone has two. The stages `repair` and
+`maintain` each start from an empty installation, and together run all others.
+A stage finds what the earlier ones created, so it can be repeated by hand.
 """
 
 import contextlib
 import glob
 import json
+import math
 import os
 import re
 import shutil
 import signal
 import sys
+import tarfile
 import time
 
 import boto3
@@ -22,6 +25,8 @@ from eks_client import BARQUE, Writer, apply, aws, create_role, eks, get, kubect
 DEV_JSON, SCRATCH = sys.argv[1], sys.argv[2]
 DATA_DIR = os.path.dirname(DEV_JSON)
 RUNBOOK = f"{os.path.dirname(os.path.abspath(__file__))}/../../deploy/docs/runbooks/kubernetes-restore.md"
+IMAGES = os.environ["BARQUE_TEST_KUBERNETES_IMAGES"]
+SNAPSHOT_BYTES_MIN = 300_000
 OLD, NEW = "1.33", "1.34"
 ZONES = ["us-east-1a", "us-east-1b", "us-east-1c"]
 os.environ["KUBECONFIG"] = f"{SCRATCH}/kubeconfig"
@@ -139,7 +144,7 @@ def configure(**settings):
 
 
 def push(archive, tag):
-    run(BARQUE, "image", "push", "--archive", f"{os.environ['BARQUE_TEST_KUBERNETES_IMAGES']}/{archive}.tar", f"eks/{tag}")
+    run(BARQUE, "image", "push", "--archive", f"{IMAGES}/{archive}.tar", f"eks/{tag}")
 
 
 def create(name):
@@ -281,12 +286,25 @@ def snapshots():
     return json.loads(run(BARQUE, "kubernetes", "snapshots", "shop", "-o", "json"))["snapshots"]
 
 
+def layer_sizes():
+    sizes = []
+    for path in glob.glob(f"{IMAGES}/*.tar"):
+        with tarfile.open(path) as archive:
+            sizes += [member.size for member in archive]
+    return sizes
+
+
 def blobs():
-    """Returns the files of a master's blob store that have the size of a snapshot. Those of images do not."""
+    """Returns the snapshots in a master's blob store. Its files are encrypted, so only their sizes identify them."""
+    layers = layer_sizes()
+
     found = []
     for path in glob.glob(f"{DATA_DIR}/masters/master-1/blobs/*"):
         with contextlib.suppress(OSError):
-            found += [path] * (300_000 < os.path.getsize(path) < 20_000_000)
+            size = os.path.getsize(path)
+            is_layer = any(math.isclose(size, layer, rel_tol=0.001) for layer in layers)
+            if size > SNAPSHOT_BYTES_MIN and not is_layer:
+                found.append(path)
     return found
 
 
@@ -377,9 +395,32 @@ def delete_cluster():
     until("the snapshots are deleted", blobs, lambda found: not found)
 
 
-STAGES = [report_what_is_missing, create_cluster, run_beside_another_cluster, lose_zones, lose_masters, lose_volume]
-STAGES += [lose_machine, keep_members_without_quorum, drain_instance, take_snapshots, restore]
-STAGES += [stop_upgrade_at_unready_zone, upgrade_across_leaders, renew_certificates, delete_cluster]
+def repair():
+    report_what_is_missing()
+    create_cluster()
+    run_beside_another_cluster()
 
-for stage in [globals()[name] for name in sys.argv[4:]] or STAGES:
-    stage()
+    lose_zones()
+    lose_masters()
+    lose_volume()
+    lose_machine()
+    keep_members_without_quorum()
+    drain_instance()
+
+
+def maintain():
+    push("etcd", "etcd:3.5")
+    push(f"control-plane-{OLD}", f"control-plane:{OLD}")
+    create_cluster()
+
+    take_snapshots()
+    restore()
+    stop_upgrade_at_unready_zone()
+    upgrade_across_leaders()
+    renew_certificates()
+    delete_cluster()
+
+
+assert sys.argv[4:], __doc__
+for stage in sys.argv[4:]:
+    globals()[stage]()

@@ -4,7 +4,7 @@
 use crate::processes::{self, Process};
 use nix::sys::signal::Signal;
 use std::io;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 
@@ -29,6 +29,13 @@ pub trait CommandTimeout {
     /// Returns an error if the command cannot be started.
     fn output_within(&mut self, timeout: Duration) -> io::Result<Output>;
 
+    /// Like [`Command::status`], but kills the command after `timeout`. The command prints to the output of the test.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the command cannot be started.
+    fn status_within(&mut self, timeout: Duration) -> io::Result<ExitStatus>;
+
     /// Like [`Command::spawn`], but kills the child after the default timeout.
     ///
     /// # Errors
@@ -42,6 +49,12 @@ impl CommandTimeout for Command {
         let child = self.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let _watchdog = Watchdog::arm(&child, timeout);
         child.wait_with_output()
+    }
+
+    fn status_within(&mut self, timeout: Duration) -> io::Result<ExitStatus> {
+        let mut child = self.stdin(Stdio::null()).spawn()?;
+        let _watchdog = Watchdog::arm(&child, timeout);
+        child.wait()
     }
 
     fn spawn_with_timeout(&mut self) -> io::Result<Child> {

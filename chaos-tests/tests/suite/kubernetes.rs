@@ -23,6 +23,10 @@ fn with_nodes() -> Options {
     Options { allows_kubernetes_nodes: true, ..Options::new(Runtime::Oci) }
 }
 
+fn with_spare_agent() -> Options {
+    Options { agents: 4, ..Options::new(Runtime::Oci) }
+}
+
 /// Returns a command whose environment directs `aws`, boto3 and `barque` to the installation.
 fn client(installation: &Installation, program: &str) -> Command {
     let file = installation.file();
@@ -44,8 +48,8 @@ fn run(command: &mut Command) -> String {
     stdout
 }
 
-/// Runs a script with the path of `dev.json`, a scratch directory and a free port as its arguments.
-async fn run_script(options: Options, name: &str) {
+/// Runs a script with the path of `dev.json`, a scratch directory, a free port and `stages` as its arguments.
+async fn run_script(options: Options, name: &str, stages: &[&str]) {
     require(NEEDS);
 
     let lock = File::create(format!("{CACHED_IMAGES}.lock")).unwrap();
@@ -54,12 +58,16 @@ async fn run_script(options: Options, name: &str) {
     drop(lock);
 
     let installation = Installation::start(options).await;
-    run(client(&installation, &python::program())
+    let status = client(&installation, &python::program())
         .env("BARQUE_TEST_KUBERNETES_IMAGES", CACHED_IMAGES)
         .arg(format!("{}/python/{name}", env!("CARGO_MANIFEST_DIR")))
         .arg(installation.file_path())
         .arg(installation.scratch_dir())
-        .arg(installation.ports().extra(0).to_string()));
+        .arg(installation.ports().extra(0).to_string())
+        .args(stages)
+        .status_within(SCRIPT_TIMEOUT)
+        .unwrap();
+    assert!(status.success(), "{name} failed: {status}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,13 +99,13 @@ async fn guide_works_without_cached_images() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/kubernetes-faults: runs Kubernetes"]
 async fn cluster_serves_through_a_lost_zone_and_an_upgrade() {
-    run_script(with_nodes(), "eks_lifecycle.py").await;
+    run_script(with_nodes(), "eks_lifecycle.py", &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/kubernetes: runs Kubernetes"]
 async fn users_and_roles_log_in_with_their_access_entries() {
-    run_script(with_nodes(), "eks_logins.py").await;
+    run_script(with_nodes(), "eks_logins.py", &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -105,11 +113,17 @@ async fn users_and_roles_log_in_with_their_access_entries() {
 async fn terraform_creates_updates_and_destroys_a_cluster() {
     require(&[Need::Terraform]);
 
-    run_script(with_nodes(), "eks_terraform.py").await;
+    run_script(with_nodes(), "eks_terraform.py", &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/kubernetes-faults: runs Kubernetes"]
-async fn control_plane_is_repaired_restored_and_upgraded() {
-    run_script(Options { agents: 4, ..Options::new(Runtime::Oci) }, "eks_control_plane.py").await;
+async fn control_plane_is_repaired() {
+    run_script(with_spare_agent(), "eks_control_plane.py", &["repair"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/kubernetes-faults: runs Kubernetes"]
+async fn control_plane_is_restored_and_upgraded() {
+    run_script(with_spare_agent(), "eks_control_plane.py", &["maintain"]).await;
 }
