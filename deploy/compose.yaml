@@ -117,7 +117,7 @@ configs:
       aws_addr = "${BARQUE_NETWORK:-172.29.70}.12:7030"
       authority = "/ca/authority.pem"
       data_dir = "/var/lib/barque/server"
-      join = ["${BARQUE_NETWORK:-172.29.70}.11:7010", "@N@.13:7010"]
+      join = ["${BARQUE_NETWORK:-172.29.70}.11:7010", "${BARQUE_NETWORK:-172.29.70}.13:7010"]
   master-3:
     content: |
       name = "master-3"
@@ -127,7 +127,7 @@ configs:
       aws_addr = "${BARQUE_NETWORK:-172.29.70}.13:7030"
       authority = "/ca/authority.pem"
       data_dir = "/var/lib/barque/server"
-      join = ["${BARQUE_NETWORK:-172.29.70}.11:7010", "@N@.12:7010"]
+      join = ["${BARQUE_NETWORK:-172.29.70}.11:7010", "${BARQUE_NETWORK:-172.29.70}.12:7010"]
   agent:
     content: |
       name = "agent-1"

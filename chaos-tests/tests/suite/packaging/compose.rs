@@ -102,3 +102,15 @@ fn runs_service_and_survives_recreation() {
     run(&mut compose("stop master-1"));
     wait_for_output(cli("cluster create second"), |_| true);
 }
+
+#[test]
+fn masters_join_at_the_addresses_of_masters() {
+    let file = include_str!("../../../../deploy/compose.yaml");
+    let lists = file.lines().filter_map(|line| line.trim().strip_prefix("join = [")?.strip_suffix(']'));
+    let addresses: Vec<&str> = lists.flat_map(|list| list.split(", ")).collect();
+
+    assert!(!addresses.is_empty());
+    for address in addresses {
+        assert!(file.contains(&format!("control_addr = {address}")), "no master listens on {address}");
+    }
+}
