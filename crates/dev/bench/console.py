@@ -94,7 +94,7 @@ def measure_changes(ecs, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
+    parser.add_argument("binary", help="built by xtask, unless you pass --barque PATH")
     for name, default in {"instances": 5000, "tasks": 100_000, "masters": 3, "rounds": 20, "ports-from": 27010}.items():
         parser.add_argument(f"--{name}", type=int, default=default)
     parser.add_argument("--no-browser", action="store_true")

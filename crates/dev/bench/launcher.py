@@ -19,7 +19,7 @@ class Failure(Exception):
 
 
 def run(*command):
-    """Runs a command to its end, and returns its output."""
+    """Runs a command to its end, and returns its output. Raises Failure unless it exits with 0."""
     result = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=TIMEOUT_S)
     if result.returncode != 0:
         raise Failure(f"{' '.join(map(str, command))} failed: {result.stderr or result.stdout}")
@@ -33,6 +33,7 @@ def spawn(*command, log=None, **options):
 
 
 def stop(process, stop_signal=signal.SIGTERM):
+    """Signals a process and waits for it. Kills it if it has not exited after STOP_TIMEOUT_S."""
     process.send_signal(stop_signal)
     try:
         process.wait(STOP_TIMEOUT_S)
@@ -63,6 +64,7 @@ def until(goal, attempt, interval_s=1, timeout_s=TIMEOUT_S, processes=()):
 
 
 def toml(settings):
+    """Formats a dictionary of scalars and lists as TOML."""
     return "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items())
 
 
@@ -76,15 +78,19 @@ class Launcher(contextlib.ExitStack):
         self.processes = []
 
     def spawn(self, *command, stop_signal=signal.SIGTERM, **options):
+        """Starts a process that receives `stop_signal` when the context ends."""
         process = spawn(*command, **options)
         self.callback(stop, process, stop_signal)
         self.processes.append(process)
         return process
 
     def until(self, goal, attempt, interval_s=0.1, timeout_s=TIMEOUT_S):
+        """Waits like the function `until`, and watches all processes of this launcher."""
         return until(goal, attempt, interval_s, timeout_s, self.processes)
 
     def until_listening(self, port):
+        """Waits until a TCP port on loopback accepts connections."""
+
         def is_listening():
             with socket.create_connection(("127.0.0.1", port)):
                 return True

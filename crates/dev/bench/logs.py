@@ -135,7 +135,7 @@ def search(options, reader):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("barque", help="path of the binary")
+    parser.add_argument("barque", help="built by xtask, unless you pass --barque PATH")
     parser.add_argument("--baseline", help="path of an earlier binary, whose idle memory is compared")
     for option, default in {"events": 1_000_000, "batch": 1000, "clients": 60, "masters": 3, "ports-from": 17010}.items():
         parser.add_argument(f"--{option}", type=int, default=default)

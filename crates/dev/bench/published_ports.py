@@ -186,7 +186,7 @@ def compare_speed(rounds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("barque", help="path of the barque binary")
+    parser.add_argument("barque", help="built by xtask, unless you pass --barque PATH")
     parser.add_argument("--rounds", type=int, default=12, help="rounds per measure, at least 2")
     parser.add_argument("--ports-from", type=int, default=18110, help="first port of `barque dev`")
     options = parser.parse_args()

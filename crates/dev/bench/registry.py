@@ -106,7 +106,7 @@ def measure(registries, master, layer, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("barque", help="path of the binary")
+    parser.add_argument("barque", help="built by xtask, unless you pass --barque PATH")
     for option, default in [("--megabytes", 1000), ("--rounds", 3), ("--masters", 1), ("--ports-from", 17010)]:
         parser.add_argument(option, type=int, default=default)
     options = parser.parse_args()

@@ -103,7 +103,7 @@ def count(events, pids, write, writes):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("barque")
+    parser.add_argument("barque", help="built by xtask, unless you pass --barque PATH")
     parser.add_argument("--writes", type=int, default=500)
     parser.add_argument("--ports-from", default="17200")
     options = parser.parse_args()

@@ -141,7 +141,7 @@ def remove_cgroups(scratch):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("barque", type=lambda path: Path(path).resolve(), help="path of the binary")
+    parser.add_argument("barque", type=lambda path: Path(path).resolve(), help="built by xtask, unless you pass --barque PATH")
     parser.add_argument("--output", type=Path, default=Path("soak-results"), help="directory for the results")
     for option, default in {"minutes": 60, "kill-interval-s": 180, "deploy-interval-s": 15}.items():
         parser.add_argument(f"--{option}", type=float, default=default)

@@ -26,7 +26,7 @@ enum Task {
     Shapes,
     /// Run benchmarks on a release build of Barque, alone or in comparison with other systems.
     Bench {
-        /// Benchmark name and options, such as `placement --quick`; see `--help`.
+        /// Benchmark name and options, such as `placement --quick`. `crates/dev/bench/README.md` lists them.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
