@@ -1,22 +1,8 @@
 //! Checks the prerequisites of tests and installations.
 
-use crate::options::Runtime;
-use crate::report;
 use std::path::Path;
 
 pub use barque_test_support::need::{Need, check, require, terraform_dir};
-
-/// Returns the `oci` runtime if it is available, otherwise the simulated one.
-#[must_use]
-pub fn best_runtime() -> Runtime {
-    match check(&[Need::Oci]) {
-        Ok(()) => Runtime::Oci,
-        Err(missing) => {
-            report::print(&format!("containers are simulated in this test: the oci runtime {missing}"));
-            Runtime::Sim
-        }
-    }
-}
 
 /// Checks that masters with a data directory below `dir` would accept new data. Otherwise every scenario would
 /// wait for its timeout.

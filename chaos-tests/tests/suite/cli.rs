@@ -2,7 +2,7 @@
 
 use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::{Installation, Options, Runtime, image, workload};
 use serde_json::Value;
 use std::fs;
@@ -30,7 +30,7 @@ fn write_definition(installation: &Installation, family: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn manages_clusters_instances_definitions_and_services() {
-    let installation = Installation::start(Options::new(need::best_runtime())).await;
+    let installation = Installation::start(Options::new(Runtime::Sim)).await;
     let installation_ref = &installation;
     workload::load_image(installation_ref);
 
@@ -154,10 +154,7 @@ fn error_messages(installation: &Installation) {
         (&["task", "show", "0123456789abcdef0123456789abcdef"], "barque task ls"),
         (&["instance", "show", "nope"], "barque instance ls"),
         (&["image", "load", "/does/not/exist"], "/does/not/exist"),
-        (
-            &["image", "load", "/dev/null"],
-            if installation.runtime().is_real() { "archive" } else { "does not support loading images" },
-        ),
+        (&["image", "load", "/dev/null"], "does not support loading images"),
         (&["run", "--image", &installation.image(), "--port", "http"], "is not a valid port"),
     ] {
         let output = failure(installation, arguments);

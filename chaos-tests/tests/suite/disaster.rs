@@ -6,7 +6,7 @@ use chaos_tests::command_line::{self, failure, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::DevFile;
 use chaos_tests::master::Master;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::python::{Server, aws_raw};
 use chaos_tests::runbook::Operator;
 use chaos_tests::wait::{self, TIMEOUT};
@@ -64,8 +64,11 @@ async fn assert_cursor_expired(api: &Api, after_index: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn recovers_from_sole_survivor_without_stopping_tasks() {
-    let options = Options { agents: 2, ..Options::new(need::best_runtime()).no_restart() };
+    require(&[Need::Oci]);
+
+    let options = Options { agents: 2, ..Options::new(Runtime::Oci).no_restart() };
     let installation = Installation::start(options).await;
     let first = Api::first(&installation);
     workload::load_image(&installation);

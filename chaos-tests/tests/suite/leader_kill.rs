@@ -2,7 +2,7 @@
 
 use barque_proto::control::v1::CreateClusterRequest;
 use chaos_tests::api::{self, Api};
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, processes, report, workload};
 use std::collections::{BTreeMap, BTreeSet};
@@ -168,8 +168,16 @@ async fn assert_containers_unaffected(runtime: Runtime, kills: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_kill_does_not_affect_simulated_tasks() {
+    assert_containers_unaffected(Runtime::Sim, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn leader_kill_does_not_affect_containers() {
-    assert_containers_unaffected(need::best_runtime(), 10).await;
+    require(&[Need::Oci]);
+
+    assert_containers_unaffected(Runtime::Oci, 10).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

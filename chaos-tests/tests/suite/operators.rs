@@ -3,7 +3,7 @@
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::processes::Process;
 use chaos_tests::python::aws_ecs;
 use chaos_tests::wait::{self, TIMEOUT};
@@ -18,8 +18,11 @@ use std::time::Instant;
 const TASKS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn remote_commands_run_on_instances_and_end_with_caller() {
-    let options = Options { masters: 1, ..Options::new(need::best_runtime()) };
+    require(&[Need::Oci]);
+
+    let options = Options { masters: 1, ..Options::new(Runtime::Oci) };
     let installation = Installation::start(options).await;
     let inst = &installation;
     let mut lines: Vec<String> =

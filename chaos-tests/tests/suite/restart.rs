@@ -4,7 +4,7 @@ use barque_proto::control::v1::{CreateClusterRequest, RegisterTaskDefinitionRequ
 use barque_proto::types::v1::{ContainerDefinition, ContainerDependency};
 use chaos_tests::api::Api;
 use chaos_tests::command_timeout::CommandTimeout;
-use chaos_tests::need::{self, Need, require};
+use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{CUSTOM_SCOPE, Installation, Options, Runtime, processes, workload};
 use nix::sys::signal::Signal;
@@ -117,8 +117,11 @@ async fn resumes_after_stop_on_sim() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root or user namespaces"]
 async fn cleans_up_and_resumes_after_kill() {
-    let mut installation = start_with_service(Options::new(need::best_runtime())).await;
+    require(&[Need::Oci]);
+
+    let mut installation = start_with_service(Options::new(Runtime::Oci)).await;
     installation.stop(Signal::SIGKILL).await;
     wait_until_all_exited(&installation).await;
     installation.restart().await;
