@@ -42,12 +42,21 @@ pub struct Totals {
 
 impl Totals {
     fn add(&mut self, case: &Case, outcome: Outcome) {
-        let (count, label) = match outcome {
-            Outcome::Passed => (&mut self.passed, "ok"),
-            Outcome::Unsupported => (&mut self.unsupported, "lacking"),
-        };
-        *count += 1;
-        println!("{label:7} {}", case.name());
+        match outcome {
+            Outcome::Passed => {
+                self.passed += 1;
+                println!("ok      {}", case.name());
+            }
+            Outcome::Unsupported { feature } => {
+                self.unsupported += 1;
+                // `cargo xtask verify` counts lines of this form. The harness may have left a line unfinished.
+                println!(
+                    "
+test {} ... ignored, needs {feature}",
+                    case.name()
+                );
+            }
+        }
     }
 
     /// Asserts that no case failed.

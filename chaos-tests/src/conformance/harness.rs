@@ -23,11 +23,13 @@ const LOG_DELIVERY_MAX: Duration = Duration::from_secs(20);
 type CheckResult = anyhow::Result<()>;
 
 /// Outcome of a case that did not fail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
     Passed,
     /// The host lacks a required feature, and placement reported that.
-    Unsupported,
+    Unsupported {
+        feature: String,
+    },
 }
 
 /// The installation that cases run on.
@@ -89,8 +91,8 @@ impl Harness {
             let mismatch = || format!("expected {} to lack {attribute}, got {started:?}", self.runtime);
             return is_rejected.then_some(Outcome::Passed).with_context(mismatch);
         }
-        if case.may_lack.as_deref().is_some_and(is_missing) {
-            return Ok(Outcome::Unsupported);
+        if let Some(feature) = case.may_lack.clone().filter(|feature| is_missing(feature)) {
+            return Ok(Outcome::Unsupported { feature });
         }
         let task = started?;
         if let Some(stop_line) = &case.stop {

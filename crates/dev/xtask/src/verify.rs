@@ -36,7 +36,7 @@ pub struct Options {
     /// Select where the rotation starts. The default is the number of days since 1970 in UTC.
     #[arg(long, conflicts_with = "selection")]
     round: Option<usize>,
-    /// Count a test of a container runtime that is ignored with `needs NEED` as not run instead of failed.
+    /// Count a test or conformance case that is ignored with `needs NEED` as not run instead of failed.
     #[arg(long, value_name = "NEED", env = "BARQUE_TEST_WAIVE", value_delimiter = ',')]
     waive: Vec<String>,
 }

@@ -12,7 +12,7 @@ use super::tally::Tally;
 use crate::readme;
 use crate::steps::{Finished, Step, format_duration};
 
-/// Maximum time for which tests may print nothing. The longest test prints only when it ends.
+/// Maximum time for which tests may print nothing. Some long tests print only when they end.
 const TEST_SILENCE_MAX: Duration = Duration::from_secs(25 * 60);
 
 /// Runs shards, given the tests outside the default tier.
@@ -71,7 +71,7 @@ impl Runner<'_> {
         let work = || {
             while let Some(test) = next() {
                 let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
-                let result = if is_late { Tally::not_run(1) } else { run_test(test) };
+                let result = if is_late { Tally::not_run(1) } else { run_test(test, &self.options.waive) };
                 tally.lock().add(result);
             }
         };
@@ -86,7 +86,7 @@ impl Runner<'_> {
 }
 
 /// Runs a test in its own process, so that it has its own log and can be killed alone.
-fn run_test(test: &Test) -> Tally {
+fn run_test(test: &Test, waived: &[String]) -> Tally {
     let command = [&test.executable, "--ignored", "--nocapture", "--exact", &test.name];
     let mut step = Step::of(&test.name, command.map(str::to_owned).to_vec());
     step.dir.clone_from(&test.package_dir);
@@ -97,7 +97,7 @@ fn run_test(test: &Test) -> Tally {
     let xtask = std::path::Path::new(&test.executable).with_file_name("../xtask");
     step.env.push(("BARQUE_TEST_XTASK", xtask.into()));
 
-    run_step(&step, |finished| Tally::of_test(&test.name, &test.label, finished))
+    run_step(&step, |finished| Tally::of_test(&test.name, &test.label, finished, waived))
 }
 
 /// Runs a step, and prints one line with its result.

@@ -37,11 +37,11 @@ impl Tally {
     }
 
     /// Counts a process that was to run exactly one test.
-    pub(super) fn of_test(name: &str, label: &Label, finished: &Finished) -> Self {
+    pub(super) fn of_test(name: &str, label: &Label, finished: &Finished, waived: &[String]) -> Self {
         let totals = libtest::totals(&finished.lines);
         let lacks_prerequisite = finished.lines.iter().any(|line| line.starts_with("this test needs "));
 
-        match (&finished.result, &label.known_failure) {
+        let mut tally = match (&finished.result, &label.known_failure) {
             (Ok(()), _) if totals.passed == 0 => Self::failure(name, "the executable ran no test"),
             (Ok(()), Some(case)) => {
                 Self::failure(name, format!("it passes now; remove `known failure: {case}` from its label"))
@@ -51,11 +51,13 @@ impl Tally {
                 Self { known_failures: 1, remarks, ..Self::default() }
             }
             _ => Self::of_command(name, finished),
-        }
+        };
+
+        tally.add(Self::of_ignored(finished, waived));
+        tally
     }
 
-    /// Counts a run of the default tier. Labelled tests are left to their shards. Any other ignored test lacks a
-    /// prerequisite, and fails unless that prerequisite is `waived`.
+    /// Counts a run of the default tier.
     pub(super) fn of_default_tier(finished: &Finished, waived: &[String]) -> Self {
         let totals = libtest::totals(&finished.lines);
         let remarks = panics::summarize_failed_tests(&finished.lines);
@@ -66,6 +68,15 @@ impl Tally {
             tally.failed = tally.failed.max(1);
             tally.remarks.push(format!("FAILED default tier: {error}"));
         }
+
+        tally.add(Self::of_ignored(finished, waived));
+        tally
+    }
+
+    /// Counts the ignored tests and conformance cases. Labelled tests are left to their shards. Any other lacks a
+    /// prerequisite, and fails unless that prerequisite is `waived`.
+    fn of_ignored(finished: &Finished, waived: &[String]) -> Self {
+        let mut tally = Self::default();
 
         let ignored = finished.lines.iter().filter_map(|line| libtest::ignored(line));
         for (name, reason) in ignored.filter(|(_, reason)| Label::parse(reason).is_none()) {
@@ -117,7 +128,7 @@ mod tests {
     #[test]
     fn test_passes_only_if_it_ran() {
         let label = Label::parse("ci: slow").unwrap();
-        let count = |finished| Tally::of_test("a", &label, &finished).to_string();
+        let count = |finished| Tally::of_test("a", &label, &finished, &[]).to_string();
 
         assert_eq!(count(succeeded(&[PASSED])), "1 passed, 0 failed, 0 not run");
         assert_eq!(count(succeeded(&["test result: ok. 0 passed"])), "0 passed, 1 failed, 0 not run");
@@ -127,7 +138,7 @@ mod tests {
     #[test]
     fn known_failure_must_run_and_fail() {
         let label = Label::parse("ci: known failure: services case 3").unwrap();
-        let count = |finished| Tally::of_test("a", &label, &finished).to_string();
+        let count = |finished| Tally::of_test("a", &label, &finished, &[]).to_string();
 
         assert_eq!(count(failed(&[FAILED])), "0 passed, 0 failed, 0 not run, 1 known to fail");
         assert_eq!(count(succeeded(&[PASSED])), "0 passed, 1 failed, 0 not run");
@@ -143,6 +154,16 @@ mod tests {
             Tally::of_default_tier(&run, &["nft".into()]).to_string(),
             "1 passed, 0 failed, 1 not run"
         );
+    }
+
+    #[test]
+    fn ignored_case_of_a_passing_test_is_counted() {
+        let label = Label::parse("ci: slow").unwrap();
+        let run = succeeded(&["test kernel: a GPU ... ignored, needs RESOURCE:GPU", PASSED]);
+        let count = |waived: &[String]| Tally::of_test("a", &label, &run, waived).to_string();
+
+        assert_eq!(count(&[]), "1 passed, 1 failed, 0 not run");
+        assert_eq!(count(&["RESOURCE:GPU".into()]), "1 passed, 0 failed, 1 not run");
     }
 
     #[test]
