@@ -65,8 +65,9 @@ struct State {
     fails_after: Option<u64>,
     /// Kind of the next operation that fails.
     fails_next: Option<Operation>,
-    /// The first failure reported to the current process, which must then halt.
-    failure: Option<&'static str>,
+    /// The failures reported to the current process, which must halt. There can be several, because raft-engine
+    /// syncs after a failed write before it returns the error.
+    failures: Vec<&'static str>,
     is_full: bool,
     /// Maximum latency of a sync.
     latency_ms_max: u64,
@@ -85,7 +86,7 @@ impl Disk {
     pub(crate) fn switch_on(&self) {
         let mut state = self.0.lock();
         state.has_power = true;
-        state.failure = None;
+        state.failures.clear();
         state.fails_after = None;
         state.fails_next = None;
     }
@@ -110,9 +111,9 @@ impl Disk {
         self.0.lock().fails_next = Some(operation);
     }
 
-    /// Returns the failure that was reported to the current process, if any.
-    pub(crate) fn failure(&self) -> Option<&'static str> {
-        self.0.lock().failure
+    /// Returns the failures that were reported to the current process.
+    pub(crate) fn failures(&self) -> Vec<&'static str> {
+        self.0.lock().failures.clone()
     }
 
     /// Schedules a power loss after `operations` more writes and syncs.
@@ -189,8 +190,7 @@ impl State {
         if self.fails_next.take_if(|next| *next == operation).is_none() {
             return Ok(());
         }
-        // The process halts on the first failure, so keep that one.
-        self.failure.get_or_insert(operation.failure());
+        self.failures.push(operation.failure());
         Err(io::Error::other(operation.failure()))
     }
 

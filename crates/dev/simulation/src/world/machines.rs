@@ -145,9 +145,9 @@ impl World {
 
     fn handle_master_exit(&mut self, id: u64, Exit { is_startup_failure: is_refusal, reason }: Exit) {
         self.trace(format_args!("master {id} exited: {reason}"));
-        let failure = self.masters.get(&id).and_then(|master| master.disk.failure());
-        if let Some(failure) = failure {
-            if !reason.contains(failure) {
+        let failures = self.masters.get(&id).map(|master| master.disk.failures()).unwrap_or_default();
+        if !failures.is_empty() {
+            if !failures.iter().any(|failure| reason.contains(failure)) {
                 self.oracle.violate(
                     "a master reports the disk failure that halted it",
                     format!("master {id}: {reason}"),
