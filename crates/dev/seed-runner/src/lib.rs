@@ -1,9 +1,9 @@
 //! Runs a deterministic simulator over a range of seeds and prints the results. `barque-testkit` and `barque-simulation` share it.
 //!
 //! **Invariants**
-//! - The first seed, and every hundredth after it, runs twice. Different outcomes count as a violation.
+//! - The first seed, and every hundredth after it, runs twice unless `--fail-fast` is set. Different outcomes count as a violation.
 //! - A violation is printed as `seed N at T ms: INVARIANT: DETAILS`. `xtask` parses this line.
-//! - The outcomes and their combined digest do not depend on the number of threads, unless `--fail-fast` ends the run.
+//! - The outcomes and their combined digest do not depend on the number of threads.
 //!
 //! **Not here**: the simulators and the invariants that they check, except for the shared [`bank`] workload.
 
@@ -51,12 +51,13 @@ pub struct RunOptions {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Stop at the first seed that violates an invariant.
+    /// Exit at the first violation of an invariant, and run no seed twice.
     #[arg(long)]
     fail_fast: bool,
 }
 
 /// Calls `simulate` for `seeds` consecutive seeds in parallel, prints violations and a summary, and returns the outcomes in seed order.
+/// With `--fail-fast`, a violation ends the process with status 1.
 ///
 /// # Panics
 /// If `simulate` panics.
@@ -78,7 +79,7 @@ pub fn run_all(
                 return outcomes;
             }
             let mut outcome = simulate(seed);
-            let is_checked = (seed - from).is_multiple_of(100);
+            let is_checked = !fail_fast && (seed - from).is_multiple_of(100);
             if is_checked && simulate(seed) != outcome {
                 let (at_ms, invariant) = (0, "a seed is deterministic".to_owned());
                 outcome.violation =
@@ -87,7 +88,8 @@ pub fn run_all(
             if let Some(Violation { at_ms, invariant, found }) = &outcome.violation {
                 println!("seed {seed} at {at_ms} ms: {invariant}: {found}");
                 if fail_fast {
-                    next.store(end, Ordering::Relaxed);
+                    // The other threads cannot be interrupted, and their seeds may need minutes.
+                    std::process::exit(1);
                 }
             }
             outcomes.push(outcome);

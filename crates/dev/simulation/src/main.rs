@@ -8,6 +8,7 @@ use std::time::Duration;
 use barque_seed_runner::{Outcome, RunOptions, Violation, exit_code, run_all};
 use barque_simulation::{Reads, simulate};
 use clap::{Args, Parser, Subcommand};
+use rustix::process::{Signal, set_parent_process_death_signal};
 use tracing_subscriber::EnvFilter;
 
 /// Full-stack deterministic simulation of Barque.
@@ -62,6 +63,9 @@ fn main() -> ExitCode {
         Task::Run { seeds, options, kind } => run_all(seeds, options, 2, |seed| run_in_child(seed, kind)),
         Task::Replay { seed, kind } => vec![run_in_process(seed, kind, true)],
         Task::World { seed, kind } => {
+            // The parent exits early with `--fail-fast`. If this call fails, the seed merely runs to its end.
+            let _ = set_parent_process_death_signal(Some(Signal::KILL));
+
             let outcome = run_in_process(seed, kind, false);
             println!("{}", serde_json::to_string(&outcome).unwrap_or_default());
             return ExitCode::SUCCESS;

@@ -5,12 +5,15 @@
 
 mod patch;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc::{self, Receiver};
+use std::thread;
 use std::time::Instant;
 
 use clap::Parser;
@@ -28,6 +31,9 @@ const SEEDS: &str = "200";
 
 /// Violations that the full-stack runner reports about its own execution. They do not show that an invariant detects the defect.
 const RUNNER_FAILURES: [&str; 2] = ["a simulation terminates normally", "a seed is deterministic"];
+
+/// The simulator, arguments and seed of each run that is known to pass without a patch.
+type PassingRuns = BTreeSet<(World, Vec<String>, String)>;
 
 /// Check that the simulators detect deliberately introduced defects.
 #[derive(Debug, Default, Parser)]
@@ -101,18 +107,20 @@ fn try_run(root: &Path, selection: &Selection) -> Result<bool, MutantError> {
         println!("mutants: building {} without patches", worlds::package(simulator));
         fs::copy(build(&scratch, simulator)?, baseline(&scratch, simulator))?;
     }
-    let mut killed = 0;
-    for mutant in &mutants {
-        let started = Instant::now();
-        match kill(&scratch, &sources, mutant) {
-            Ok((seed, invariant)) => {
-                killed += 1;
-                let seconds = started.elapsed().as_secs();
-                println!("killed  {} in {seconds} s by seed {seed}: {invariant}", mutant.name);
+
+    // A rebuild mostly occupies one core, so the mutants that are already built run beside it.
+    let (sender, built) = mpsc::channel();
+    let killed = thread::scope(|scope| {
+        scope.spawn(|| {
+            for mutant in &mutants {
+                // The receiver ends early only by panicking.
+                let _ = sender.send((mutant, build_mutant(&scratch, &sources, mutant)));
             }
-            Err(error) => println!("FAILED  {}: {error}", mutant.name),
-        }
-    }
+            drop(sender);
+        });
+        kill_all(&scratch, built)
+    });
+
     println!("mutants: {killed} of {} killed", mutants.len());
     Ok(killed == mutants.len())
 }
@@ -126,8 +134,11 @@ impl Selection {
         mutants.retain(|mutant| self.names.is_empty() || self.names.contains(&mutant.name));
         mutants.retain(|mutant| self.simulator.is_none_or(|simulator| simulator == mutant.simulator));
 
-        // Consecutive patches to one simulator and crate need the smallest rebuilds.
-        mutants.sort_by(|a, b| (a.simulator, a.first_path()).cmp(&(b.simulator, b.first_path())));
+        // Consecutive patches to one simulator and crate need the smallest rebuilds. The slow simulator is first,
+        // so that its runs overlap the other one's builds.
+        mutants.sort_by(|a, b| {
+            (Reverse(a.simulator), a.first_path()).cmp(&(Reverse(b.simulator), b.first_path()))
+        });
 
         if let Some((part, parts)) = self.part.zip(self.parts) {
             let mut numbers = (1..=parts.get()).cycle();
@@ -147,26 +158,77 @@ fn baseline(scratch: &Scratch, simulator: World) -> PathBuf {
     scratch.dir().join(format!("{}-unpatched", worlds::package(simulator)))
 }
 
-/// Returns the seed that detects the mutant and the invariant that it violates.
-fn kill(scratch: &Scratch, sources: &Tree, mutant: &Mutant) -> Result<(String, String), MutantError> {
+/// Builds the simulator with a mutant's patch, and returns a binary that the next build does not replace.
+fn build_mutant(scratch: &Scratch, sources: &Tree, mutant: &Mutant) -> Result<PathBuf, MutantError> {
+    let started = Instant::now();
     let mut tree = sources.clone();
     tree.extend(mutant.apply(sources).map_err(|error| MutantError::Patch(mutant.name.clone(), error))?);
     scratch.sync(&tree)?;
-    let simulate = |binary: PathBuf, overrides: &[&str]| {
-        // The simulators accept a repeated option and use its last value.
-        let mut command = Command::new(binary);
-        command.args(["run", "--fail-fast", "--seeds", SEEDS]).args(&mutant.arguments).args(overrides);
-        command.stderr(Stdio::null()).output()
-    };
-    let output = simulate(build(scratch, mutant.simulator)?, &[])?;
+
+    // A copy could fail to execute, because a child of the other thread may inherit its open descriptor.
+    let binary = scratch.dir().join(&mutant.name);
+    fs::rename(build(scratch, mutant.simulator)?, &binary)?;
+
+    println!("built   {} in {} s", mutant.name, started.elapsed().as_secs());
+    Ok(binary)
+}
+
+/// Runs each mutant as it is built, and returns the number that were killed.
+fn kill_all(scratch: &Scratch, built: Receiver<(&Mutant, Result<PathBuf, MutantError>)>) -> usize {
+    let mut passing = PassingRuns::new();
+    let mut killed = 0;
+
+    for (mutant, binary) in built {
+        let started = Instant::now();
+        match binary.and_then(|binary| kill(scratch, mutant, &binary, &mut passing)) {
+            Ok((seed, invariant)) => {
+                killed += 1;
+                let seconds = started.elapsed().as_secs();
+                println!("killed  {} in {seconds} s by seed {seed}: {invariant}", mutant.name);
+            }
+            Err(error) => println!("FAILED  {}: {error}", mutant.name),
+        }
+    }
+    killed
+}
+
+/// Returns the seed that detects the mutant and the invariant that it violates.
+fn kill(
+    scratch: &Scratch,
+    mutant: &Mutant,
+    binary: &Path,
+    passing: &mut PassingRuns,
+) -> Result<(String, String), MutantError> {
+    let output = simulate(binary, mutant, &[])?;
     let found = String::from_utf8_lossy(&output.stdout).lines().find_map(violation);
     let (seed, invariant) = found.ok_or_else(|| {
         MutantError::Survived(format!("{} (simulator {})", mutant.description, output.status))
     })?;
-    if !simulate(baseline(scratch, mutant.simulator), &["--from", &seed, "--seeds", "1"])?.status.success() {
-        return Err(MutantError::BaselineFails(seed));
+
+    let run = (mutant.simulator, mutant.arguments.clone(), seed.clone());
+    if !passing.contains(&run) {
+        let unpatched = baseline(scratch, mutant.simulator);
+        if !simulate(&unpatched, mutant, &["--from", &seed, "--seeds", "1"])?.status.success() {
+            return Err(MutantError::BaselineFails(seed));
+        }
+        passing.insert(run);
     }
+
+    fs::rename(binary, scratch.dir().join("last-killed"))?;
     Ok((seed, invariant))
+}
+
+fn simulate(binary: &Path, mutant: &Mutant, overrides: &[&str]) -> io::Result<Output> {
+    // The build has priority, because it cannot make up for lost time by using more cores.
+    let mut command = Command::new("nice");
+    command.args(["-n", "19"]).arg(binary);
+
+    // The simulators accept a repeated option and use its last value.
+    command.args(["run", "--fail-fast", "--seeds", SEEDS]).args(&mutant.arguments).args(overrides);
+
+    // The seeds that `--fail-fast` interrupts cannot remove their files.
+    let files = tempfile::tempdir()?;
+    command.env("TMPDIR", files.path()).stderr(Stdio::null()).output()
 }
 
 /// Extracts the seed and the invariant from `seed 7 at 1200 ms: replicas are equal: master 1 differs`.
