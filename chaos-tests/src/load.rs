@@ -11,6 +11,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// The number of responses after which [`Load::flows`] returns.
 const FLOW_RESPONSES: usize = 50;
 
+/// The number of connections of a [`Load`]. Each has at most one request in flight.
+pub const CONNECTIONS: usize = 8;
+
 /// A response that `wrk` received.
 #[derive(Debug, Clone)]
 pub struct Response {
@@ -33,7 +36,7 @@ pub struct Outcome {
     pub latency_max_ms: u64,
 }
 
-/// Eight keep-alive connections that each send up to 100 requests per second. `wrk` is killed on drop.
+/// Keep-alive connections that each send up to 100 requests per second. `wrk` is killed on drop.
 #[derive(Debug)]
 pub struct Load {
     wrk: Child,
@@ -54,7 +57,7 @@ impl Load {
             "--threads",
             "1",
             "--connections",
-            "8",
+            &CONNECTIONS.to_string(),
             "--duration",
             "1h",
             "--timeout",

@@ -69,11 +69,17 @@ async fn lose_machine(scenario: &str, signal: Signal) {
         is_replaced.then_some(()).ok_or("the instance is still connected")
     })
     .await;
+
     let recovered_at_ms = load::now_ms();
+    site.load().await.finish().await.assert_no_failures("new clients after the replacement");
+
     let outcome = load.finish().await;
     report_failures(scenario, &outcome, lost_at_ms);
     assert_eq!(outcome.socket_errors, 0);
-    assert!(outcome.failures().iter().all(|failure| failure.at_ms <= recovered_at_ms), "failures continue");
+
+    // A request that the lost task had already received fails only once its health checks have failed.
+    let late = outcome.failures().iter().filter(|failure| failure.at_ms > recovered_at_ms).count();
+    assert!(late <= load::CONNECTIONS, "{late} requests failed after the replacement");
 }
 
 fn report_failures(scenario: &str, outcome: &Outcome, lost_at_ms: u64) {
