@@ -10,7 +10,7 @@
 //! **Invariants**
 //! - Pages obtain their data only from the public API, as the session's principal.
 //! - A GET request changes nothing. A POST request needs the console's own origin and the session's CSRF token.
-//! - Text becomes markup only through [`ui::Html`] or a template, which both escape it.
+//! - Text becomes markup only through `ui::Html` or a template, which both escape it.
 //! - The state of a view is in its URL.
 //! - Concurrent requests and event streams are limited. This crate spawns no tasks, and does no work while no
 //!   browser is connected.

@@ -20,7 +20,7 @@ use tonic::{Code, Status};
 const CONTEXT: &str = "default";
 const OPERATOR_FILE: &str = "/etc/barque/operator.pem";
 const CA_CERTIFICATE_FILE: &str = "/etc/barque/ca.pem";
-/// The files that [`write`] creates.
+/// The files that [`write()`] creates.
 pub(super) const FILES: [&str; 3] = [SYSTEM_FILE, OPERATOR_FILE, CA_CERTIFICATE_FILE];
 
 /// Writes the context, keeping its access key if that still exists. `masters` are gRPC addresses.

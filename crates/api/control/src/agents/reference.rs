@@ -84,7 +84,7 @@ impl<'a> Reference<'a> {
     ///
     /// # Errors
     ///
-    /// See [`ValueError`].
+    /// Fails if the parameter does not exist, if the secret is binary, or if it lacks the requested JSON key.
     pub fn value(&self, output: &Value) -> Result<String, ValueError> {
         let (id, key) = match *self {
             Self::Parameter(name) => {

@@ -55,7 +55,7 @@ pub const ALL: &[Shard] = &[
     tests("runtimes", 2),
     tests("services", 2),
     tests("clients", 2),
-    // Each test of the following shards can keep two cores busy.
+    // Each test of the following shards needs both cores at times.
     tests("load", 1),
     tests("machines", 1),
     tests("kubernetes", 1),
@@ -63,7 +63,7 @@ pub const ALL: &[Shard] = &[
     commands("cgroup-v2", &[("cgroup-v2", "cargo xtask cgroup-v2")]),
     commands(
         "rustdoc",
-        &[("rustdoc", "env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --quiet")],
+        &[("rustdoc", "env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --keep-going --quiet")],
     ),
     commands(
         "jemalloc",
