@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Command;
+
+use rustix::process::{Pid, Signal, kill_process};
 
 /// Kills a process and its descendants. Returns one line per process with its PID, parent, state, wait
 /// channel and command.
@@ -11,8 +12,8 @@ pub(crate) fn kill(root: u32) -> Vec<String> {
     let family = process_tree(root, &parents());
     let lines = family.iter().map(|pid| describe(*pid)).collect();
     // Kill each process separately so that one that has already exited does not affect the others.
-    for pid in family {
-        let _ = Command::new("kill").args(["-KILL", &pid.to_string()]).output();
+    for pid in family.into_iter().filter_map(|pid| Pid::from_raw(pid.cast_signed())) {
+        let _ = kill_process(pid, Signal::KILL);
     }
     lines
 }
