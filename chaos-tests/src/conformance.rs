@@ -50,11 +50,7 @@ impl Totals {
             Outcome::Unsupported { feature } => {
                 self.unsupported += 1;
                 // `cargo xtask verify` counts lines of this form. The harness may have left a line unfinished.
-                println!(
-                    "
-test {} ... ignored, needs {feature}",
-                    case.name()
-                );
+                println!("\ntest {} ... ignored, needs {feature}", case.name());
             }
         }
     }
