@@ -36,8 +36,8 @@ pub struct Totals {
     pub passed: usize,
     /// Failed cases, each with the observed result.
     pub failures: Vec<String>,
-    /// Number of cases rejected because the host lacks a required feature.
-    pub unsupported: usize,
+    /// The feature that the host lacks, for each case that was rejected.
+    pub missing_features: Vec<String>,
 }
 
 impl Totals {
@@ -48,9 +48,9 @@ impl Totals {
                 println!("ok      {}", case.name());
             }
             Outcome::Unsupported { feature } => {
-                self.unsupported += 1;
                 // `cargo xtask verify` counts lines of this form. The harness may have left a line unfinished.
                 println!("\ntest {} ... ignored, needs {feature}", case.name());
+                self.missing_features.push(feature);
             }
         }
     }
@@ -96,14 +96,18 @@ pub async fn run(runtime: Runtime, parts: &[String]) -> Totals {
     }
     let harness = Arc::new(Harness::new(&installation));
     let started = Instant::now();
-    let totals = run_all(&harness, cases).await;
+    let mut totals = run_all(&harness, cases).await;
+
+    // Docker needs every Linux capability for a privileged container. The built-in runtime needs only root.
+    let lacks_privileged = totals.missing_features.iter().any(|name| name.ends_with("privileged-container"));
+    if lacks_privileged && matches!(runtime, Runtime::Oci) {
+        totals.failures.push("the built-in runtime does not offer privileged containers".to_owned());
+    }
+
     for failure in &totals.failures {
         println!("\n{failure}");
     }
     println!("\nconformance of {} in {:.1} s", runtime.name(), started.elapsed().as_secs_f64());
-    if totals.unsupported > 0 {
-        println!("{} cases were rejected because this host lacks a required feature", totals.unsupported);
-    }
     println!("{} passed, {} failed", totals.passed, totals.failures.len());
     totals
 }

@@ -77,9 +77,10 @@ async fn lose_machine(scenario: &str, signal: Signal) {
     report_failures(scenario, &outcome, lost_at_ms);
     assert_eq!(outcome.socket_errors, 0);
 
-    // A request that the lost task had already received fails only once its health checks have failed.
+    // A request that a frozen task had already received fails only once its health checks have failed.
+    let in_flight = if signal == Signal::SIGSTOP { load::CONNECTIONS } else { 0 };
     let late = outcome.failures().iter().filter(|failure| failure.at_ms > recovered_at_ms).count();
-    assert!(late <= load::CONNECTIONS, "{late} requests failed after the replacement");
+    assert!(late <= in_flight, "{late} requests failed after the replacement");
 }
 
 fn report_failures(scenario: &str, outcome: &Outcome, lost_at_ms: u64) {

@@ -17,6 +17,10 @@ fn hosts_and_bridge_tasks_reach_remote_tasks() {
     let dir = tempfile::tempdir().unwrap();
     near.copy_in(&image::archive(dir.path()), "/var/tmp/image.tar");
     near.run("barque image load /var/tmp/image.tar; barque security-group create web");
+
+    let refusal = near.try_run("barque image load /dev/null").unwrap_err();
+    assert!(refusal.contains("archive"), "{refusal:?}");
+
     let run = |mode: &str, zone: &str, options: &str| {
         let container = json!({ "name": "main", "image": image::name(dir.path()), "memory": 32,
             "command": ["serve", "80", "1"] });
