@@ -36,7 +36,8 @@ def link_works_once_across_masters():
     with concurrent.futures.ThreadPoolExecutor() as pool:
         statuses = sorted(pool.map(lambda master: redeem(fresh, master).status, MASTERS * 2))
     assert statuses == [303] + [401] * 5, statuses
-    assert [redeem(text).status for text in ("", "#", "ü" * 20_000)] == [401] * 3
+    # The last form exceeds the socket buffers, so the client is still writing when the master can reject it.
+    assert [redeem(text).status for text in ("", "#", "ü" * 1_300_000)] == [401] * 3
     assert send("POST", f"{ENDPOINT}/ui/link").status in (400, 403)
     assert request_link(Credentials(DEV["access_key_id"], "x" * 40)).status in (400, 403)
 

@@ -13,6 +13,7 @@ use barque_operations::access::Requester;
 use barque_operations::{Consistency, ErrorKind, OperationError};
 use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse};
 use barque_service_kit::Origin;
+use futures::TryStreamExt;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use sha2::{Digest, Sha256};
@@ -28,6 +29,9 @@ pub(crate) const CSRF_FIELD: &str = "csrf";
 const REFRESH_HEADER: &str = "barque-refresh";
 
 const FORM_BYTES_MAX: usize = 16 << 10;
+/// How much of an oversized form is read and discarded. Closing the connection instead would make a client that is
+/// still writing fail without the response.
+const DISCARDED_BYTES_MAX: usize = 8 << 20;
 const FORM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of a whole request, including its wait for a turn.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(45);
@@ -137,9 +141,26 @@ fn peers(status: &GetStatusResponse, request_host: &str) -> Vec<(String, String)
 }
 
 pub(crate) async fn read_form(body: Body) -> Option<Parameters> {
-    let bytes =
-        tokio::time::timeout(FORM_TIMEOUT, axum::body::to_bytes(body, FORM_BYTES_MAX)).await.ok()?.ok()?;
+    let bytes = tokio::time::timeout(FORM_TIMEOUT, read_body(body)).await.ok()??;
     Some(Parameters::parse(std::str::from_utf8(&bytes).ok()?))
+}
+
+/// Returns `None` if the body is incomplete or too large for a form.
+async fn read_body(body: Body) -> Option<Vec<u8>> {
+    let mut chunks = body.into_data_stream();
+    let mut bytes = Vec::new();
+    let mut size_bytes = 0;
+
+    while size_bytes <= DISCARDED_BYTES_MAX
+        && let Some(chunk) = chunks.try_next().await.ok()?
+    {
+        size_bytes += chunk.len();
+        if size_bytes <= FORM_BYTES_MAX {
+            bytes.extend_from_slice(&chunk);
+        }
+    }
+
+    (size_bytes <= FORM_BYTES_MAX).then_some(bytes)
 }
 
 /// The middleware of all pages.
