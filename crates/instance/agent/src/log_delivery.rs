@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// Maximum time that cleanup waits for a task's last lines to be delivered, in addition to the normal
+/// Maximum time that cleanup waits for a delivery that makes no progress, in addition to the normal
 /// retention time.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -77,6 +77,13 @@ impl LogDeliveries {
     pub(crate) fn progress(&self, task: TaskId, container: &str) -> Option<Progress> {
         let entries = self.entries.lock();
         entries.get(&(task, container.to_owned())).map(|entries| entries.progress.borrow().clone())
+    }
+
+    /// Returns how far each log of a task has been delivered.
+    pub(crate) fn positions(&self, task: TaskId) -> Vec<LogPosition> {
+        let entries = self.entries.lock();
+        let of_task = entries.iter().filter(|((id, _), _)| *id == task);
+        of_task.map(|(_, entry)| entry.progress.borrow().delivered).collect()
     }
 
     /// Waits until the logs of the task's exited containers that match the filter are fully delivered.

@@ -1,8 +1,7 @@
-//! A bounded buffer of messages awaiting delivery, which counts the lines that it drops.
+//! A bounded buffer of messages awaiting delivery.
 
 use crate::destination::{Limits, Message};
 use crate::options::Buffering;
-use barque_runtime::LogSource;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use tokio::sync::Notify;
@@ -23,9 +22,6 @@ struct State {
     /// Size and count of the messages that are in flight.
     in_flight_bytes: usize,
     in_flight_messages: usize,
-    dropped_lines: u64,
-    /// A placeholder for lines dropped since the last marker, with their count and position.
-    unreported_drops: Option<Message>,
     /// Whether the producer has finished.
     is_complete: bool,
 }
@@ -34,24 +30,6 @@ impl State {
     fn push(&mut self, message: Message) {
         self.waiting_bytes += message.text.len();
         self.waiting.push_back(message);
-    }
-
-    fn drop_message(&mut self, message: Message) {
-        self.dropped_lines += message.lines;
-        let lines =
-            self.unreported_drops.take().map_or(0, |unreported_drops| unreported_drops.lines) + message.lines;
-        self.unreported_drops =
-            Some(Message { source: LogSource::Stderr, text: String::new(), lines, ..message });
-    }
-
-    /// Inserts a marker message where lines were dropped.
-    fn report_dropped(&mut self, capacity: Buffering) {
-        if let Some(unreported_drops) = self.unreported_drops.take() {
-            let lines = unreported_drops.lines;
-            let text =
-                format!("barque: {lines} log lines were dropped because the buffer exceeded {capacity}");
-            self.push(Message { text, lines: 0, ..unreported_drops });
-        }
     }
 
     fn has_full_batch(&self, limits: &Limits) -> bool {
@@ -65,7 +43,7 @@ impl Buffer {
         Self { buffering, state: Mutex::default(), has_more: Notify::new(), has_capacity: Notify::new() }
     }
 
-    /// Adds a message. If the buffer is full, waits in `blocking` mode and drops the message otherwise.
+    /// Adds a message. Waits while the buffer is full.
     pub(crate) async fn put(&self, message: Message) {
         let capacity = self.buffering;
         loop {
@@ -76,13 +54,8 @@ impl Buffer {
                     && state.waiting.len() + state.in_flight_messages < capacity.messages_max;
                 // An empty buffer accepts any message, even one that exceeds the limit.
                 if used_bytes == 0 || fits {
-                    state.report_dropped(capacity);
                     state.push(message);
                     self.has_more.notify_one();
-                    return;
-                }
-                if !capacity.is_blocking {
-                    state.drop_message(message);
                     return;
                 }
             }
@@ -94,13 +67,7 @@ impl Buffer {
     pub(crate) fn complete(&self) {
         let mut state = self.state.lock();
         state.is_complete = true;
-        state.report_dropped(self.buffering);
         self.has_more.notify_one();
-    }
-
-    /// Returns the number of lines dropped because the buffer was full.
-    pub(crate) fn dropped_lines(&self) -> u64 {
-        self.state.lock().dropped_lines
     }
 
     /// Waits for a message, then briefly for more, and returns a batch. The batch is empty once the input has

@@ -31,7 +31,7 @@ const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(30);
 pub struct Progress {
     /// The position up to which all lines have been accepted or permanently dropped.
     pub delivered: LogPosition,
-    /// Number of lines dropped because the buffer was full or the destination rejected them permanently.
+    /// Number of lines dropped because the destination rejected them permanently.
     pub dropped_lines: u64,
     /// The error that currently blocks delivery, or empty if there is none.
     pub error: String,
@@ -170,7 +170,7 @@ async fn ship(
     secrets: &[String],
 ) {
     let limits = destination.limits();
-    let mut rejected_lines = 0;
+    let mut dropped_lines = 0;
     // Prepare up front so that a container without output still gets an empty log stream. A failure here is
     // retried when sending.
     if progress.borrow().delivered == LogPosition::default()
@@ -181,13 +181,11 @@ async fn ship(
     loop {
         let batch = buffer.take(&limits).await;
         let Some(last) = batch.last() else { return };
-        rejected_lines += send(destination.as_mut(), &batch, secrets, |error| {
-            let dropped_lines = buffer.dropped_lines() + rejected_lines;
-            progress.send_modify(|progress| *progress = Progress { dropped_lines, error, ..*progress });
+        dropped_lines += send(destination.as_mut(), &batch, secrets, |error| {
+            progress.send_modify(|progress| progress.error = error);
         })
         .await;
         buffer.release();
-        let dropped_lines = buffer.dropped_lines() + rejected_lines;
         progress.send_replace(Progress { delivered: last.resume_after, dropped_lines, error: String::new() });
     }
 }

@@ -8,8 +8,8 @@
 //! **Invariants**
 //! - Delivery is at least once: [`Progress::delivered`] advances only past accepted messages. Resuming from
 //!   that position may duplicate lines but never skips any.
-//! - Buffering is bounded. In `non-blocking` mode, a message that does not fit is dropped and counted, and a
-//!   marker line reports the gap. In `blocking` mode, the producer waits.
+//! - Buffering is bounded. The producer waits while the buffer is full, because the lines are still in the log
+//!   files. The `mode` only decides whether the runtime may delete undelivered files.
 //! - Unknown driver options are rejected.
 //!
 //! **Not here**: storing lines until they are delivered (`barque-runtime`); choosing each container's driver

@@ -3,7 +3,6 @@
 use crate::error::LogDriverError;
 use barque_runtime::parse_bytes;
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// ECS's default buffer size.
 const BUFFER_BYTES_DEFAULT: u64 = 10 << 20;
@@ -37,23 +36,11 @@ pub fn is_blocking(options: &BTreeMap<String, String>) -> bool {
     options.get("mode").is_some_and(|mode| mode == "blocking")
 }
 
-/// The limits of a driver's buffer and its overflow behaviour.
+/// The limits of a driver's buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Buffering {
-    /// Whether the producer waits when the buffer is full, instead of messages being dropped.
-    pub(crate) is_blocking: bool,
     pub(crate) bytes_max: u64,
     pub(crate) messages_max: usize,
-}
-
-impl fmt::Display for Buffering {
-    /// Formats the limits.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.messages_max < usize::MAX {
-            write!(f, "{} messages or ", self.messages_max)?;
-        }
-        write!(f, "{} bytes", self.bytes_max)
-    }
 }
 
 /// The options that a driver has not consumed yet.
@@ -100,7 +87,7 @@ impl Options {
             }
             Some(value) => parse_bytes(&value).ok_or_else(|| invalid_value("max-buffer-size", &value))?,
         };
-        Ok(Buffering { is_blocking, bytes_max, messages_max: usize::MAX })
+        Ok(Buffering { bytes_max, messages_max: usize::MAX })
     }
 
     /// Takes a message count. Returns `None` (unlimited) if it is absent or 0.
@@ -174,7 +161,7 @@ mod tests {
     #[test]
     fn rejects_unknown_option() {
         let mut parsed = options(&[("mode", "blocking"), ("colour", "red")]);
-        assert!(parsed.take_buffering().unwrap().is_blocking);
+        parsed.take_buffering().unwrap();
         let error = parsed.finish().unwrap_err().to_string();
         assert_eq!(error, "the log driver test does not support the option colour");
     }
@@ -182,7 +169,7 @@ mod tests {
     #[test]
     fn parses_buffer_options() {
         let buffering = |pairs: &[(&str, &str)]| options(pairs).take_buffering();
-        let default = Buffering { is_blocking: false, bytes_max: 10 << 20, messages_max: usize::MAX };
+        let default = Buffering { bytes_max: 10 << 20, messages_max: usize::MAX };
         assert_eq!(buffering(&[]).unwrap(), default);
         assert_eq!(buffering(&[("max-buffer-size", "4m")]).unwrap().bytes_max, 4 << 20);
         for wrong in [("max-buffer-size", "much"), ("mode", "loud")] {

@@ -111,12 +111,25 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             Ok(Fact::HealthChecked { container: container.clone(), is_healthy })
         }
         Action::RemoveSandbox => {
-            let drained = shared.log_deliveries.drain(id, &shared.views, |_| true);
-            if tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_err() {
-                tracing::warn!(task = %id, "timed out delivering the task's last log lines; they are lost");
-            }
+            drain_logs(shared, id).await;
             remove_sandbox(shared, &task_key(id)).await?;
             Ok(Fact::SandboxRemoved)
+        }
+    }
+}
+
+/// Waits for a task's last lines for as long as their delivery advances and the disk has space.
+async fn drain_logs(shared: &Shared, id: TaskId) {
+    let deliveries = &shared.log_deliveries;
+    loop {
+        let before = deliveries.positions(id);
+        if tokio::time::timeout(DRAIN_TIMEOUT, deliveries.drain(id, &shared.views, |_| true)).await.is_ok() {
+            return;
+        }
+
+        if deliveries.positions(id) == before || shared.full_disk.borrow().is_some() {
+            tracing::warn!(task = %id, "timed out delivering the task's last log lines; they are lost");
+            return;
         }
     }
 }

@@ -121,20 +121,12 @@ async fn stream_named_after_container_id_waits_for_id() {
 }
 
 #[tokio::test]
-async fn overflow_is_counted_and_reported() {
+async fn full_buffer_drops_nothing() {
     let endpoint = Endpoint::start(&["app"], &[Fault::Throttle; 3]).await;
     let lines = (1..=1000).map(|number| line(number, "0123456789"));
     let progress = deliver(awslogs(&endpoint, &[("max-buffer-size", "1k")]), lines).await;
     let events = endpoint.events("app", "web/main/f00d");
-    let kept = events.iter().filter(|event| *event == "0123456789").count() as u64;
-    assert!(kept >= 102, "the buffer is filled to capacity: {kept}");
-    assert_eq!(progress.dropped_lines, 1000 - kept);
-    let reported: u64 = events
-        .iter()
-        .filter_map(|event| event.strip_prefix("barque: ")?.split(' ').next())
-        .map(|count| count.parse::<u64>().unwrap())
-        .sum();
-    assert_eq!(reported, 1000 - kept);
+    assert_eq!((events.len(), progress.dropped_lines), (1000, 0));
     assert_eq!(progress.delivered, LogPosition(1000, 0));
 }
 
@@ -163,8 +155,8 @@ impl Destination for UnavailableDestination {
 }
 
 #[tokio::test]
-async fn blocking_mode_applies_backpressure_and_reports_error() {
-    let buffering = Buffering { is_blocking: true, bytes_max: 1000, messages_max: usize::MAX };
+async fn full_buffer_applies_backpressure_and_reports_error() {
+    let buffering = Buffering { bytes_max: 1000, messages_max: usize::MAX };
     let delivery = Delivery {
         destination: Box::new(UnavailableDestination),
         buffering,
@@ -268,7 +260,7 @@ async fn fluentd_supports_sub_second_precision() {
 
 #[tokio::test]
 async fn buffer_enforces_message_limit() {
-    let buffer = Buffer::new(Buffering { is_blocking: false, bytes_max: 1000, messages_max: 2 });
+    let buffer = Buffer::new(Buffering { bytes_max: 1000, messages_max: 2 });
     for number in 1..=4 {
         let message = Message {
             position: 0,
@@ -278,10 +270,10 @@ async fn buffer_enforces_message_limit() {
             lines: 1,
             resume_after: LogPosition(number, 0),
         };
-        buffer.put(message).await;
+        let put = tokio::time::timeout(Duration::ZERO, buffer.put(message)).await;
+        assert_eq!(put.is_ok(), number <= 2);
     }
     buffer.complete();
-    assert_eq!(buffer.dropped_lines(), 2);
     let limits = Limits {
         messages_max: 10,
         batch_bytes_max: 1000,
@@ -291,8 +283,7 @@ async fn buffer_enforces_message_limit() {
         batch_delay: Duration::ZERO,
     };
     let texts: Vec<String> = buffer.take(&limits).await.into_iter().map(|message| message.text).collect();
-    let marker = "barque: 2 log lines were dropped because the buffer exceeded 2 messages or 1000 bytes";
-    assert_eq!(texts, ["line 1", "line 2", marker]);
+    assert_eq!(texts, ["line 1", "line 2"]);
 }
 
 /// A store that loses its first response to a batch with events.

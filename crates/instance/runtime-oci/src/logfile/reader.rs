@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -83,14 +84,23 @@ struct Cursor {
     is_sealed: bool,
     /// The start of a line that has not been completely written yet.
     partial: Vec<u8>,
+    /// The line that takes the place of segments that were removed before the cursor reached them.
+    gap_marker: Option<LogLine>,
 }
 
 impl Cursor {
     /// Creates a cursor just after a position, or at the current start of the log if that segment has been
     /// removed.
     fn after(dir: PathBuf, LogPosition(number, read_bytes): LogPosition) -> io::Result<Self> {
-        let mut cursor =
-            Self { dir, number, read_bytes, segment: None, is_sealed: false, partial: Vec::new() };
+        let mut cursor = Self {
+            dir,
+            number,
+            read_bytes,
+            segment: None,
+            is_sealed: false,
+            partial: Vec::new(),
+            gap_marker: None,
+        };
         match File::open(segment_path(&cursor.dir, number)) {
             Ok(mut file) => {
                 file.seek(SeekFrom::Start(read_bytes))?;
@@ -126,6 +136,10 @@ impl Cursor {
     /// Returns the next complete line, or `None` if there is none yet.
     fn next(&mut self) -> io::Result<Option<LogLine>> {
         loop {
+            if let Some(marker) = self.gap_marker.take() {
+                return Ok(Some(marker));
+            }
+
             let Some(segment) = &mut self.segment else {
                 if !self.advance()? {
                     return Ok(None);
@@ -165,6 +179,8 @@ impl Cursor {
             }
             match File::open(segment_path(&self.dir, number)) {
                 Ok(file) => {
+                    let has_gap = self.number > 0 && number > self.number + 1;
+                    self.gap_marker = has_gap.then(|| gap_marker(&file, number));
                     self.number = number;
                     self.read_bytes = 0;
                     self.is_sealed = false;
@@ -177,6 +193,22 @@ impl Cursor {
             }
         }
         Ok(false)
+    }
+}
+
+/// Returns a line that reports a gap before the segment `number`, with the time of the segment's first line.
+fn gap_marker(segment: &File, number: u64) -> LogLine {
+    let position = LogPosition(number, 0);
+    let mut start = [0; 32];
+    let first = segment.read_at(&mut start, 0).ok().and_then(|_| parse(&start, position));
+
+    LogLine {
+        at_ms: first.map_or_else(crate::layout::now_ms, |line| line.at_ms),
+        source: LogSource::Stderr,
+        bytes: b"barque: lines are missing here, because the log files were rotated before they were read"
+            .to_vec(),
+        is_partial: false,
+        position,
     }
 }
 

@@ -85,11 +85,9 @@ fn resumes_after_position_across_rotation() {
         assert_eq!(after(line.position), all[at + 1..]);
     }
     (30..60).for_each(|number| write(number).unwrap());
-    assert_eq!(
-        after(all[0].position),
-        after(LogPosition::default()),
-        "reading restarts at the oldest segment"
-    );
+    let resumed = after(all[0].position);
+    assert!(texts(&resumed)[0].starts_with("barque: lines are missing") && resumed[0].at_ms == 1);
+    assert_eq!(resumed[1..], after(LogPosition::default()), "reading restarts at the oldest segment");
 }
 
 #[test]
