@@ -302,7 +302,7 @@ async fn oci(config: &AgentFile) -> Result<Driver, Error> {
     }
     settings.pull = config.pull_options()?;
     settings.dynamic_ports = config.dynamic_ports()?.unwrap_or(settings.dynamic_ports);
-    settings.bridge.blocks_instance_metadata = config.blocks_instance_metadata();
+    config.apply_to_bridge(&mut settings.bridge)?;
     let runtime = OciRuntime::open(settings).await?;
     let images = OciImages(runtime.images().clone());
     Ok((Arc::new(runtime), Some(Arc::new(images))))

@@ -20,6 +20,7 @@ pub(crate) use options::DevOptions;
 use crate::agent::RuntimeChoice;
 use crate::error::Error;
 use crate::{logging, shutdown};
+use barque_host::network::NetworkLock;
 use layout::Layout;
 use options::RuntimeName;
 use supervisor::Supervisor;
@@ -53,6 +54,7 @@ async fn supervise(options: DevOptions) -> Result<(), Error> {
     ports::wait(&layout).await?;
     state_file::remove(&layout);
     announce::starting(&layout, &reason);
+    let in_use = if matches!(runtime, RuntimeName::Sim) { None } else { NetworkLock::shared().await };
     let mut supervisor = Supervisor::start(&layout, !options.no_restart)?;
     let outcome = async {
         tokio::select! {
@@ -80,5 +82,12 @@ async fn supervise(options: DevOptions) -> Result<(), Error> {
     crate::server::kill_user_data(&layout.data_dir);
     orphans::stop(&layout.data_dir).await?;
     state_file::remove(&layout);
+
+    if let Some(lock) = in_use {
+        drop(lock);
+        if let Err(error) = crate::install::remove_dev_network().await {
+            tracing::warn!(%error, "failed to remove the container network");
+        }
+    }
     outcome
 }

@@ -21,6 +21,7 @@ pub(crate) use layout::PREVIOUS_PREFIX;
 pub(crate) use master::recovery::MasterService;
 pub(crate) use token::JoinTokenOptions;
 pub(crate) use uninstall::UninstallOptions;
+pub(crate) use uninstall::remove_dev_network;
 
 use crate::doctor::Preflight;
 use crate::error::Error;

@@ -11,6 +11,7 @@ use barque_agent::{
     AgentConfig, AwsLogs, Gpu, IngressAddress, OperatorPolicy, RequestRate, RoleCredentials, Secrets,
     StateLocation, TaskPolicy, find_gpus,
 };
+use barque_host::network::BridgeConfig;
 use barque_image::{Proxies, PullOptions};
 use barque_model::container_definition::PortRange;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag, attribute, tag};
@@ -100,6 +101,9 @@ pub(crate) struct AgentFile {
     /// Number of threads of the proxy for load balancers and Service Connect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ingress_threads: Option<NonZeroUsize>,
+    /// CIDR blocks whose hosts may route packets to the addresses of tasks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) routed_sources: Vec<String>,
     /// Whether `awsvpc` tasks are blocked from the cloud's instance metadata service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) block_instance_metadata: bool,
@@ -311,9 +315,20 @@ impl AgentFile {
         })
     }
 
-    /// Returns whether `awsvpc` tasks are blocked from the cloud's instance metadata service.
-    pub(super) fn blocks_instance_metadata(&self) -> bool {
-        self.block_instance_metadata || self.tasks.untrusted
+    /// Applies the network settings to a runtime's bridge.
+    ///
+    /// # Errors
+    ///
+    /// See [`Self::check`].
+    pub(super) fn apply_to_bridge(&self, bridge: &mut BridgeConfig) -> Result<(), ConfigError> {
+        bridge.blocks_instance_metadata = self.block_instance_metadata || self.tasks.untrusted;
+
+        for text in &self.routed_sources {
+            let expected = "an IPv4 CIDR block such as 10.0.9.0/24";
+            let invalid = |_| ConfigError::Value { key: "routed_sources", text: text.clone(), expected };
+            bridge.routed_sources.push(text.parse().map_err(invalid)?);
+        }
+        Ok(())
     }
 
     /// Returns the configuration of the Docker runtime.
@@ -330,7 +345,7 @@ impl AgentFile {
             ..DockerConfig::default()
         };
         config.dynamic_ports = self.dynamic_ports()?;
-        config.bridge.blocks_instance_metadata = self.blocks_instance_metadata();
+        self.apply_to_bridge(&mut config.bridge)?;
         self.timeouts.apply_to_docker(&mut config.timeouts)?;
         if let Some(host) = &self.docker_host {
             let socket = host.strip_prefix("unix://").filter(|path| path.starts_with('/'));

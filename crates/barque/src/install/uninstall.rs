@@ -9,15 +9,19 @@ use crate::agent::AgentFile;
 use crate::error::Error;
 use crate::{known_masters, registration};
 use barque_host::cgroup::{self, CgroupLayout};
-use barque_host::network::{self, BridgeConfig};
+use barque_host::network::{self, BridgeConfig, NetworkLock};
 use barque_identity::Security;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{Master, PromoteLearnerRequest, RemoveMasterRequest};
 use clap::Args;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 /// The agent's runtime directories.
 const RUN_DIRS: [&str; 2] = ["/run/barque", "/run/barque-firelens"];
+/// Time for the shims of stopped containers to exit after their agent.
+const SHIM_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Options of `barque uninstall`.
 #[derive(Debug, Args)]
@@ -167,15 +171,40 @@ async fn remove_instance(config: &AgentFile) -> Result<(), Error> {
             )),
         }
     }
-    if has_other_agent() {
+    if !remove_network().await? {
         warn("the container network stays, because another agent or its containers still run on this host");
         return Ok(());
     }
-    network::remove_all(&BridgeConfig::default()).await?;
     if let Ok(cgroups) = CgroupLayout::detect() {
         cgroup::remove(&cgroups, "/barque");
     }
     RUN_DIRS.into_iter().try_for_each(|dir| layout::remove_dir(Path::new(dir)))
+}
+
+/// Removes the network that `barque dev` has used, unless another installation on this host needs it.
+pub(crate) async fn remove_dev_network() -> Result<(), Error> {
+    // The containers of an installed agent keep running while it is stopped.
+    if nix::unistd::geteuid().is_root() && !Service::Agent.config_file().exists() {
+        remove_network().await?;
+    }
+    Ok(())
+}
+
+/// Removes the container network, or returns `false` if it is in use.
+async fn remove_network() -> Result<bool, Error> {
+    let Some(_lock) = NetworkLock::exclusive() else { return Ok(false) };
+
+    let deadline = Instant::now() + SHIM_EXIT_TIMEOUT;
+    while has_other_agent() {
+        if Instant::now() >= deadline {
+            return Ok(false);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+
+    network::remove_all(&BridgeConfig::default()).await?;
+    layout::remove_dir(&BridgeConfig::default().state)?;
+    Ok(true)
 }
 
 /// Returns whether an agent or a shim runs in this network namespace, such as those of `barque dev`.

@@ -50,4 +50,4 @@ pub use nat::{PortForward, PortNat, Publication};
 pub use outbound::probe_masquerade;
 pub use overlay::probe::{OverlayStatus, PeerReachability, check_overlay};
 pub use tasks::{Attachment, TaskNetworks};
-pub use teardown::remove_all;
+pub use teardown::{NetworkLock, remove_all};

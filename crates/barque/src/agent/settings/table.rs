@@ -139,6 +139,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("ingress_reserved_ports", "", Numbers, "22, 2375, 2376, 4789, 7010, 7020, 7030, 7050, 51678, 51679", "TCP and UDP ports that load \
      balancers cannot bind, or reach on a loopback address; the agent's own ports are always reserved"),
     setting("ingress_threads", "", Number, "", "Threads of the proxy for load balancers and Service Connect; defaults to the number of cores, at most 4"),
+    setting("routed_sources", "", Names, "", "IPv4 CIDR blocks whose hosts may route packets through this host to the addresses of its tasks"),
     setting("metadata_files", "ECS_ENABLE_CONTAINER_METADATA", Switch, "false", "Give each container a metadata file (`ECS_CONTAINER_METADATA_FILE`)"),
     setting("metadata_rate", "ECS_TASK_METADATA_RPS_LIMIT", Numbers, "40, 60", "Rate limit for a container's metadata requests: steady rate per second, burst size"),
     setting("introspection_addr", "", Text, "127.0.0.1:51678", "Listen address of the HTTP introspection API; empty disables it"),

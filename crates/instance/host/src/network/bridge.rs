@@ -227,7 +227,8 @@ impl Bridge {
         // Install the rules before the interface exists, or the firewall monitor could report them as
         // missing.
         if self.config.outbound
-            && let Err(err) = firewall::install(RuleGroup::outbound(name, self.config.subnet)).await
+            && let Err(err) =
+                firewall::install(RuleGroup::outbound(name, self.config.subnet, &self.config.state)).await
         {
             tracing::warn!(bridge = name, error = %err, "failed to install outbound rules; containers cannot reach destinations beyond this host");
         }

@@ -8,6 +8,7 @@
 //! The rules of security groups are in the namespace of the switch, which a reload of the host's firewall
 //! does not touch.
 
+pub(super) mod forwarding;
 mod monitor;
 pub(super) mod peers;
 
@@ -15,6 +16,7 @@ pub use monitor::FirewallMonitor;
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use ipnet::Ipv4Net;
@@ -29,8 +31,6 @@ use crate::NetworkError;
 use crate::netns::LOOPBACK;
 use crate::network::BridgeConfig;
 
-const IP_FORWARD: &str = "/proc/sys/net/ipv4/ip_forward";
-
 /// Serializes changes within this process, so that a repair never reinstalls an outdated peer list.
 static CHANGES: Mutex<()> = Mutex::new(());
 
@@ -41,8 +41,10 @@ pub(crate) enum RuleGroup {
     Accept { bridge: String },
     /// Masquerades a bridge's outbound traffic as the host.
     Masquerade { bridge: String, subnet: Ipv4Net },
-    /// The `net.ipv4.ip_forward` parameter.
-    IpForward,
+    /// Drops what other hosts route to a bridge, unless it comes from `sources`.
+    Inbound { bridge: String, sources: Vec<Ipv4Net> },
+    /// The `net.ipv4.ip_forward` parameter. `state` is the state directory, or `None` in the router of a VPC.
+    IpForward { state: Option<PathBuf> },
     /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those
     /// on `bridge`. The network [`TRANSIT`] stands for all VPCs other than the default one.
     VxlanPeers { network: Ipv4Net, peers: BTreeSet<Ipv4Addr>, bridge: String },
@@ -53,17 +55,25 @@ pub(crate) enum RuleGroup {
 }
 
 impl RuleGroup {
-    /// Returns the groups that give a bridge outbound connectivity.
-    pub(super) fn outbound(bridge: &str, subnet: Ipv4Net) -> [Self; 3] {
-        let bridge = bridge.to_owned();
-        [Self::Accept { bridge: bridge.clone() }, Self::Masquerade { bridge, subnet }, Self::IpForward]
+    /// Returns the groups that give a bridge outbound connectivity. Forwarding comes last, when it is safe.
+    pub(super) fn outbound(bridge: &str, subnet: Ipv4Net, state: &Path) -> [Self; 4] {
+        let state = (!bridge.starts_with(router::SWITCH_PREFIX)).then(|| state.to_owned());
+        let sources = state.as_deref().map(forwarding::load_sources).unwrap_or_default();
+
+        [
+            Self::Inbound { bridge: bridge.to_owned(), sources },
+            Self::Accept { bridge: bridge.to_owned() },
+            Self::Masquerade { bridge: bridge.to_owned(), subnet },
+            Self::IpForward { state },
+        ]
     }
 
     fn is_installed(&self) -> io::Result<bool> {
         match self {
             Self::Accept { bridge } => outbound::is_accepted(bridge),
             Self::Masquerade { bridge, subnet } => outbound::masquerade(bridge, *subnet).is_applied(),
-            Self::IpForward => Ok(fs::read_to_string(IP_FORWARD)?.trim() != "0"),
+            Self::Inbound { bridge, sources } => forwarding::bridge_rules(bridge, sources).is_applied(),
+            Self::IpForward { state } => forwarding::is_installed(state.as_deref()),
             Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).is_applied(),
             Self::EndpointRedirect => redirect::replacement().is_applied(),
             Self::PublishedPorts(nat) => nat.is_installed(),
@@ -75,7 +85,8 @@ impl RuleGroup {
         let installed = match self {
             Self::Accept { bridge } => outbound::accept(bridge),
             Self::Masquerade { bridge, subnet } => outbound::masquerade(bridge, *subnet).commit(),
-            Self::IpForward => fs::write(IP_FORWARD, "1"),
+            Self::Inbound { bridge, sources } => forwarding::bridge_rules(bridge, sources).commit(),
+            Self::IpForward { state } => forwarding::install(state.as_deref()),
             Self::VxlanPeers { network, peers, bridge } => vxlan_peers(*network, peers, bridge).commit(),
             Self::EndpointRedirect => redirect::replacement().commit(),
             Self::PublishedPorts(nat) => nat.install(),
@@ -89,7 +100,8 @@ impl fmt::Display for RuleGroup {
         match self {
             Self::Accept { bridge } => write!(f, "the forwarding rules of {bridge}"),
             Self::Masquerade { bridge, .. } => write!(f, "the masquerade rule of {bridge}"),
-            Self::IpForward => f.write_str("net.ipv4.ip_forward=1"),
+            Self::Inbound { bridge, .. } => write!(f, "the inbound filter of {bridge}"),
+            Self::IpForward { .. } => f.write_str("net.ipv4.ip_forward=1 with its filter"),
             Self::VxlanPeers { network, .. } if *network == TRANSIT => {
                 f.write_str("the VXLAN sender filter of the VPCs")
             }
@@ -111,7 +123,7 @@ fn vxlan_peers(network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>, bridge: &str) -> Tr
 }
 
 /// Installs the groups in order and stops at the first error.
-pub(super) async fn install(groups: [RuleGroup; 3]) -> Result<(), NetworkError> {
+pub(super) async fn install(groups: [RuleGroup; 4]) -> Result<(), NetworkError> {
     change(move || groups.iter().try_for_each(RuleGroup::install)).await
 }
 
@@ -138,7 +150,7 @@ pub(super) fn expected(config: &BridgeConfig) -> Vec<RuleGroup> {
     let bridges = networks.iter().map(|network| (interface::bridge_name(*network), *network));
     for (bridge, subnet) in bridges.chain([(config.name.clone(), config.subnet)]) {
         if config.outbound && if_nametoindex(bridge.as_str()).is_ok() {
-            groups.extend(RuleGroup::outbound(&bridge, subnet));
+            groups.extend(RuleGroup::outbound(&bridge, subnet, &config.state));
         }
     }
     groups.extend(PortNat::new(config).filter(PortNat::is_in_use).map(RuleGroup::PublishedPorts));

@@ -27,7 +27,7 @@ pub(super) const TRANSIT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 
 /// transit address.
 pub(super) const VNI_PREFIX: u32 = 0x00_b000;
 /// Prefix of the names of the switches.
-const SWITCH_PREFIX: &str = "bqv";
+pub(super) const SWITCH_PREFIX: &str = "bqv";
 /// Suffix that turns the name of a switch into that of its router.
 const ROUTER_SUFFIX: &str = "-router";
 

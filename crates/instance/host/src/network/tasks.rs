@@ -24,7 +24,7 @@ use super::overlay::{self, OverlayPeers};
 use super::{Bridge, host_access, router};
 use crate::NetworkError;
 use crate::netns::{addresses, netlink, open_netns};
-use crate::network::BridgeConfig;
+use crate::network::{BridgeConfig, NetworkLock};
 
 /// A task's attachment to its network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,12 +52,18 @@ pub struct TaskNetworks {
     attached: Mutex<BTreeMap<TaskKey, Attachment>>,
     /// Monitors the firewall rules, including those for the `bridge` network mode.
     _firewall: FirewallMonitor,
+    _in_use: Option<NetworkLock>,
 }
 
 impl TaskNetworks {
     /// Opens the networks for an owner with the given existing tasks, and probes whether the kernel can
     /// enforce security groups.
     pub async fn open(owner: PathBuf, config: BridgeConfig, attached: BTreeMap<TaskKey, Attachment>) -> Self {
+        let in_use = NetworkLock::shared().await;
+        if let Err(error) = firewall::forwarding::update_sources(config.clone(), &owner).await {
+            tracing::warn!(%error, "failed to apply `routed_sources`");
+        }
+
         let probed = tokio::task::spawn_blocking(filter::probe).await;
         let probed = probed.unwrap_or_else(|err| Err(err.into()));
         if let Err(reason) = &probed {
@@ -76,6 +82,7 @@ impl TaskNetworks {
             peers: Mutex::default(),
             attached: Mutex::new(attached),
             _firewall: FirewallMonitor::start(move || firewall::expected(&monitored)),
+            _in_use: in_use,
         }
     }
 

@@ -1,18 +1,56 @@
 //! Removes the interfaces, addresses and firewall rules that agents have added to the host.
 
+use std::fs::{File, TryLockError};
 use std::net::IpAddr;
+use std::time::{Duration, Instant};
 
 use barque_runtime::METADATA_ADDR;
 use futures::TryStreamExt;
-use nix::net::if_::if_nameindex;
+use nix::net::if_::{if_nameindex, if_nametoindex};
 
+use super::firewall::forwarding;
+use super::namespace::THREAD_NETNS;
 use super::{BridgeConfig, filter, host_access, interface, outbound, redirect};
 use crate::NetworkError;
 use crate::netns::{LOOPBACK, existing_index, netlink};
 
+/// How long a process waits for a removal to end. Any user can take the lock, so the wait has a limit.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A lock on this thread's network namespace, which keeps one installation from removing the network of another.
+#[derive(Debug)]
+pub struct NetworkLock {
+    _namespace: File,
+}
+
+impl NetworkLock {
+    /// Marks the network as in use, after any removal has ended. Returns `None` if the lock is unavailable.
+    pub async fn shared() -> Option<Self> {
+        let namespace = File::open(THREAD_NETNS).ok()?;
+        let deadline = Instant::now() + REMOVAL_TIMEOUT;
+
+        loop {
+            match namespace.try_lock_shared() {
+                Ok(()) => return Some(Self { _namespace: namespace }),
+                Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
+                    tokio::time::sleep(POLL_INTERVAL).await
+                }
+                Err(_) => return None,
+            }
+        }
+    }
+
+    /// Locks the network for its removal. Returns `None` if it is in use.
+    #[must_use]
+    pub fn exclusive() -> Option<Self> {
+        let namespace = File::open(THREAD_NETNS).ok()?;
+        namespace.try_lock().ok().map(|()| Self { _namespace: namespace })
+    }
+}
+
 /// Removes the host's container networking. Call it only when no agent or container runs in this network
 /// namespace. The namespaces of task networks end when the caller unmounts their files in `config.state`.
-/// `net.ipv4.ip_forward` stays enabled, because other software may rely on it.
 ///
 /// # Errors
 ///
@@ -28,12 +66,19 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
         .collect();
     drop(interfaces);
 
+    // A Docker Engine that has started since relies on forwarding, and on the table that restricts it.
+    let has_docker = if_nametoindex("docker0").is_ok();
+    if !has_docker {
+        forwarding::restore(&config.state).map_err(failed)?;
+    }
+
     // The rules go first, because a repeated call finds them by the names of the interfaces.
     let names: Vec<String> = bridges.iter().map(|(_, name)| name.clone()).collect();
     outbound::remove_accept_rules(&names, config.subnet).map_err(failed)?;
     // A bridge's tables are named `BRIDGE` or `BRIDGE-PURPOSE`.
     let is_ours = |table: &str| {
         table == redirect::TABLE
+            || table == forwarding::TABLE && !has_docker
             || is_bridge(table)
             || table.rsplit_once('-').is_some_and(|(bridge, _)| is_bridge(bridge))
     };

@@ -140,6 +140,7 @@ impl Fixture {
         let filter = Filter::new(&state, self.security_groups.subscribe(), tasks);
         let subnet = Ipv4Net::new_assert(Ipv4Addr::new(10, 191, 0, 0), 16);
         let config = BridgeConfig {
+            routed_sources: Vec::new(),
             name: "bqn0abf000016".to_owned(),
             subnet,
             state,

@@ -12,6 +12,7 @@
 //! rules cannot inspect them.
 
 mod conntrack;
+mod forwarding;
 mod inspect;
 mod nat;
 mod outbound;

@@ -35,7 +35,7 @@ const FIB_ADDRESS_TYPE: u32 = 3;
 const LOCAL_ADDRESS: u32 = 2;
 /// `NFT_NAT_DNAT` and `IPS_DST_NAT`.
 const DNAT: u32 = 1;
-const STATUS_DNAT: u32 = 0x20;
+pub(super) const STATUS_DNAT: u32 = 0x20;
 /// Conntrack directions.
 const ORIGINAL: u8 = 0;
 const REPLY: u8 = 1;

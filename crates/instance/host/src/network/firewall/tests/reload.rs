@@ -54,7 +54,7 @@ impl Fixture {
 async fn assert_restored_after(script: &str) {
     let fixture = Fixture::new().await;
     let tables = fixture.host.ruleset().await;
-    assert_eq!(tables.len(), 5, "{tables:#?}");
+    assert_eq!(tables.len(), 8, "{tables:#?}");
     fixture.host.shell(script).await;
     fixture.wait_for_tables(&tables, script).await;
     wait::until_true("no rule is missing", async || fixture.host.status().await.missing.is_empty()).await;
@@ -93,14 +93,17 @@ async fn restarted_agent_restores_rules_without_task_or_master() {
     let mut fixture = Fixture::new().await;
     (fixture.host.agent, fixture.endpoint) = (None, None);
     // The other tests write to the same log, but have no bridge of this name.
-    fixture.host.shell("ip link set barque0 down; ip link set barque0 name restarted0 up").await;
-    fixture.host.config.name = "restarted0".to_owned();
+    fixture.host.shell("ip link set barque0 down; ip link set barque0 name barque7 up").await;
+    fixture.host.config.name = "barque7".to_owned();
     fixture.host.shell("nft flush ruleset").await;
     let missing = [
+        "net.ipv4.ip_forward=1 with its filter",
         "the VXLAN sender filter of 10.190.0.0/16",
         "the VXLAN sender filter of the VPCs",
+        "the inbound filter of barque7",
+        "the inbound filter of bqn0abe000016",
+        "the masquerade rule of barque7",
         "the masquerade rule of bqn0abe000016",
-        "the masquerade rule of restarted0",
     ];
     assert_eq!(Vec::from_iter(fixture.host.status().await.missing), missing);
 
@@ -111,7 +114,7 @@ async fn restarted_agent_restores_rules_without_task_or_master() {
     assert!(peers.contains("{ 192.0.2.1, 192.0.2.2 }"), "{peers}");
     let is_logged = async || {
         let text = std::fs::read_to_string(log.path()).unwrap();
-        text.lines().any(|line| line.contains("restored rules") && line.contains("rule of restarted0"))
+        text.lines().any(|line| line.contains("restored rules") && line.contains("rule of barque7"))
     };
     wait::until_true("the repair is logged", is_logged).await;
 }
@@ -128,5 +131,21 @@ async fn intact_rules_are_not_reported_as_missing() {
     let update = move || super::super::peers::update(config, network, peers.into_iter().collect());
     run_in_netns_of(fixture.host.netns.pid(), update).await.unwrap();
     let status = fixture.host.status().await;
-    assert_eq!((status.installed.len(), status.missing.len()), (9, 0), "{status:?}");
+    assert_eq!((status.installed.len(), status.missing.len()), (11, 0), "{status:?}");
+}
+
+#[tokio::test]
+#[ignore = "ci: needs root, iptables, nft and ip"]
+async fn host_that_was_a_router_stays_one() {
+    require_firewall();
+
+    let [host, _peer] = Host::pair().await;
+    host.shell("echo 1 >/proc/sys/net/ipv4/ip_forward").await;
+    let _container = host.start_container().await;
+    assert_eq!(host.shell("nft list tables | sort").await, "table ip barque0\ntable ip barque0-inbound\n");
+
+    let config = host.config.clone();
+    let remove = move || async move { crate::network::remove_all(&config).await };
+    run_in_netns_of(host.netns.pid(), remove).await.unwrap();
+    assert_eq!(host.shell("nft list tables; cat /proc/sys/net/ipv4/ip_forward").await, "1\n");
 }
