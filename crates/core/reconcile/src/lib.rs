@@ -99,7 +99,7 @@ mod watchlist;
 mod workload;
 
 pub use cleanup::{Retention, plan_cleanup};
-pub use lost::{LOSS_WINDOW_MS, MASS_LOSS_INSTANCES_MIN};
+pub use lost::{LOSS_WINDOW_MS, MASS_LOSS_INSTANCES_MIN, MassLoss, mass_loss};
 pub use message::is_steady;
 pub use plan::{Note, Plan, Report};
 pub use rebalance::{Move, moves};

@@ -3,8 +3,11 @@
 //! A single disconnected instance is treated as a dead host, and its tasks are replaced. Many simultaneous
 //! disconnects more likely indicate a network partition between the instances and the masters, with all
 //! containers still healthy. Replacing them all would overload the remaining instances and turn a brief
-//! partition into an outage. Tasks lost this way are therefore not replaced until the agents reconnect or an
-//! operator deregisters the instances, which confirms that they are gone.
+//! partition into an outage. Tasks lost this way are therefore held: they are not replaced until the agents
+//! reconnect, an operator deregisters the instances, or [`HOLD_MS`] has elapsed.
+//!
+//! Two things count as evidence against a partition. A loss that is confined to one of several zones is the
+//! failure that zones exist for, and a task that fails its load balancer's health checks is not serving.
 //!
 //! A service can also request a replacement delay or fencing ([`OnDisconnect`]). Its tasks are then replaced
 //! when that time has elapsed.
@@ -16,8 +19,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::{ClusterName, TaskId};
-use barque_model::{ContainerInstance, OnDisconnect, Service, Task, Timestamp};
-use barque_state::State;
+use barque_model::{ContainerInstance, HealthStatus, OnDisconnect, Service, Task, Timestamp};
+use barque_state::{State, zone_key};
 
 /// Disconnects within this window count as one event; a switch failure or rack power loss takes less time.
 /// Disconnects in the same second are recorded by one command, so that no plan sees only the first of them.
@@ -27,6 +30,13 @@ pub const LOSS_WINDOW_MS: u64 = 30_000;
 /// replaced, even if it is a third or half of the cluster, because that is the case replacement exists for.
 /// Two out of three to five instances are more than a third, so replacement is suspended.
 pub const MASS_LOSS_INSTANCES_MIN: u32 = 2;
+
+/// The longest time for which a mass loss holds replacements. It outlasts the restart of a switch or a router.
+const HOLD_MS: u64 = 5 * 60 * 1000;
+
+/// The percentage of the other zones' instances that may fail during the loss of a zone. In a large cluster, some
+/// host is always failing.
+const UNRELATED_LOSS_PERCENT_MAX: u64 = 10;
 
 /// How soon a service with held tasks is planned again. Reconnecting agents wake it through events, but the
 /// deregistration of another disconnected instance does not.
@@ -39,9 +49,9 @@ const FENCE_MARGIN_S: u32 = 15;
 /// The agent's stop timeout for a container whose definition specifies none.
 const STOP_TIMEOUT_S: u32 = 30;
 
-/// Instances that disconnected together and make up more than a third of their cluster.
+/// Instances that disconnected together, make up more than a third of their cluster, and are not just one zone.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct MassLoss {
+pub struct MassLoss {
     /// Number of such instances, by the time at which they disconnected.
     disconnects: BTreeMap<Timestamp, u32>,
     /// Number of instances in the cluster.
@@ -53,26 +63,49 @@ impl MassLoss {
     pub(crate) fn includes(&self, instance: &ContainerInstance) -> bool {
         !instance.connected && self.disconnects.contains_key(&instance.connectivity_changed_at)
     }
+
+    /// Returns whether an instance of the cluster is part of the loss, and its time limit has not passed.
+    #[must_use]
+    pub fn holds_tasks_of(&self, instance: &ContainerInstance, now: Timestamp) -> bool {
+        self.includes(instance) && now < instance.connectivity_changed_at.plus_ms(HOLD_MS)
+    }
+
+    /// Returns whether the loss still holds the replacement of a task of the cluster.
+    #[must_use]
+    pub fn holds(&self, state: &State, task: &Task, now: Timestamp) -> bool {
+        state.instance_of(task).is_some_and(|instance| self.holds_tasks_of(instance, now))
+            && task.target_status() != Some(HealthStatus::Unhealthy)
+    }
 }
 
 /// Detects a mass loss. Instances that are lost together share one time, so the cost does not depend on their
 /// number.
-pub(crate) fn mass_loss(state: &State, cluster: &ClusterName) -> Option<MassLoss> {
+#[must_use]
+pub fn mass_loss(state: &State, cluster: &ClusterName) -> Option<MassLoss> {
     let instances = u32::try_from(state.instance_count(cluster)).unwrap_or(u32::MAX);
-    let all: Vec<(Timestamp, u32)> = state.disconnects(cluster).collect();
+    let all: Vec<(Timestamp, u64, u32)> = state.disconnects(cluster).collect();
+    let available_zones: Vec<u64> = state.available_zones(cluster).map(|(zone, _)| zone_key(zone)).collect();
+
     let mut disconnects = BTreeMap::new();
-    let (mut first, mut first_new, mut lost) = (0, 0, 0);
-    for (last, (disconnected_at, number)) in all.iter().enumerate() {
-        lost += number;
+    let mut lost_by_zone = BTreeMap::<u64, u32>::new();
+    let mut first = 0;
+    let mut first_new = 0;
+
+    for (last, (disconnected_at, zone, number)) in all.iter().enumerate() {
+        *lost_by_zone.entry(*zone).or_default() += number;
         while disconnected_at.since_ms(all[first].0) > LOSS_WINDOW_MS {
-            lost -= all[first].1;
+            *lost_by_zone.entry(all[first].1).or_default() -= all[first].2;
             first += 1;
         }
-        if is_mass_loss(lost, instances) {
-            disconnects.extend(all[first.max(first_new)..=last].iter().copied());
+
+        if is_mass_loss(&lost_by_zone, instances, &available_zones) {
+            for (at, _, number) in &all[first.max(first_new)..=last] {
+                *disconnects.entry(*at).or_default() += number;
+            }
             first_new = last + 1;
         }
     }
+
     (!disconnects.is_empty()).then_some(MassLoss { disconnects, instances })
 }
 
@@ -94,8 +127,16 @@ fn replaceable_at(state: &State, task: &Task, policy: OnDisconnect) -> Timestamp
     instance.connectivity_changed_at.plus_ms(u64::from(after_s) * 1000)
 }
 
-const fn is_mass_loss(lost: u32, instances: u32) -> bool {
-    lost >= MASS_LOSS_INSTANCES_MIN && lost as u64 * 3 > instances as u64
+fn is_mass_loss(lost_by_zone: &BTreeMap<u64, u32>, instances: u32, available_zones: &[u64]) -> bool {
+    let lost: u32 = lost_by_zone.values().sum();
+
+    let is_zone_loss = lost_by_zone.iter().any(|(zone, lost_in_zone)| {
+        let has_other_zone = lost < instances && available_zones != [*zone];
+        let unrelated = u64::from(lost - lost_in_zone);
+        has_other_zone && unrelated * 100 <= u64::from(instances - lost_in_zone) * UNRELATED_LOSS_PERCENT_MAX
+    });
+
+    lost >= MASS_LOSS_INSTANCES_MIN && u64::from(lost) * 3 > u64::from(instances) && !is_zone_loss
 }
 
 /// How a plan treats the lost tasks of a service.
@@ -124,9 +165,7 @@ impl Losses {
             return Self::default();
         }
         let mass = mass_loss(state, &service.key.cluster);
-        let in_mass_loss = |task: &Task| {
-            mass.as_ref().is_some_and(|mass| state.instance_of(task).is_some_and(|it| mass.includes(it)))
-        };
+        let in_mass_loss = |task: &Task| mass.as_ref().is_some_and(|mass| mass.holds(state, task, now));
         let policy = OnDisconnect::from_tags(&service.tags);
         let mut frozen: Vec<&Task> = Vec::new();
         let mut until: Option<Timestamp> = None;
@@ -134,6 +173,10 @@ impl Losses {
             let due = replaceable_at(state, task, policy);
             if in_mass_loss(task) {
                 frozen.push(task);
+
+                let lost_at =
+                    state.instance_of(task).map_or(now, |instance| instance.connectivity_changed_at);
+                plan.wake_by(lost_at.plus_ms(HOLD_MS));
             } else if now < due {
                 frozen.push(task);
                 until = Some(until.map_or(due, |earlier| earlier.min(due)));

@@ -260,9 +260,9 @@ impl State {
         self.instances.named(name)
     }
 
-    /// Returns each time at which a cluster's disconnected instances lost their agents, with their number, oldest
-    /// first.
-    pub fn disconnects(&self, cluster: &ClusterName) -> impl Iterator<Item = (Timestamp, u32)> {
+    /// Returns a cluster's disconnected instances as (time of the disconnect, [`zone_key`](crate::zone_key), number),
+    /// oldest first.
+    pub fn disconnects(&self, cluster: &ClusterName) -> impl Iterator<Item = (Timestamp, u64, u32)> {
         self.instances.disconnects(cluster)
     }
 

@@ -22,7 +22,7 @@ const HEALTHY_AFTER_S: u32 = 3;
 
 impl World {
     pub(crate) fn check_guarantees(&mut self) {
-        let scenario = self.random.below(8);
+        let scenario = self.random.below(9);
         let is_daemon = scenario < 2 && self.random.chance(500);
         self.create_probe(is_daemon);
         if !self.await_deployment("a new service becomes steady", None) {
@@ -32,6 +32,7 @@ impl World {
             0..=2 => self.deploy_bad_revision(),
             3 | 4 => self.deploy_with_broken_machine(),
             5 | 6 => self.deploy_evenly(),
+            7 => self.lose_largest_zone(),
             _ => self.scale_out_with_largest_tags(),
         }
     }
@@ -109,6 +110,33 @@ impl World {
         if self.await_deployment(EVEN, former) && self.probes_per_zone() != before {
             self.violate(EVEN, format!("{before:?} tasks per zone, then {:?}", self.probes_per_zone()));
         }
+    }
+
+    /// Machines choose their zones at random, so the zones are usually unequal.
+    fn lose_largest_zone(&mut self) {
+        let mut zones: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (index, machine) in self.machines.iter().enumerate() {
+            zones.entry(machine.zone).or_default().push(index);
+        }
+
+        let lost = zones.into_values().max_by_key(Vec::len).unwrap_or_default();
+        if lost.len() == self.machines.len() {
+            return;
+        }
+
+        self.count("largest zone lost");
+        for machine in lost {
+            self.reboot(machine, 2 * TIMEOUT_S * 1000);
+        }
+        self.run_until(self.now + 30_000);
+
+        self.await_probe(
+            "the tasks of a lost zone are replaced as far as the others have room",
+            |world, service| {
+                world.running_probes().len() >= service.desired_count as usize
+                    || service.events.iter().any(|event| event.message.contains("unable to place"))
+            },
+        );
     }
 
     fn scale_out_with_largest_tags(&mut self) {

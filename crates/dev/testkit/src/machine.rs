@@ -22,7 +22,7 @@ pub(crate) const MISSING_IMAGE: &str = "missing:latest";
 
 pub(crate) struct Machine {
     pub(crate) id: InstanceId,
-    zone: &'static str,
+    pub(crate) zone: &'static str,
     pub(crate) resources: Resources,
     /// All containers in the runtime, including exited ones, by task and name.
     pub(crate) containers: BTreeMap<(TaskId, String), Container>,

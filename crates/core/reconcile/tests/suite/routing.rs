@@ -176,6 +176,19 @@ fn unhealthy_target_is_replaced_after_the_grace_period() {
 }
 
 #[test]
+fn mass_loss_does_not_hold_a_task_that_fails_its_health_checks() {
+    let mut world = balanced(&["a", "b", "c"], 3).world;
+    assert!(world.connect(1, false).connect(2, false).plan().report.has_alarm());
+
+    for task in world.tasks().iter().filter(|task| task.instance != Some(barque_model::InstanceId(3))) {
+        world.builder.set_target_health(task.id, timed_out());
+    }
+
+    assert!(!world.plan().report.has_alarm());
+    assert_eq!(world.tasks().len(), 5);
+}
+
+#[test]
 fn unhealthy_targets_trip_the_circuit_breaker() {
     let mut balanced = balanced(&["a", "b"], 2);
     balanced.world.enable_circuit_breaker(true);

@@ -429,6 +429,37 @@ fn losing_one_of_two_or_three_instances_is_not_mass_loss() {
 }
 
 #[test]
+fn only_the_loss_of_one_of_several_zones_is_not_mass_loss() {
+    // Each letter is the zone of an instance. The instances with capitals are lost.
+    let is_held = |letters: &str| {
+        let names: Vec<String> = letters.chars().map(|letter| letter.to_lowercase().collect()).collect();
+        let mut world = world(&names.iter().map(String::as_str).collect::<Vec<_>>(), 6);
+        world.settle();
+
+        for (instance, letter) in (1..).zip(letters.chars()) {
+            world.connect(instance, letter.is_lowercase());
+        }
+        world.plan().report.has_alarm()
+    };
+
+    for letters in ["AAbc", "AAAAbc", "AAb", "AAAabc", "AAAAAAAABbbbbccccc"] {
+        assert!(!is_held(letters), "{letters}");
+    }
+    for letters in ["AABc", "AAa", "AA", "AaBbCc"] {
+        assert!(is_held(letters), "{letters}");
+    }
+}
+
+#[test]
+fn mass_loss_holds_replacements_for_five_minutes() {
+    let mut world = world(ZONES, 6);
+    world.settle().connect(1, false).connect(2, false);
+
+    assert_eq!(world.run_for_ms(290_000).healthy(), 2);
+    assert_eq!(world.run_for_ms(20_000).healthy(), 6);
+}
+
+#[test]
 fn losses_far_apart_are_not_mass_loss() {
     let mut world = world(ZONES, 3);
     world.settle().connect(1, false).settle();

@@ -2,7 +2,7 @@
 //! disconnected.
 //! Deregistered instances are retained separately for a while so that they can be described.
 
-use super::summary::InstanceSummary;
+use super::summary::{InstanceSummary, zone_key};
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -25,8 +25,8 @@ pub(crate) struct Instances {
     by_name: BTreeSet<(String, InstanceId)>,
     /// Number of non-Fargate instances that accept tasks, by zone.
     open: Counts<String>,
-    /// Number of disconnected instances, by the time at which they disconnected.
-    disconnected: Counts<Timestamp>,
+    /// Number of disconnected instances, by the time at which they disconnected and the key of their zone.
+    disconnected: Counts<(Timestamp, u64)>,
     /// Summaries of the registered instances.
     summaries: BTreeMap<InstanceId, InstanceSummary>,
     /// INACTIVE instances. Their `connectivity_changed_at` is the deregistration time.
@@ -58,8 +58,8 @@ impl Instances {
         named.filter_map(|(_, id)| self.by_id.get(id))
     }
 
-    pub(crate) fn disconnects(&self, cluster: &ClusterName) -> impl Iterator<Item = (Timestamp, u32)> {
-        self.disconnected.of(cluster).map(|(at, instances)| (*at, instances))
+    pub(crate) fn disconnects(&self, cluster: &ClusterName) -> impl Iterator<Item = (Timestamp, u64, u32)> {
+        self.disconnected.of(cluster).map(|((at, zone), instances)| (*at, *zone, instances))
     }
 
     pub(crate) fn summary(&self, id: InstanceId) -> Option<&InstanceSummary> {
@@ -156,20 +156,29 @@ fn is_available(instance: &ContainerInstance) -> bool {
 }
 
 /// Adds an instance to the counts.
-fn count(open: &mut Counts<String>, disconnected: &mut Counts<Timestamp>, instance: &ContainerInstance) {
+fn count(
+    open: &mut Counts<String>,
+    disconnected: &mut Counts<(Timestamp, u64)>,
+    instance: &ContainerInstance,
+) {
     if is_available(instance) {
         open.add(&instance.cluster, instance.zone().to_owned());
     } else if !instance.connected {
-        disconnected.add(&instance.cluster, instance.connectivity_changed_at);
+        disconnected.add(&instance.cluster, (instance.connectivity_changed_at, zone_key(instance.zone())));
     }
 }
 
 /// Undoes [`count`] for the instance in its current state.
-fn uncount(open: &mut Counts<String>, disconnected: &mut Counts<Timestamp>, instance: &ContainerInstance) {
+fn uncount(
+    open: &mut Counts<String>,
+    disconnected: &mut Counts<(Timestamp, u64)>,
+    instance: &ContainerInstance,
+) {
     if is_available(instance) {
         open.remove(&instance.cluster, &instance.zone().to_owned());
     } else if !instance.connected {
-        disconnected.remove(&instance.cluster, &instance.connectivity_changed_at);
+        disconnected
+            .remove(&instance.cluster, &(instance.connectivity_changed_at, zone_key(instance.zone())));
     }
 }
 

@@ -258,7 +258,8 @@ fn instances_are_indexed_by_name_and_by_time_of_disconnect() {
     let second = world.wait_ms(1000).set_connected(ids[10], false).now();
     let disconnects =
         |world: &Builder| world.state().disconnects(&cluster_name("default")).collect::<Vec<_>>();
-    assert_eq!(disconnects(&world), [(first, 10), (second, 1)]);
+    let zone = barque_state::zone_key("a");
+    assert_eq!(disconnects(&world), [(first, zone, 10), (second, zone, 1)]);
     world.set_connected(ids[10], true);
     world.accept(Command::RegisterInstance(RegisterInstance {
         id: ids[1],
@@ -270,5 +271,5 @@ fn instances_are_indexed_by_name_and_by_time_of_disconnect() {
     assert_eq!((named(&world, "i-1"), named(&world, "i-2")), (ids[..2].to_vec(), Vec::new()));
     world.accept(deregister("default", false));
     assert_eq!(named(&world, "i-1"), [ids[1]]);
-    assert_eq!(disconnects(&world), [(first, 8)]);
+    assert_eq!(disconnects(&world), [(first, zone, 8)]);
 }
