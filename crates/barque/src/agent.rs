@@ -14,6 +14,7 @@ mod registries;
 mod removal;
 mod report;
 mod settings;
+mod shortages;
 mod simulation;
 mod span;
 mod stop_on_exit;
@@ -92,7 +93,8 @@ pub(crate) fn with_host_settings(table: toml::Table) -> Result<AgentFile, Error>
 
 type Driver = (Arc<dyn Runtime>, Option<Arc<dyn ImageLoader>>);
 
-/// Runs the agent until shutdown. Containers keep running unless `stop_tasks_on_exit` is set.
+/// Runs the agent until shutdown. Containers keep running unless the host is shutting down or
+/// `stop_tasks_on_exit` is set.
 pub(crate) fn run(options: AgentOptions) -> Result<(), Error> {
     let variable = |name: &str| std::env::var(name).ok();
     let loaded = settings::read(options.config.as_deref(), &options.ecs_config, variable, &options.settings)?;
@@ -222,7 +224,9 @@ async fn serve(
     let agent = AgentConfig { image_loader, security: security.clone(), ..agent };
     let (welcomed, liveness) = (agent.welcomed.clone(), agent.liveness.clone());
     let discovered_masters = agent.discovered_masters.subscribe();
-    let run_stop = stop.child_token();
+    let shortages = shortages::run(&config.data_dir, &security, agent.low_resources.clone());
+    let run_stop = CancellationToken::new();
+    let stopping = forward_stop(stop, &run_stop, agent.host_shutdown.clone());
     let mut run = std::pin::pin!(Agent::run(agent, Arc::clone(&driver), run_stop.clone()));
     let mut rotation = std::pin::pin!(identity::run_rotation(config, &security));
     let mut trial_passed = std::pin::pin!(async {
@@ -235,6 +239,8 @@ async fn serve(
         result = &mut run => { result?; None }
         Some(update) = updates.recv() => Some(update),
         () = &mut rotation => None,
+        never = shortages => match never {},
+        never = stopping => match never {},
         never = record_masters(config, discovered_masters) => match never {},
         never = Box::pin(proxy.run()) => match never {},
         never = systemd::monitor(async || liveness.ping().await) => match never {},
@@ -248,6 +254,24 @@ async fn serve(
         stop_on_exit::stop_all(driver.as_ref()).await?;
     }
     Ok(update)
+}
+
+/// Turns a stop signal into the end of only the agent, or of its tasks too if the host is shutting down.
+async fn forward_stop(
+    signal: &CancellationToken,
+    agent_stop: &CancellationToken,
+    host_shutdown: CancellationToken,
+) -> std::convert::Infallible {
+    signal.cancelled().await;
+
+    if systemd::is_host_stopping().await {
+        systemd::extend_stop_timeout();
+        host_shutdown.cancel();
+    } else {
+        agent_stop.cancel();
+    }
+
+    std::future::pending().await
 }
 
 /// Records the addresses of the masters whenever they change. Never returns.

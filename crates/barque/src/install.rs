@@ -73,6 +73,13 @@ pub(crate) struct JoinOptions {
     host: HostOptions,
 }
 
+/// Returns the data directory that this host's master has, or would get.
+pub(crate) fn master_data_dir() -> std::path::PathBuf {
+    let existing = master::Existing::read().ok().flatten();
+    existing
+        .map_or_else(|| service::Service::Master.default_data_dir().into(), |master| master.config.data_dir)
+}
+
 /// Runs an installation command.
 pub(crate) fn run(command: Install) -> Result<(), Error> {
     // Fails only if a provider is already installed.

@@ -30,6 +30,7 @@ mod owner;
 mod proxy;
 mod recover;
 mod registration;
+mod resources;
 mod restore;
 mod secret;
 mod self_update;

@@ -16,12 +16,37 @@ const VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
 /// Keep-alive messages per watchdog timeout. A stall is tolerated for the timeout less one interval.
 const KEEP_ALIVES_PER_TIMEOUT: u32 = 6;
 
+/// The time that an agent has to stop its tasks. Containers that depend on each other stop in sequence, each within
+/// up to two minutes.
+const HOST_SHUTDOWN_TIMEOUT_US: u32 = 10 * 60 * 1_000_000;
+
 /// Held while a liveness probe runs, so that a probe that hangs blocks the keep-alive messages.
 static PROBE_IN_PROGRESS: Mutex<()> = Mutex::const_new(());
 
 /// Reports that local startup has finished. `status` appears in `systemctl status`; later calls replace it.
 pub(crate) fn ready(status: &str) {
     notify(&[NotifyState::Ready, NotifyState::Status(status)]);
+}
+
+/// Returns whether this process is a service of a host that is rebooting or powering off.
+pub(crate) async fn is_host_stopping() -> bool {
+    if std::env::var_os("NOTIFY_SOCKET").is_none() {
+        return false;
+    }
+
+    let mut command = Command::new("systemctl");
+    detach(command.arg("is-system-running"));
+
+    let output = tokio::process::Command::from(command).output().await;
+    output.is_ok_and(|output| output.stdout.trim_ascii() == b"stopping")
+}
+
+/// Asks systemd for more time than the unit's `TimeoutStopSec`.
+pub(crate) fn extend_stop_timeout() {
+    notify(&[
+        NotifyState::ExtendTimeoutUsec(HOST_SHUTDOWN_TIMEOUT_US),
+        NotifyState::Status("stopping the tasks"),
+    ]);
 }
 
 /// Keeps a child process from notifying systemd in the name of this unit. A process that replaces itself with

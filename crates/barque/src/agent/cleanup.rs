@@ -66,6 +66,7 @@ impl CleanupTable {
             kept_images: self.kept_images.clone(),
             disk_free_percent_min: self.disk_free_percent_min.unwrap_or(defaults.disk_free_percent_min),
             disk_interval: defaults.disk_interval,
+            master_dir: Some(crate::install::master_data_dir().join("raft")),
         };
         if cleanup.images_per_cycle == 0 {
             return Err(ConfigError::OutOfRange {

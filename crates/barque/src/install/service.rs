@@ -17,6 +17,8 @@ const PACKAGED_BINARY: &str = "/usr/bin/barque";
 const LOCAL_BINARY: &str = "/usr/local/bin/barque";
 /// Exists if the installer copied the binary to [`LOCAL_BINARY`].
 const COPIED_MARKER: &str = "/var/lib/barque/binary-was-copied";
+/// A drop-in for the scopes in which Docker Engine runs containers if it uses the `systemd` cgroup driver.
+const DOCKER_DROP_IN: &str = "/etc/systemd/system/docker-.scope.d/barque.conf";
 /// Exists only while systemd is the init system.
 const SYSTEMD_DIR: &str = "/run/systemd/system";
 /// Time for a service to become ready. A master may have to receive a large snapshot.
@@ -87,6 +89,13 @@ impl Service {
             let text = self.unit_text(install_binary()?);
             layout::write(&self.local_unit_file(), text.as_bytes(), 0o644, (0, 0))?;
         }
+
+        if self == Self::Agent {
+            let drop_in = Path::new(DOCKER_DROP_IN);
+            layout::create_dir(&drop_in.with_file_name(""), 0o755)?;
+            layout::write(drop_in, include_bytes!("../../../../deploy/docker-scope.conf"), 0o644, (0, 0))?;
+        }
+
         // This also reloads the unit files.
         run("systemctl", &["enable", self.unit()])?;
         if is_changed || !self.is_active() {
@@ -112,6 +121,13 @@ impl Service {
             // Fails if the unit is no longer loaded.
             let _ = run("systemctl", &["reset-failed", self.unit()]);
             layout::remove_file(&self.local_unit_file())?;
+
+            if self == Self::Agent {
+                let drop_in = Path::new(DOCKER_DROP_IN);
+                layout::remove_file(drop_in)?;
+                // The directory stays if it has the operator's own drop-ins.
+                let _ = fs::remove_dir(drop_in.with_file_name(""));
+            }
             run("systemctl", &["daemon-reload"])?;
         }
         Ok(())

@@ -31,6 +31,17 @@ pub const ADDRESS: &str = "barque.address";
 /// has it.
 pub const FULL_DISK: &str = "barque.full-disk";
 
+/// The resources that the host has nearly exhausted, separated by spaces. It raises an alarm and has no other effect.
+pub const LOW_RESOURCES: &str = "barque.low-resources";
+
+/// Built-in attribute: the host is shutting down, and is treated as DRAINING. With the value [`STOP_TASKS`], the
+/// registration also stops all of its tasks.
+pub const SHUTDOWN: &str = "barque.shutdown";
+/// A value of [`SHUTDOWN`].
+pub const STOP_TASKS: &str = "stop-tasks";
+/// The `stoppedReason` of a task that a [`SHUTDOWN`] has stopped.
+pub const SHUTDOWN_REASON: &str = "The container instance is shutting down";
+
 /// Built-in attribute: outcome of the last agent update, as `UPDATED` or `FAILED` (as in ECS's
 /// `agentUpdateStatus`), the update ID and the reason.
 pub const AGENT_UPDATE: &str = "barque.agent-update";

@@ -102,9 +102,18 @@ impl ContainerInstance {
         self.attribute(crate::attribute::FULL_DISK).is_some()
     }
 
+    /// Returns the status by which tasks and load balancers are placed, which is DRAINING while the host shuts down.
+    #[must_use]
+    pub fn effective_status(&self) -> InstanceStatus {
+        if self.status == InstanceStatus::Active && self.attribute(crate::attribute::SHUTDOWN).is_some() {
+            return InstanceStatus::Draining;
+        }
+        self.status
+    }
+
     /// Returns whether new tasks may be placed on the instance.
     #[must_use]
     pub fn accepts_tasks(&self) -> bool {
-        self.status == InstanceStatus::Active && self.connected && !self.has_full_disk()
+        self.effective_status() == InstanceStatus::Active && self.connected && !self.has_full_disk()
     }
 }

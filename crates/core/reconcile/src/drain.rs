@@ -8,5 +8,5 @@ use barque_model::{ContainerInstance, InstanceStatus};
 
 /// Returns whether service tasks should leave the instance, which is the case unless it is ACTIVE.
 pub(crate) fn is_being_drained(instance: &ContainerInstance) -> bool {
-    instance.status != InstanceStatus::Active
+    instance.effective_status() != InstanceStatus::Active
 }

@@ -16,6 +16,11 @@ pub enum Fact {
         /// Seconds without contact.
         silence_s: u64,
     },
+    /// The host needs the task to stop.
+    Evicted {
+        /// The `stoppedReason`.
+        reason: &'static str,
+    },
     /// The task is no longer assigned and must be cleaned up as soon as it has stopped.
     CleanUpRequested,
     /// The sandbox was created.

@@ -29,6 +29,7 @@ impl TaskRun {
                 let reason = format!("The agent lost contact with the masters for {silence_s} s");
                 self.request_stop(Some(StopCode::TerminationNotice), &reason);
             }
+            Fact::Evicted { reason } => self.request_stop(Some(StopCode::TerminationNotice), reason),
             Fact::CleanUpRequested => self.progress.clean_up_now = true,
             Fact::SandboxCreated => {
                 self.complete_action(&Action::CreateSandbox);
@@ -277,6 +278,7 @@ impl Fact {
             | Self::Failed { action: Action::RemoveSandbox, .. } => true,
             Self::StopRequested
             | Self::Fenced { .. }
+            | Self::Evicted { .. }
             | Self::SandboxCreated
             | Self::Pulled { .. }
             | Self::Created { .. }

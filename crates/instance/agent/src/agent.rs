@@ -6,8 +6,9 @@ use crate::cleanup::GarbageCollector;
 use crate::clock::{LastContact, Lease};
 use crate::config::AgentConfig;
 use crate::endpoint::{self, Endpoint, EndpointLocator, MetadataFiles};
-use crate::engine::{Shared, Supervisor};
+use crate::engine::{Command, Shared, Supervisor};
 use crate::error::AgentError;
+use crate::host_shutdown::HostShutdown;
 use crate::introspection::{self, Introspection};
 use crate::log_delivery::{self, LogDeliveries};
 use crate::machine;
@@ -122,7 +123,7 @@ impl Agent {
             timing: config.timing,
             security: config.security.clone(),
             fence,
-            commands,
+            commands: commands.clone(),
             forgotten: evicted_rx,
             streams: streams.clone(),
             lease: Lease::default(),
@@ -134,7 +135,7 @@ impl Agent {
         let mut components = Components::default();
         components.start("task supervisor", supervisor.run(commands_rx, config.timing.list_interval));
         components.start("session", session.run());
-        components.start_background_components(&config, &shared, &view, &connected, cleaner);
+        components.start_background_components(&config, &shared, &view, &connected, cleaner, commands);
         components.start_container_services(&config, &shared, &view, connected.clone(), endpoint).await;
         if let Some(listener) = listener {
             let pages = Introspection::new(&config, shared.views.clone(), view);
@@ -224,7 +225,17 @@ impl Components {
         session: &Arc<Mutex<SessionView>>,
         connections: &watch::Receiver<Option<Connections>>,
         cleaner: Arc<GarbageCollector>,
+        commands: mpsc::Sender<Command>,
     ) {
+        let is_ingress = config.ingress_address.is_some();
+        let shutdown = HostShutdown {
+            shared: Arc::clone(shared),
+            commands,
+            connections: connections.clone(),
+            is_ingress,
+        };
+        self.start("shutdown handler", shutdown.run(config.host_shutdown.clone()));
+
         self.start("garbage collector", cleaner.run());
         if let Some(link) = config.proxy.clone() {
             let sync = ProxySync { link, connections: connections.clone(), session: Arc::clone(session) };

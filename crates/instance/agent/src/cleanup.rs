@@ -3,9 +3,10 @@
 //! As in ECS, stopped tasks are removed by age (`engine`), and images by age and count. When space runs low,
 //! images are removed immediately and, if that is not enough, stopped tasks too. A nearly full disk blocks
 //! new placements: the agent reports it, and later its recovery, in the hello of a new session (`session`).
-//! Running tasks are not affected.
+//! Running tasks are not affected, unless one has filled the disk of a master (`eviction`).
 
 mod disk;
+mod eviction;
 mod images;
 mod settings;
 
@@ -116,6 +117,8 @@ impl GarbageCollector {
             *current = full;
             has_changed
         });
+
+        self.protect_master(&disks).await;
     }
 
     /// Removes images until there is enough space. If that is not enough, removes the older half of the

@@ -93,6 +93,10 @@ pub struct AgentConfig {
     pub readiness: Readiness,
     /// Receives the addresses of all masters whenever a master reports them.
     pub discovered_masters: tokio::sync::watch::Sender<Vec<String>>,
+    /// Cancel this when the host shuts down. The agent then drains and stops its tasks, and exits.
+    pub host_shutdown: CancellationToken,
+    /// The resources that the host has nearly exhausted. The agent reports each change to the masters.
+    pub low_resources: tokio::sync::watch::Sender<Vec<&'static str>>,
     /// Checks that the running agent is not stuck.
     pub liveness: LivenessProbe,
     /// Registry credentials for task definitions that specify none (`ECS_ENGINE_AUTH_DATA`).
@@ -230,6 +234,8 @@ impl AgentConfig {
             welcomed: CancellationToken::new(),
             readiness: Readiness::default(),
             discovered_masters: tokio::sync::watch::Sender::default(),
+            host_shutdown: CancellationToken::new(),
+            low_resources: tokio::sync::watch::Sender::default(),
             liveness: LivenessProbe::default(),
             registry_auth: RegistryAuth::default(),
             image_loader: None,

@@ -44,7 +44,7 @@ use crate::task_client::TaskClient;
 use crate::task_secrets::TaskSecrets;
 use barque_log_driver::DRIVERS;
 use barque_model::container_definition::LogDriver;
-use barque_model::{ContainerDefinition, Scope, TaskId};
+use barque_model::{Attribute, ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
 use barque_runtime::{PullBehavior, Runtime, SecurityGroups, TaskNetwork};
 use barque_task_engine::{Reservations, Settings};
@@ -105,6 +105,10 @@ pub(crate) struct Shared {
     agent_log_drivers: Vec<&'static str>,
     /// The path of a nearly full disk, if any.
     pub(crate) full_disk: watch::Sender<Option<PathBuf>>,
+    /// The attribute that announces the shutdown of the host, once that has begun.
+    pub(crate) shutdown_attribute: watch::Sender<Option<Attribute>>,
+    /// The resources that the host has nearly exhausted.
+    pub(crate) low_resources: watch::Sender<Vec<&'static str>>,
     /// Resource usage to report to the masters.
     pub(crate) usage: watch::Sender<Vec<TaskUsage>>,
     /// The task network, once received from a master.
@@ -177,6 +181,8 @@ impl Shared {
             log_routers: LogRouters::new(config, agent_log_drivers.contains(&LogDriver::Fluentd.as_str())),
             agent_log_drivers,
             full_disk: watch::Sender::new(None),
+            low_resources: config.low_resources.clone(),
+            shutdown_attribute: watch::Sender::new(None),
             usage: watch::Sender::default(),
             task_network: watch::Sender::new(None),
             security_groups: watch::Sender::new(None),

@@ -38,8 +38,8 @@ pub enum AgentError {
     #[error(
         "the master at {master} belongs to cluster id {master_cluster_id}, this agent to \
          {agent_cluster_id}: configure the agent with the masters of its own installation. To move \
-         the host to the other installation, drain its instance first, then stop the agent and delete \
-         its data directory; the next start at the same path kills any remaining containers"
+         the host to the other installation, drain its instance first, then run `barque uninstall --purge` \
+         and `barque join`"
     )]
     ForeignCluster {
         /// The master that was contacted.
@@ -52,7 +52,7 @@ pub enum AgentError {
     /// The data directory is a copy of another agent's.
     #[error(
         "the data directory is a copy of that of instance {instance}, so this agent will not run tasks. To join as a new instance, \
-         delete the copied directory and set a valid join_token. If the directory was moved or restored and the original no longer \
+         delete the copied directory and run `barque join`, or set a valid join_token. If the directory was moved or restored and the original no longer \
          exists, delete only {}",
         origin_file.display()
     )]
@@ -64,7 +64,9 @@ pub enum AgentError {
     },
     /// A master permanently rejected the agent, because it was deregistered or another agent with the same
     /// identity is running.
-    #[error("the masters permanently rejected this agent: {0}")]
+    #[error(
+        "the masters permanently rejected this agent: {0}. `barque uninstall` and `barque join` make the host a new instance"
+    )]
     Dismissed(String),
     /// An agent component failed.
     #[error("an agent component failed: {0}")]

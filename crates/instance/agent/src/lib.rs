@@ -53,6 +53,7 @@ mod firelens;
 mod function;
 mod gpu;
 mod host;
+mod host_shutdown;
 mod introspection;
 mod liveness;
 mod log_delivery;

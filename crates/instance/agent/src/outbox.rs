@@ -70,6 +70,11 @@ impl Outbox {
         inner.ready.insert(task);
     }
 
+    /// Returns whether the masters have committed every report.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.inner.lock().reports.is_empty()
+    }
+
     /// Waits until there may be something to send.
     pub(crate) async fn changed(&self) {
         self.changed.notified().await;

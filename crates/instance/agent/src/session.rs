@@ -27,8 +27,8 @@ use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
 use barque_buggify::buggify;
 use barque_identity::Security;
-use barque_model::attribute::FULL_DISK;
-use barque_model::{InstanceId, TaskId};
+use barque_model::attribute::{FULL_DISK, LOW_RESOURCES, SHUTDOWN};
+use barque_model::{Attribute, InstanceId, TaskId};
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Hello;
 pub(crate) use copy::report_copy;
@@ -151,11 +151,24 @@ impl Session {
             .borrow_and_update()
             .as_deref()
             .map(|path| cleanup::full_disk_attribute(path).to_proto());
-        self.hello.attributes.retain(|attribute| attribute.name != FULL_DISK);
+        let mut shutdown = self.shared.shutdown_attribute.subscribe();
+        let mut low_resources = self.shared.low_resources.subscribe();
+        let low = Some(low_resources.borrow_and_update().join(" ")).filter(|names| !names.is_empty());
+        let low =
+            low.map(|names| Attribute { name: LOW_RESOURCES.to_owned(), value: Some(names) }.to_proto());
+
+        self.hello
+            .attributes
+            .retain(|attribute| ![FULL_DISK, LOW_RESOURCES, SHUTDOWN].contains(&attribute.name.as_str()));
         self.hello.attributes.extend(full);
+        self.hello.attributes.extend(low);
+        self.hello.attributes.extend(shutdown.borrow_and_update().as_ref().map(ToProto::to_proto));
+
         let ended = tokio::select! {
             ended = connection::run_session(self, master) => ended,
             Ok(()) = full_disk.changed() => Ok(SessionEnd::Outdated),
+            Ok(()) = low_resources.changed() => Ok(SessionEnd::Outdated),
+            Ok(()) = shutdown.changed() => Ok(SessionEnd::Outdated),
         };
         self.readiness.set(false);
         self.shared.outbox.session_ended();

@@ -258,6 +258,15 @@ impl Engine {
         }
     }
 
+    /// Returns the size of a container's writable layer, or `None` if it cannot be inspected.
+    pub(super) async fn written_bytes(&self, id: &ContainerId) -> Option<u64> {
+        let runtime_id = self.runtime_id(id).await.ok()?;
+        let options = bollard::query_parameters::InspectContainerOptions { size: true };
+
+        let container = self.client.inspect_container(&runtime_id, Some(options)).await.ok()?;
+        container.size_rw?.try_into().ok()
+    }
+
     /// Inspects all matching containers, skipping any that are removed in the meantime.
     pub(super) async fn inspect_all(
         &self,

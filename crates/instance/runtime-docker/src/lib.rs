@@ -318,6 +318,14 @@ impl Runtime for DockerRuntime {
         Ok(disks.into_iter().flatten().collect())
     }
 
+    async fn written_bytes(&self, containers: &[ContainerId]) -> Result<u64, RuntimeError> {
+        let mut total_bytes = 0;
+        for id in containers {
+            total_bytes += self.engine.written_bytes(id).await.unwrap_or_default();
+        }
+        Ok(total_bytes)
+    }
+
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
         self.engine.cache_sandbox(sandbox);
         self.pause_containers.ensure(&self.engine, sandbox).await.map(drop)

@@ -21,6 +21,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -348,6 +349,12 @@ fn make_directories_writable(path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the disk space of the readable files below `path`. Symbolic links are not followed.
+pub(crate) fn tree_bytes(path: &Path) -> u64 {
+    let entries = walkdir::WalkDir::new(path).same_file_system(true).into_iter().flatten();
+    entries.flat_map(|entry| entry.metadata()).map(|file| file.blocks() * 512).sum()
 }
 
 /// Returns the current Unix time in milliseconds.

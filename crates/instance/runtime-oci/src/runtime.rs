@@ -201,6 +201,15 @@ impl Runtime for OciRuntime {
         Ok(disks.into_iter().flatten().collect())
     }
 
+    async fn written_bytes(&self, containers: &[ContainerId]) -> Result<u64, RuntimeError> {
+        let layers = containers.iter().map(|id| self.host.container_dir(id).0.join("upper"));
+        let volumes = containers.first().map(|id| self.host.task_dir(&id.task).volume(""));
+        let dirs: Vec<_> = layers.chain(volumes).collect();
+
+        let size = tokio::task::spawn_blocking(move || dirs.iter().map(|dir| layout::tree_bytes(dir)).sum());
+        Ok(size.await.unwrap_or_default())
+    }
+
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
         let host = &self.host;
         if !is_plain_name(&sandbox.task.0) {

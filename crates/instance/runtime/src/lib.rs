@@ -85,6 +85,12 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the local disks that the runtime writes to.
     async fn disks(&self) -> Result<Vec<Disk>, RuntimeError>;
 
+    /// Returns the disk space that removing the `containers` of one task would free, without their logs. It can take
+    /// long. The default suits a runtime without disks.
+    async fn written_bytes(&self, _containers: &[ContainerId]) -> Result<u64, RuntimeError> {
+        Ok(0)
+    }
+
     /// Creates the resources that the containers of a task share: network namespace, directories and parent
     /// cgroup.
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError>;

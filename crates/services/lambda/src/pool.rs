@@ -151,7 +151,7 @@ impl Search {
                     == Some(&*function.revision)
                     && state.instance_of(task).is_some_and(|instance| {
                         // A task on a draining instance must become idle, so that it stops.
-                        instance.connected && instance.status == InstanceStatus::Active
+                        instance.connected && instance.effective_status() == InstanceStatus::Active
                     })
                     && !task.is_terminating()
                     && !self.gone.contains(&task.id)

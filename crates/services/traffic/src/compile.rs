@@ -206,7 +206,7 @@ fn ingress(instance: &ContainerInstance) -> Option<(InstanceId, Ingress)> {
         address: instance.attribute(INGRESS_ADDRESS_ATTRIBUTE)?.parse().ok()?,
         zone: instance.zone().to_owned(),
         is_connected: instance.connected,
-        is_active: instance.status == InstanceStatus::Active,
+        is_active: instance.effective_status() == InstanceStatus::Active,
         // The simulated runtime accepts interfaces, but creates no namespace for them.
         has_interfaces: instance.attribute(capability::VPCS).is_some() && !is_simulated(instance),
     };

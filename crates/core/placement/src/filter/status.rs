@@ -6,9 +6,9 @@ use crate::request::Request;
 use barque_model::InstanceStatus;
 
 pub(super) fn check(_: &Request, candidate: &Candidate) -> bool {
-    candidate.instance.status == InstanceStatus::Active
+    candidate.instance.effective_status() == InstanceStatus::Active
 }
 
 pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
-    (!check(request, candidate)).then(|| FilterFailure::NotActive(candidate.instance.status))
+    (!check(request, candidate)).then(|| FilterFailure::NotActive(candidate.instance.effective_status()))
 }

@@ -25,7 +25,8 @@ pub fn new_machine_failure(
     if has_scaling_group(state, group) {
         return None;
     }
-    let is_active = |instance: &&Arc<ContainerInstance>| instance.status == InstanceStatus::Active;
+    let is_active =
+        |instance: &&Arc<ContainerInstance>| instance.effective_status() == InstanceStatus::Active;
     let members = state.instances_of(cluster).filter(|instance| instance.group() == group);
     let mut samples: Vec<_> = members.filter(is_active).collect();
     if samples.is_empty() {
@@ -54,5 +55,6 @@ pub fn new_machine_failure(
 
 /// Returns whether an attribute of one machine implies nothing about the next one.
 fn is_per_machine(name: &str) -> bool {
-    [attribute::AVAILABILITY_ZONE, attribute::INSTANCE_GROUP, attribute::FULL_DISK].contains(&name)
+    [attribute::AVAILABILITY_ZONE, attribute::INSTANCE_GROUP, attribute::FULL_DISK, attribute::LOW_RESOURCES]
+        .contains(&name)
 }

@@ -2,7 +2,9 @@
 
 use super::change::{Change, active_cluster};
 use super::task;
-use crate::command::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
+use crate::command::{
+    DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected, StopTasks,
+};
 use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -13,7 +15,8 @@ use alloc::vec::Vec;
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{
-    Attribute, ContainerInstance, InstanceStatus, Invalid, Port, TaskId, Timestamp, Verbatim, attribute,
+    Attribute, ContainerInstance, InstanceStatus, Invalid, Port, StopCode, TaskId, Timestamp, Verbatim,
+    attribute,
 };
 
 /// Registers an instance; repeating the same registration is a no-op. A host that now has less than its tasks
@@ -48,6 +51,18 @@ pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> R
         change.state.shrunk.remove(&command.id);
     }
     change.emit(Event::InstanceRegistered(command.id));
+
+    if instance.attribute(attribute::SHUTDOWN) == Some(attribute::STOP_TASKS) {
+        let live = change.state.tasks.on_instance(command.id).filter(|task| !task.is_stopped());
+        let stop = StopTasks {
+            cluster: command.cluster.clone(),
+            tasks: live.map(|task| task.id).collect(),
+            stop_code: StopCode::TerminationNotice,
+            reason: attribute::SHUTDOWN_REASON.into(),
+        };
+        task::stop(change, &stop)?;
+    }
+
     Ok(Output::Instance(instance))
 }
 

@@ -1,6 +1,7 @@
 //! Garbage collection settings.
 
 use super::disk::DiskThreshold;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Garbage collection settings. The defaults match the Amazon ECS agent where it has an equivalent.
@@ -29,6 +30,8 @@ pub struct Cleanup {
     pub disk_free_percent_min: u32,
     /// Interval of disk checks.
     pub disk_interval: Duration,
+    /// The Raft directory of a master on this host. While it exists, a task that fills its disk is evicted.
+    pub master_dir: Option<PathBuf>,
 }
 
 impl Cleanup {
@@ -51,6 +54,7 @@ impl Default for Cleanup {
             kept_images: Vec::new(),
             disk_free_percent_min: 10,
             disk_interval: Duration::from_secs(10),
+            master_dir: None,
         }
     }
 }

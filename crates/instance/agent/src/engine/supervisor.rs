@@ -34,6 +34,8 @@ pub(crate) enum Command {
     StopsCommitted(Vec<TaskId>),
     /// Clean up these stopped tasks immediately.
     CleanUp(Vec<TaskId>),
+    /// Stop these tasks, with this `stoppedReason`.
+    Evict(Vec<TaskId>, &'static str),
     /// Reply to a liveness probe.
     Ping(oneshot::Sender<()>),
 }
@@ -125,6 +127,11 @@ impl Supervisor {
                     Some(Command::CleanUp(tasks)) => {
                         for task in tasks {
                             self.send_to_worker(task, Message::CleanUp).await;
+                        }
+                    }
+                    Some(Command::Evict(tasks, reason)) => {
+                        for task in tasks {
+                            self.send_to_worker(task, Message::Fact(Box::new(Fact::Evicted { reason }))).await;
                         }
                     }
                     // The probe may have been cancelled.

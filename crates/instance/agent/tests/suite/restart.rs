@@ -158,3 +158,18 @@ async fn adopts_container_when_deferred_assignment_arrives() {
     fixture.running(TASK).await;
     fixture.assert_started_once(&[TASK, TaskId(2)]);
 }
+
+#[tokio::test]
+async fn host_shutdown_stops_tasks_without_a_master() {
+    let mut fixture = Fixture::new(1);
+    fixture.config.stop_timeout = std::time::Duration::from_millis(100);
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TaskId(1), "stubborn"));
+    fixture.running(TaskId(1)).await;
+
+    fixture.masters[0].kill();
+    fixture.config.host_shutdown.cancel();
+
+    agent.wait_for_exit().await.unwrap();
+    assert_eq!(fixture.world.running_count(), 0);
+}

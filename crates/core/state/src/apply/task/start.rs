@@ -186,7 +186,7 @@ pub(super) fn find_available_instance<'a>(
     id: InstanceId,
 ) -> Result<&'a ContainerInstance, Rejection> {
     let instance = instance::find(state, cluster, id)?;
-    if instance.status != InstanceStatus::Active {
+    if instance.effective_status() != InstanceStatus::Active {
         return Err(Rejection::InstanceNotActive(id));
     }
     if !instance.connected {
