@@ -83,6 +83,25 @@ impl Disk {
         fs::remove_file(self.mount_point.join(FILLER_FILE)).expect("the filler file should exist");
     }
 
+    /// Blocks all writes until the result is dropped.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the file system cannot be frozen.
+    #[must_use]
+    pub fn freeze(&self) -> impl Sized {
+        struct Frozen<'a>(&'a Path);
+
+        impl Drop for Frozen<'_> {
+            fn drop(&mut self) {
+                let _ = Command::new("fsfreeze").arg("--unfreeze").arg(self.0).output_with_timeout();
+            }
+        }
+
+        run_checked(Command::new("fsfreeze").arg("--freeze").arg(&self.mount_point));
+        Frozen(&self.mount_point)
+    }
+
     fn free_bytes(&self) -> u64 {
         let disk = rustix::fs::statvfs(&self.mount_point).expect("the disk should be mounted");
         disk.f_bavail * disk.f_frsize

@@ -186,7 +186,7 @@ async fn full_disks_reject_only_new_data_and_recover() {
     let installation = Installation::start(options).await;
     let machines = Machine::take_over(&installation, Some(DISK_MIB));
     api::leader(&installation).await;
-    assert_full_disk_handling(&installation, &machines[..1]).await;
+    assert_full_disk_handling(&installation, &machines[..2]).await;
     assert_full_disk_handling(&installation, &machines).await;
     assert!(machines.iter().all(Machine::is_running), "no master needed a restart");
 }

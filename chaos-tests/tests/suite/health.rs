@@ -37,7 +37,7 @@ async fn until_http(url: &str, request: &str, expected: u16) {
 }
 
 /// Waits until `barque ARGUMENTS` exits with `code` and prints all of `expected`. Returns its output.
-async fn until_output(
+pub(crate) async fn until_output(
     installation: &Installation,
     arguments: &[&str],
     code: i32,

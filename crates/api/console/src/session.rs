@@ -116,7 +116,7 @@ impl Console {
             api,
             url: Url::of_request(&parts.uri),
             stale: parts.method.is_safe() && (!has_quorum || parts.headers.contains_key(REFRESH_HEADER)),
-            now_ms: barque_replica::wall_clock().0,
+            now_ms: self.operations.replica().wall_clock().0,
             site: Arc::new(site),
             form,
             csrf_token: digest(CSRF_FIELD, &session.secret),

@@ -57,7 +57,7 @@ pub(crate) async fn sign_in(
         }
         Err(error) => return unavailable(&error),
     };
-    let max_age_s = expires_at.0.saturating_sub(barque_replica::wall_clock().0) / 1000;
+    let max_age_s = expires_at.0.saturating_sub(console.operations.replica().wall_clock().0) / 1000;
     // A load balancer in front of the master may terminate TLS.
     let is_tls =
         origin.is_tls || headers.get(header::ORIGIN).is_some_and(|url| url.as_bytes().starts_with(b"https:"));

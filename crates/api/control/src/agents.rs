@@ -11,7 +11,6 @@ use barque_identity::{Caller as TlsCaller, Identity, Peer};
 use barque_model::{InstanceId, Invalid, Task, TaskDefinition, TaskId};
 use barque_model_codec::ToProto;
 use barque_operations::function::Package;
-use barque_operations::task_protection::protected_until;
 use barque_operations::{Caller, Consistency, Described, ErrorKind, OperationError};
 use barque_proto::agent::v1::task_service_server::TaskService;
 use barque_proto::agent::v1::{
@@ -66,7 +65,7 @@ impl TaskService for Api {
                 }
             };
             let Described { found, failures } = described.map_err(status)?;
-            let until = found.first().and_then(|view| protected_until(&view.task));
+            let until = found.first().and_then(|view| view.protected_until);
             let failure = failures.into_iter().next();
             let (failure_reason, failure_detail) =
                 failure.map(|failure| (failure.reason, failure.detail)).unwrap_or_default();

@@ -1,5 +1,5 @@
 //! gRPC health. A master is SERVING while it is a working leader or is in contact with one. `barque.writes`
-//! additionally requires free space on the masters' disks.
+//! additionally requires free space on a quorum of the masters.
 
 use barque_replica::Replica;
 use futures::StreamExt;
@@ -12,7 +12,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 /// The name prefix of all services that are checked. The empty name refers to the whole server.
 const PACKAGE: &str = "barque.control.v1.";
-/// The health check name for writes, which is NOT_SERVING while a master's disk is nearly full.
+/// The health check name for writes, which is NOT_SERVING while no quorum has free disk space.
 const WRITES: &str = "barque.writes";
 
 pub(crate) fn service(replica: Replica) -> HealthServer<impl Health> {
@@ -35,7 +35,7 @@ impl Health for MasterHealth {
     ) -> Result<Response<HealthCheckResponse>, Status> {
         let service = &request.get_ref().service;
         if service == WRITES {
-            let has_space = !*self.replica.disks().watch_shortage().borrow();
+            let has_space = !self.replica.lacks_space();
             return Ok(Response::new(health_response(has_space && self.replica.consensus().is_ready())));
         }
         if !is_known(service) {
@@ -53,13 +53,13 @@ impl Health for MasterHealth {
         }
         let (ready, is_low_on_space) =
             (self.replica.consensus().watch_ready(), self.replica.disks().watch_shortage());
-        let updates = futures::stream::select(
-            WatchStream::new(ready.clone()),
-            WatchStream::new(is_low_on_space.clone()),
-        );
+        let updates =
+            futures::stream::select(WatchStream::new(ready.clone()), WatchStream::new(is_low_on_space));
+        let replica = self.replica.clone();
         let mut last = None;
         let changes = updates.filter_map(move |_| {
-            let is_serving = *ready.borrow() && !(needs_space && *is_low_on_space.borrow());
+            let is_ready = *ready.borrow();
+            let is_serving = is_ready && !(needs_space && replica.lacks_space());
             let changed = last.replace(is_serving) != Some(is_serving);
             std::future::ready(changed.then(|| Ok(health_response(is_serving))))
         });

@@ -6,7 +6,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use axum::Router;
 use axum::body::Body;
@@ -64,7 +64,10 @@ impl Gateway {
         credentials: Arc<dyn Credentials>,
         limits: Limits,
     ) -> Self {
-        Self::with_clock(operations, services, credentials, limits, Arc::new(SystemTime::now))
+        let replica = operations.replica().clone();
+        let clock = move || SystemTime::UNIX_EPOCH + Duration::from_millis(replica.wall_clock().0);
+
+        Self::with_clock(operations, services, credentials, limits, Arc::new(clock))
     }
 
     pub(crate) fn with_clock(

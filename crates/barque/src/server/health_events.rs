@@ -116,9 +116,22 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         AlarmKind::BackupOverdue => "overdue backup",
         AlarmKind::CaExpiring => "CA expiry",
         AlarmKind::CertificateExpiring => "certificate expiry",
+        AlarmKind::DiskStalled => "stalled disk",
+        AlarmKind::ClockSkew => "clock",
+        AlarmKind::LogsEvicted => "log budget",
+        AlarmKind::MetricsEvicted => "metric budget",
+        AlarmKind::QueueFull => "full queue",
+        AlarmKind::MasterResourcesLow => "resource",
         AlarmKind::NoQuorum
         | AlarmKind::AgentsDisconnected
         | AlarmKind::DuplicateAgent
+        | AlarmKind::ReplacementsHeld
+        | AlarmKind::InstanceDiskFull
+        | AlarmKind::SettingsDiffer
+        | AlarmKind::InstanceResourcesLow
+        | AlarmKind::ServiceLacksTasks
+        | AlarmKind::ImportedCertificateExpiring
+        | AlarmKind::OperatorCertificateExpiring
         | AlarmKind::Other => {
             return None;
         }

@@ -4,8 +4,26 @@
 //! would leave a minute in which delays measured by the state do not elapse. A master whose clock is behind
 //! the state's therefore continues from the state's time at half speed until its own clock catches up: delays
 //! take at most twice as long and never stall.
+//!
+//! A master uses its own wall clock only while that agrees with the [`majority_time`], so a minority cannot move
+//! the state's clock.
 
+use alloc::vec::Vec;
 use barque_model::Timestamp;
+
+/// Two clocks agree if they differ by at most this much. It exceeds the error of a reading over any supported link.
+pub const SKEW_MS_MAX: u64 = 5000;
+
+/// Returns the latest time that a `majority` of the voters' clocks has reached, or `own` if it agrees with that.
+///
+/// With fewer `readings`, the earliest one counts, because only a clock that is ahead does lasting harm.
+#[must_use]
+pub fn majority_time(own: Timestamp, mut readings: Vec<Timestamp>, majority: usize) -> Timestamp {
+    readings.sort_unstable();
+    let reached = readings.get(readings.len().saturating_sub(majority)).copied();
+
+    reached.filter(|reached| reached.0.abs_diff(own.0) > SKEW_MS_MAX).unwrap_or(own)
+}
 
 /// Combines a master's wall clock with the state's clock. Callers pass both local readings: `wall` is the
 /// wall-clock time, and `monotonic_ms` is a monotonic time with an arbitrary origin.
@@ -47,8 +65,7 @@ pub struct WallClock {
 }
 
 impl WallClock {
-    /// Creates the clock when a master starts. The initial reading is trusted because there is no other
-    /// reference.
+    /// Creates the clock when a master starts. The initial reading is accepted as it is.
     #[must_use]
     pub const fn start(wall: Timestamp, monotonic_ms: u64) -> Self {
         Self { origin: Timestamp(wall.0.saturating_sub(monotonic_ms)), jumped_at_ms: None }
@@ -71,6 +88,22 @@ impl WallClock {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn minority_cannot_set_the_time() {
+        let time = |own_s: u64, readings_s: &[u64], majority| {
+            let readings = readings_s.iter().map(|second| Timestamp(second * 1000)).collect();
+            majority_time(Timestamp(own_s * 1000), readings, majority).0 / 1000
+        };
+
+        assert_eq!(time(102, &[102, 100, 101], 2), 102, "a clock that agrees is used");
+        assert_eq!(time(900, &[900, 100, 101], 2), 101);
+        assert_eq!(time(1, &[1, 100, 101], 2), 100);
+        assert_eq!(time(100, &[100, 900], 2), 100);
+        assert_eq!(time(900, &[900, 900, 100, 100, 100], 3), 100);
+        assert_eq!(time(900, &[900, 100], 3), 100);
+        assert_eq!(time(100, &[100, 900, 900], 2), 900);
+    }
 
     #[test]
     fn wall_clock_accepts_jump_after_confirmation_period() {

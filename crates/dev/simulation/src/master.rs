@@ -13,6 +13,7 @@ use barque_identity::Security;
 use barque_model::Scope;
 use barque_reconcile::Retention;
 use barque_replica::{Replica, ReplicaConfig};
+use barque_storage::Space;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tonic::transport::Server;
@@ -46,6 +47,8 @@ pub(crate) struct Master {
     pub(crate) read_mode: ReadMode,
     /// Makes the master request a leadership transfer.
     pub(crate) transfer: Arc<Notify>,
+    /// Makes the master measure a nearly full disk, until it restarts.
+    pub(crate) low_space: Arc<Notify>,
     /// Why the process exited, if it did so on its own.
     pub(crate) exit: Arc<Mutex<Option<Exit>>>,
 }
@@ -111,11 +114,17 @@ async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<I
     observer::spawn(&replica, oracle);
     user::spawn(&replica, oracle, master.write_pause_ms_max, master.read_pause_ms_max);
     tokio::spawn(transfer_on_request(replica.clone(), Arc::clone(&master.transfer)));
+    tokio::spawn(report_low_space(replica.clone(), Arc::clone(&master.low_space)));
     tokio::spawn(operator::serve(replica.clone(), operator));
     tokio::select! {
         reason = replica.halted() => Err(reason.into()),
         served = serving => Err(format!("the server stopped: {served:?}").into()),
     }
+}
+
+async fn report_low_space(replica: Replica, request: Arc<Notify>) {
+    request.notified().await;
+    replica.disks().evaluate(Space { free_bytes: 1 << 20, total_bytes: 1 << 30 });
 }
 
 async fn transfer_on_request(replica: Replica, requests: Arc<Notify>) {

@@ -137,8 +137,10 @@ struct Observations {
     directories: BTreeMap<u64, (u64, bool)>,
     /// Masters whose disks were rolled back, and which may therefore take a new directory id.
     rolled_back: BTreeSet<u64>,
-    /// Whether a master started with a wrong clock, which it cannot detect.
+    /// Whether a master started with a wrong clock that the others may have shared.
     has_started_with_wrong_clock: bool,
+    /// Whether the majority's clocks are known to be right.
+    has_right_majority: bool,
 }
 
 /// An observed leader lease.
@@ -183,7 +185,13 @@ impl Oracle {
 
     /// Records that a master starts with its clock `ahead_s` seconds ahead.
     pub(crate) fn record_start(&self, ahead_s: i64) {
-        self.0.lock().has_started_with_wrong_clock |= ahead_s > 60;
+        let mut observed = self.0.lock();
+        observed.has_started_with_wrong_clock |= ahead_s > 60 && !observed.has_right_majority;
+    }
+
+    /// Declares that only a minority will have wrong clocks, which must not move the state's clock.
+    pub(crate) fn expect_right_majority(&self) {
+        self.0.lock().has_right_majority = true;
     }
 
     /// Records a master's applied state and checks it against the other masters.

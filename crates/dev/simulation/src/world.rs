@@ -170,6 +170,7 @@ impl World {
             self.run_lease_drills(span);
         } else if degraded::drill_timing(self.seed).is_some() {
             self.run_drills(span);
+            self.run_host_drill();
         }
         while self.sim.elapsed() < span && self.oracle.violation().is_none() {
             self.step();

@@ -86,7 +86,11 @@ async fn send_report(inner: &Inner) -> bool {
         apply_disk_shortages(inner, &response);
         inner.duplicates.relay(&response.duplicate_agent_alarms, reported_at);
         inner.replica.alarms().record_remote(status.leader.unwrap_or_default(), response.alarms);
-        *inner.reported_at.lock() = Some(reported_at);
+
+        // A master whose disk has stalled can still report, but its agents would never get another assignment.
+        if inner.replica.is_applying() {
+            *inner.reported_at.lock() = Some(reported_at);
+        }
     }
     response.leader
 }

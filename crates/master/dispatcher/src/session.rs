@@ -410,7 +410,7 @@ fn welcome(inner: &Inner, instance: InstanceId, cluster: &ClusterName) -> Welcom
         lost_after_ms: millis(inner.config.heartbeat_timeout),
         cluster_id: inner.config.cluster_id.clone(),
         masters: Some(Masters { grpc: inner.master_addresses() }),
-        now_ms: barque_replica::wall_clock().0,
+        now_ms: inner.replica.wall_clock().0,
         cluster: cluster.to_string(),
         region: inner.config.scope.region.clone(),
         account: inner.config.scope.account.clone(),

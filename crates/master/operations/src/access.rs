@@ -30,7 +30,6 @@ use crate::{Consistency, Operations};
 use access_request::{AccessRequest, access_requests};
 use barque_identity::Sealer;
 use barque_policy::{Decision, Denial, Permissions, Request, RequestContext, ResourcePolicy};
-use barque_replica::wall_clock;
 use barque_state::{Command, State};
 use directory::{Directory, EmptyDirectory, Snapshot};
 use permissions::DocumentCache;
@@ -146,7 +145,7 @@ impl Operations {
     /// Authorizes one action against the local state.
     fn authorize_locally(&self, attempt: &Attempt<'_>) -> Result<(), OperationError> {
         self.authorize_requests(attempt.requester, |state| {
-            access_requests(self, state, attempt, wall_clock())
+            access_requests(self, state, attempt, self.replica().wall_clock())
         })
     }
 
@@ -183,7 +182,9 @@ impl Operations {
 
     /// Returns the condition keys for the call's `iam:PassRole` checks.
     pub(crate) fn pass_role_facts(&self, attempt: &Attempt<'_>) -> Result<RequestContext, OperationError> {
-        self.replica().with_state(|state| access_request::pass_role_facts(self, state, attempt, wall_clock()))
+        self.replica().with_state(|state| {
+            access_request::pass_role_facts(self, state, attempt, self.replica().wall_clock())
+        })
     }
 
     /// Returns the ARNs of the resources that a call targets or changes, in order.

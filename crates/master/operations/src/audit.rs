@@ -19,7 +19,7 @@ use crate::access::Requester;
 use crate::error::OperationError;
 use crate::{Consistency, Operations};
 use barque_model::{AuditHead, AuditRecord, ChainedRecord, Timestamp, limits};
-use barque_replica::{ProposeError, wall_clock};
+use barque_replica::ProposeError;
 use barque_state::command::RecordCalls;
 use barque_state::{Command, RequestId};
 use budget::Budget;
@@ -92,21 +92,23 @@ impl Pending {
         }
     }
 
-    /// Takes the records that are due at `now`. `None` also takes those that would be due later.
-    fn take(&mut self, now: Option<Instant>) -> Vec<AuditRecord> {
+    /// Takes the records that are due at `now`. `None` also takes those that would be due later. `at` is the
+    /// time of the records that count suppressed calls.
+    fn take(&mut self, now: Option<Instant>, at: Timestamp) -> Vec<AuditRecord> {
         self.failed.clear();
         let mut records = mem::take(&mut self.records);
         let lost = Some((String::new(), mem::take(&mut self.lost))).filter(|(_, count)| *count > 0);
         for (principal, count) in self.budget.take_suppressed(now).into_iter().chain(lost) {
-            records.push(AuditRecord { count, ..record(principal, None, NOT_RECORDED, String::new()) });
+            records.push(AuditRecord { at, count, ..record(principal, None, NOT_RECORDED, String::new()) });
         }
         records
     }
 }
 
+/// Returns a record without its time and its master.
 fn record(principal: String, source: Option<IpAddr>, action: &str, resources: String) -> AuditRecord {
     AuditRecord {
-        at: wall_clock(),
+        at: Timestamp::default(),
         principal,
         source: source.map(|source| source.to_canonical().to_string()).unwrap_or_default(),
         action: action.to_owned(),
@@ -121,12 +123,12 @@ impl Operations {
     /// Builds the audit record for a call that has not been executed yet.
     pub(crate) fn audit_record(&self, requester: &Requester, action: &str, arns: Vec<String>) -> AuditRecord {
         let record = record(self.identify(&requester.principal).0, requester.source, action, join_arns(arns));
-        AuditRecord { master: self.own_name(), ..record }
+        AuditRecord { at: self.replica().wall_clock(), master: self.own_name(), ..record }
     }
 
     /// Queues the audit record of an admitted or rejected call.
     pub(crate) fn enqueue_audit_record(&self, record: AuditRecord, was_admitted: bool) {
-        let record = AuditRecord { at: wall_clock(), ..record };
+        let record = AuditRecord { at: self.replica().wall_clock(), ..record };
         self.trail.pending.lock().add(record, was_admitted, Instant::now());
         self.trail.wake.notify_one();
     }
@@ -164,7 +166,8 @@ impl Operations {
 
     async fn write(&self, now: Option<Instant>) {
         let mut batches = self.trail.batches.lock().await;
-        let mut records = self.trail.pending.lock().take(now);
+        let at = self.replica().wall_clock();
+        let mut records = self.trail.pending.lock().take(now, at);
         let master = self.own_name();
         records.iter_mut().for_each(|record| record.master.clone_from(&master));
         let new = records.chunks(limits::AUDIT_BATCH_MAX);
@@ -248,9 +251,10 @@ mod tests {
             pending.add(finished_record("ann", "ecs:RunTask", "AccessDeniedException"), false, now);
             pending.add(finished_record("ann", "ecs:RunTask", OK), true, now);
         }
-        let counts: Vec<u32> = pending.take(Some(now)).iter().map(|record| record.count).collect();
+        let counts: Vec<u32> =
+            pending.take(Some(now), Timestamp(0)).iter().map(|record| record.count).collect();
         assert_eq!(counts, [3, 1, 1, 1]);
-        assert!(pending.take(None).is_empty());
+        assert!(pending.take(None, Timestamp(0)).is_empty());
     }
 
     /// Each call uses a different action, as an attacker would to avoid coalescing.
@@ -261,10 +265,10 @@ mod tests {
             pending.add(finished_record("", &number.to_string(), "InvalidSignatureException"), false, now);
         }
         pending.add(finished_record("ann", "ecs:DeleteCluster", OK), true, now);
-        let written = pending.take(Some(now));
+        let written = pending.take(Some(now), Timestamp(0));
         assert_eq!(written.len(), budget::BURST as usize + 1);
         assert_eq!(written.last().map(|last| last.principal.as_str()), Some("ann"));
-        let rest = pending.take(None);
+        let rest = pending.take(None, Timestamp(0));
         let records: Vec<_> =
             rest.iter().map(|record| (record.action.as_str(), record.count as usize)).collect();
         assert_eq!(records, [(NOT_RECORDED, 2 * PENDING_MAX - budget::BURST as usize)]);
@@ -277,9 +281,9 @@ mod tests {
         for number in 0..2 * budget::BURST {
             pending.add(finished_record("ann", &number.to_string(), "AccessDeniedException"), false, now);
         }
-        pending.take(Some(now));
+        pending.take(Some(now), Timestamp(0));
         pending.add(finished_record("ann", "barque:WriteFiles", ABANDONED), true, now);
-        let records = pending.take(Some(now));
+        let records = pending.take(Some(now), Timestamp(0));
         assert_eq!(records.first().map(|record| record.action.as_str()), Some("barque:WriteFiles"));
     }
 
@@ -289,7 +293,7 @@ mod tests {
         for _ in 0..PENDING_MAX + 7 {
             pending.add(finished_record("ann", "ecs:RunTask", OK), true, now);
         }
-        let records = pending.take(Some(now));
+        let records = pending.take(Some(now), Timestamp(0));
         assert_eq!(records.len(), PENDING_MAX + 1);
         let last = records.last().map(|last| (last.action.as_str(), last.count));
         assert_eq!(last, Some((NOT_RECORDED, 7)));

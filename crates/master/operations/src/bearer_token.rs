@@ -6,7 +6,6 @@ use crate::access::{Principal, Requester};
 use crate::role_session::RoleSession;
 use crate::{ErrorKind, OperationError, Operations};
 use barque_model::{Timestamp, UserName};
-use barque_replica::wall_clock;
 use barque_state::State;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -67,7 +66,7 @@ impl Operations {
         let claims = self.sealer().ok()?.open(&format!("bearer/{audience}"), &hex::decode(token).ok()?)?;
         let claims = serde_json::from_slice(&claims)
             .ok()
-            .filter(|claims: &Claims| wall_clock().0 < claims.expires_at_ms)?;
+            .filter(|claims: &Claims| self.replica().wall_clock().0 < claims.expires_at_ms)?;
         self.replica().with_state(|state| self.requester_of(state, claims))
     }
 

@@ -21,9 +21,9 @@ use crate::access::{Attempt, Authorizer, Effect, Requester};
 use crate::audit::{ABANDONED, OK};
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
-use barque_model::AuditRecord;
+use barque_model::{AuditRecord, Timestamp};
 use barque_policy::RequestContext;
-use barque_replica::{ReadError, wall_clock};
+use barque_replica::ReadError;
 use barque_state::{Command, Output};
 use barque_telemetry::{ApiRequest, RequestId};
 use parking_lot::Mutex;
@@ -169,14 +169,13 @@ impl Drop for Call {
 impl CallContext {
     /// Returns the audit records to attach to the call's first change. Returns none if they are already
     /// attached.
-    fn claim_records(&self) -> Vec<AuditRecord> {
+    fn claim_records(&self, at: Timestamp) -> Vec<AuditRecord> {
         let mut recorded = self.recorded.lock();
         if *recorded != Recorded::No {
             return Vec::new();
         }
         *recorded = Recorded::InFlight;
-        let mark_ok =
-            |record: &AuditRecord| AuditRecord { at: wall_clock(), outcome: OK.to_owned(), ..record.clone() };
+        let mark_ok = |record: &AuditRecord| AuditRecord { at, outcome: OK.to_owned(), ..record.clone() };
         self.records.iter().map(mark_ok).collect()
     }
 
@@ -229,7 +228,7 @@ impl Operations {
     /// that may terminate this master.
     pub(crate) async fn flush_current_call(&self) {
         let Ok(context) = CURRENT_CALL.try_with(Arc::clone) else { return };
-        for record in context.claim_records() {
+        for record in context.claim_records(self.replica().wall_clock()) {
             self.enqueue_audit_record(record, true);
         }
         self.flush_audit_trail().await;
@@ -246,7 +245,10 @@ impl Operations {
             self.authorize_pass_roles(requester, facts, &command)?;
         }
         let command = crate::store::attach_pending_commit(command);
-        let records = context.as_ref().map(|context| context.claim_records()).unwrap_or_default();
+        let records = context
+            .as_ref()
+            .map(|context| context.claim_records(self.replica().wall_clock()))
+            .unwrap_or_default();
         let carrier = context.filter(|_| !records.is_empty());
         let applied = self.replica().propose_audited(records, &caller.principal, command).await;
         let outcome = match applied {

@@ -15,7 +15,7 @@ mod service;
 mod token;
 
 pub use assume::{SessionRequest, WebIdentity};
-pub use service::{ServiceRole, check_service_trust};
+pub use service::ServiceRole;
 pub use token::SessionCredentials;
 
 use crate::Operations;

@@ -4,7 +4,7 @@ use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Consistency, Described, Failure, Operations, resolve};
 use barque_model::id::{ClusterName, Family, InstanceId, ServiceKey, TaskId};
-use barque_model::{DesiredStatus, LaunchType, StopCode, Task, limits};
+use barque_model::{DesiredStatus, LaunchType, StopCode, Task, Timestamp, limits};
 use barque_state::command::StopTasks;
 use barque_state::{Command, State};
 use std::sync::Arc;
@@ -22,6 +22,8 @@ pub struct TaskView {
     pub zone: String,
     /// Whether the instance's agent is connected.
     pub connected: bool,
+    /// When the task's protection expires, or `None` if the task is not protected now.
+    pub protected_until: Option<Timestamp>,
 }
 
 /// Filter for listing tasks.
@@ -222,6 +224,7 @@ impl Operations {
             instance_name: instance.map(|instance| instance.name.clone()).unwrap_or_default(),
             zone: instance.map(|instance| instance.zone().to_owned()).unwrap_or_default(),
             connected: instance.is_some_and(|instance| instance.connected),
+            protected_until: task.protected_until.filter(|_| task.is_protected(self.replica().now())),
             task: Arc::clone(task),
         }
     }

@@ -3,18 +3,12 @@
 use crate::task::TaskView;
 use crate::{Caller, Consistency, Described, Failure, OperationError, Operations, resolve};
 use barque_model::id::{ClusterName, TaskId};
-use barque_model::{Invalid, Task, Timestamp, limits};
+use barque_model::{Invalid, limits};
 use barque_state::command::ProtectTasks;
 use barque_state::{Command, Output, Rejection};
 
 /// Milliseconds per minute, the unit in which callers specify protection.
 const MINUTE_MS: u64 = 60_000;
-
-/// Returns when a task's protection expires, or `None` if the task is not currently protected.
-#[must_use]
-pub fn protected_until(task: &Task) -> Option<Timestamp> {
-    task.protected_until.filter(|_| task.is_protected(barque_replica::wall_clock()))
-}
 
 impl Operations {
     /// Protects up to 10 tasks for 1 to 2880 minutes from now. `None` removes the protection.
@@ -55,7 +49,7 @@ impl Operations {
         Ok(Described { found, failures: failures.collect() })
     }
 
-    /// Describes up to 100 tasks for use with [`protected_until`].
+    /// Describes up to 100 tasks for their [`TaskView::protected_until`].
     ///
     /// # Errors
     ///

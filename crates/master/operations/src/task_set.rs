@@ -11,7 +11,6 @@ use barque_model::{
     Share, StabilityStatus, Tag, TaskSet, Timestamp, Verbatim, fargate, limits, tag,
 };
 use barque_reconcile::{TaskCounts, stability, task_counts};
-use barque_replica::wall_clock;
 use barque_state::command::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
 use barque_state::{Command, Rejection, State};
 use std::sync::Arc;
@@ -255,7 +254,7 @@ impl Operations {
 
     fn task_set_view(&self, state: &State, service: &Service, deployment: &Deployment) -> TaskSetView {
         // The state's clock advances only when commands are applied.
-        let now = wall_clock().max(state.now());
+        let now = self.replica().wall_clock().max(state.now());
         TaskSetView {
             key: service.key.clone(),
             arn: self.scope().task_set(&service.key, deployment.id),

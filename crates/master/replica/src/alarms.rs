@@ -4,13 +4,17 @@
 //! only one master can detect. They travel to the other masters in the liveness reports instead of the log,
 //! because they describe a running process and must end with it.
 
+use crate::disk::Disks;
 use barque_proto::peer::v1 as wire;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long another master's alarms stay active without a new report. Longer than an election.
 const REMOTE_TTL: Duration = Duration::from_secs(10);
+/// How long the alarm about an incident lasts, so that alert rules and periodic checks see it.
+const INCIDENT_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// The kind of an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,13 +41,39 @@ pub enum AlarmKind {
     AgentsDisconnected,
     /// Two agents use the same instance ID.
     DuplicateAgent,
+    /// Lost tasks are not replaced, because many instances disconnected at once.
+    ReplacementsHeld,
+    /// The disks of ACTIVE instances are nearly full.
+    InstanceDiskFull,
+    /// A master's disk does not complete writes.
+    DiskStalled,
+    /// A master's clock differs from the majority's.
+    ClockSkew,
+    /// Log events were evicted before they expired.
+    LogsEvicted,
+    /// Metric points were evicted before they expired.
+    MetricsEvicted,
+    /// The queue of an event target or a function has refused deliveries.
+    QueueFull,
+    /// A master does not use some of the installation's settings.
+    SettingsDiffer,
+    /// A master has nearly exhausted a resource other than disk space.
+    MasterResourcesLow,
+    /// An instance has nearly exhausted a resource other than disk space.
+    InstanceResourcesLow,
+    /// A service has had fewer tasks than desired for minutes.
+    ServiceLacksTasks,
+    /// A certificate in ACM expires soon or has expired.
+    ImportedCertificateExpiring,
+    /// An operator has used a certificate that expires soon.
+    OperatorCertificateExpiring,
     /// A kind that a later release has reported.
     Other,
 }
 
 impl AlarmKind {
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 25] = [
         Self::NoQuorum,
         Self::MasterUnreachable,
         Self::MasterLagging,
@@ -55,6 +85,19 @@ impl AlarmKind {
         Self::CertificateExpiring,
         Self::AgentsDisconnected,
         Self::DuplicateAgent,
+        Self::ReplacementsHeld,
+        Self::InstanceDiskFull,
+        Self::DiskStalled,
+        Self::ClockSkew,
+        Self::LogsEvicted,
+        Self::MetricsEvicted,
+        Self::QueueFull,
+        Self::SettingsDiffer,
+        Self::MasterResourcesLow,
+        Self::InstanceResourcesLow,
+        Self::ServiceLacksTasks,
+        Self::ImportedCertificateExpiring,
+        Self::OperatorCertificateExpiring,
         Self::Other,
     ];
 
@@ -73,6 +116,19 @@ impl AlarmKind {
             Self::CertificateExpiring => "certificate_expiring",
             Self::AgentsDisconnected => "agents_disconnected",
             Self::DuplicateAgent => "duplicate_agent",
+            Self::ReplacementsHeld => "replacements_held",
+            Self::InstanceDiskFull => "instance_disk_full",
+            Self::DiskStalled => "disk_stalled",
+            Self::ClockSkew => "clock_skew",
+            Self::LogsEvicted => "logs_evicted",
+            Self::MetricsEvicted => "metrics_evicted",
+            Self::QueueFull => "queue_full",
+            Self::SettingsDiffer => "settings_differ",
+            Self::MasterResourcesLow => "master_resources_low",
+            Self::InstanceResourcesLow => "instance_resources_low",
+            Self::ServiceLacksTasks => "service_lacks_tasks",
+            Self::ImportedCertificateExpiring => "imported_certificate_expiring",
+            Self::OperatorCertificateExpiring => "operator_certificate_expiring",
             Self::Other => "other",
         }
     }
@@ -106,34 +162,49 @@ impl From<wire::HealthAlarm> for HealthAlarm {
 #[derive(Debug)]
 pub struct Alarms {
     master: String,
-    local: Mutex<BTreeMap<AlarmKind, String>>,
+    disks: Arc<Disks>,
+    /// Each message, with the time at which the alarm ends by itself.
+    local: Mutex<BTreeMap<AlarmKind, (String, Option<Instant>)>>,
     /// By the node ID of the sender.
     remote: Mutex<BTreeMap<u64, (Instant, Vec<HealthAlarm>)>>,
 }
 
 impl Alarms {
-    pub(crate) fn new(master: String) -> Self {
-        Self { master, local: Mutex::default(), remote: Mutex::default() }
+    pub(crate) fn new(master: String, disks: Arc<Disks>) -> Self {
+        Self { master, disks, local: Mutex::default(), remote: Mutex::default() }
     }
 
     /// Raises this master's alarm of a kind, or clears it if `message` is `None`.
     pub fn set(&self, kind: AlarmKind, message: Option<String>) {
         let mut local = self.local.lock();
         match message {
-            Some(message) => drop(local.insert(kind, message)),
+            Some(message) => drop(local.insert(kind, (message, None))),
             None => drop(local.remove(&kind)),
         }
+    }
+
+    /// Raises this master's alarm about an incident, such as an eviction. It ends 15 minutes after the last call.
+    pub fn record_incident(&self, kind: AlarmKind, message: String) {
+        self.local.lock().insert(kind, (message, Some(Instant::now() + INCIDENT_TTL)));
     }
 
     /// Returns the alarms that this master has raised.
     #[must_use]
     pub fn local(&self) -> Vec<HealthAlarm> {
-        let alarm = |(kind, message): (&AlarmKind, &String)| HealthAlarm {
+        // The thread that checks the disk cannot report that it is blocked.
+        let stalled =
+            self.disks.is_stalled().then(|| format!("the disk of {} does not respond", self.master));
+        self.set(AlarmKind::DiskStalled, stalled);
+
+        let alarm = |(kind, (message, _)): (&AlarmKind, &(String, _))| HealthAlarm {
             kind: *kind,
             master: self.master.clone(),
             message: message.clone(),
         };
-        self.local.lock().iter().map(alarm).collect()
+
+        let mut local = self.local.lock();
+        local.retain(|_, (_, ends_at)| ends_at.is_none_or(|at| Instant::now() < at));
+        local.iter().map(alarm).collect()
     }
 
     /// Returns the alarms of all masters, one per kind and master.
@@ -161,7 +232,8 @@ mod tests {
 
     #[test]
     fn relayed_alarm_ends_when_its_origin_clears_it() {
-        let (leader, follower) = (Alarms::new("one".into()), Alarms::new("two".into()));
+        let leader = Alarms::new("one".into(), Arc::new(Disks::new(1, 10)));
+        let follower = Alarms::new("two".into(), Arc::new(Disks::new(1, 10)));
         let exchange = || {
             leader.record_remote(2, follower.local().into_iter().map(Into::into).collect());
             follower.record_remote(1, leader.all().into_iter().map(Into::into).collect());

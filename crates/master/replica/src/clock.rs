@@ -1,13 +1,17 @@
 //! The only place where the control plane reads the wall clock.
 
+use crate::replica::Replica;
 use barque_model::Timestamp;
-use barque_state::clock::{MasterClock, WallClock};
+use barque_proto::raft::v1::ClockReading;
+use barque_state::clock::{MasterClock, WallClock, majority_time};
 use nix::time::{ClockId, clock_gettime};
-use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Returns the wall clock time. A time before 1970 is clamped to 1970; the state's clock never goes backwards
-/// anyway.
+/// Interval at which a master that has just started checks whether it knows the other masters' clocks.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Returns this host's wall clock time, clamped to 1970. Decisions use [`Replica::wall_clock`] instead.
 #[must_use]
 pub fn wall_clock() -> Timestamp {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -22,24 +26,83 @@ fn steady_ms() -> u64 {
 
 /// The clock that this master uses for proposals and planning; see [`barque_state::clock`].
 #[derive(Debug)]
-pub(crate) struct Clock(Mutex<(WallClock, MasterClock)>);
+pub(crate) struct Clock {
+    wall: WallClock,
+    master: MasterClock,
+    /// The majority's time at monotonic time zero, as last computed.
+    majority_origin: Timestamp,
+}
 
 impl Clock {
     pub(crate) fn start() -> Self {
-        Self(Mutex::new((WallClock::start(wall_clock(), steady_ms()), MasterClock::default())))
+        let wall = WallClock::start(wall_clock(), steady_ms());
+        Self { wall, master: MasterClock::default(), majority_origin: Timestamp::default() }
     }
 
-    pub(crate) fn now(&self) -> Timestamp {
-        let steady_ms = steady_ms();
-        let (wall, master) = &mut *self.0.lock();
-        master.now(wall.now(wall_clock(), steady_ms), steady_ms)
+    pub(crate) fn read(&mut self) -> ClockReading {
+        let wall = wall_clock();
+        ClockReading { wall_ms: wall.0, settled_ms: self.wall.now(wall, steady_ms()).0 }
     }
 
     /// Records the current time of the state's clock.
-    pub(crate) fn follow(&self, state: Timestamp) {
+    pub(crate) fn follow(&mut self, state: Timestamp) {
         let steady_ms = steady_ms();
-        let (wall, master) = &mut *self.0.lock();
-        master.observe(state, wall.now(wall_clock(), steady_ms), steady_ms);
+        self.master.observe(state, self.majority_origin.plus_ms(steady_ms), steady_ms);
+    }
+}
+
+impl Replica {
+    /// Returns the time used for proposals and planning: that of the majority of the voters without recent jumps,
+    /// unless the state's clock is ahead of it.
+    #[must_use]
+    pub fn now(&self) -> Timestamp {
+        let majority = self.majority_time(|reading| reading.settled_ms);
+        let steady_ms = steady_ms();
+
+        let mut clock = self.shared.clock.lock();
+        clock.majority_origin = Timestamp(majority.0.saturating_sub(steady_ms));
+        clock.master.now(majority, steady_ms)
+    }
+
+    /// Returns the wall clock time of the majority of the voters, for comparisons with the times of other hosts,
+    /// such as that of a signature. Unlike [`Replica::now`], it follows corrections immediately.
+    #[must_use]
+    pub fn wall_clock(&self) -> Timestamp {
+        self.majority_time(|reading| reading.wall_ms)
+    }
+
+    fn majority_time(&self, select: fn(&ClockReading) -> u64) -> Timestamp {
+        let own = self.shared.clock.lock().read();
+        let clocks = self.consensus().clocks(own);
+
+        let readings = clocks.voters.iter().map(select).map(Timestamp).collect();
+        majority_time(Timestamp(select(&own)), readings, clocks.majority)
+    }
+
+    /// Returns by node ID how many milliseconds each clock that disagrees with the majority is ahead of it.
+    pub(crate) fn clock_skews_ms(&self) -> BTreeMap<u64, i128> {
+        let own = self.shared.clock.lock().read();
+        let clocks = self.consensus().clocks(own);
+
+        let readings: Vec<_> = clocks.voters.iter().map(|reading| Timestamp(reading.wall_ms)).collect();
+        let skews = clocks.members.into_iter().map(|(id, reading)| {
+            let majority = majority_time(Timestamp(reading.wall_ms), readings.clone(), clocks.majority);
+            (id, i128::from(reading.wall_ms) - i128::from(majority.0))
+        });
+        skews.filter(|(_, skew_ms)| *skew_ms != 0).collect()
+    }
+
+    /// Waits until this master can check its clock against the others, or has halted. Returns what remains of
+    /// `timeout`, or `None` if it expires.
+    pub(crate) async fn wait_for_clocks(&self, mut timeout: Duration) -> Option<Duration> {
+        while !self.consensus().clocks(ClockReading::default()).is_representative {
+            timeout = timeout.checked_sub(POLL_INTERVAL)?;
+            if tokio::time::timeout(POLL_INTERVAL, Box::pin(self.halted())).await.is_ok() {
+                break;
+            }
+        }
+
+        Some(timeout)
     }
 }
 

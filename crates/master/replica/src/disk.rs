@@ -1,6 +1,6 @@
-//! Free space on the masters' disks. A master that runs low raises an alarm on all masters. New work is
-//! rejected while it lasts, because every log entry goes to every disk. Commands that free space, agent
-//! reports and the reconciliation of running services continue.
+//! The masters' disks. A master that runs low on space, or whose disk stops responding, raises an alarm on all
+//! masters. New work is rejected only while the masters that have space are no quorum. Commands that free space,
+//! agent reports and the reconciliation of running services continue even then.
 
 use barque_state::command::{ServiceChanges, UpdateService};
 use barque_state::store::Write;
@@ -8,12 +8,18 @@ use barque_state::{Command, State, iam};
 use barque_storage::{Reserve, Space};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 
 /// Interval between checks of the local disk.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between test writes, which find a stalled disk even while the log is idle.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// A disk is stalled once a check has taken this long, which is also when requests time out.
+const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// How long another master's disk report stays valid, so that a dead master cannot block the others
 /// indefinitely.
 const REMOTE_REPORT_TTL: Duration = Duration::from_secs(10);
@@ -45,6 +51,8 @@ pub struct Disks {
     free_percent_min: u64,
     known: Mutex<BTreeMap<u64, (Instant, DiskShortage)>>,
     short: watch::Sender<bool>,
+    /// When the check that is in progress began.
+    checking_since: Mutex<Option<Instant>>,
 }
 
 impl Disks {
@@ -54,13 +62,19 @@ impl Disks {
             free_percent_min: free_percent_min.into(),
             known: Mutex::default(),
             short: watch::Sender::new(false),
+            checking_since: Mutex::default(),
         }
     }
 
     /// Starts a thread that monitors the data directory's disk until `self` is dropped.
-    pub(crate) fn start_monitor(self: &Arc<Self>, reserve: Reserve) -> std::io::Result<()> {
+    pub(crate) fn start_monitor(self: &Arc<Self>, data_dir: PathBuf) -> std::io::Result<()> {
         let weak = Arc::downgrade(self);
-        std::thread::Builder::new().name("disk".to_owned()).spawn(move || monitor(&weak, &reserve)).map(drop)
+        std::thread::Builder::new().name("disk".to_owned()).spawn(move || monitor(&weak, &data_dir)).map(drop)
+    }
+
+    /// Returns whether this master's disk has stopped completing writes.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.checking_since.lock().is_some_and(|since| since.elapsed() >= STALLED_AFTER)
     }
 
     /// Returns this master's shortage, if any.
@@ -75,7 +89,7 @@ impl Disks {
         self.known.lock().values().map(|(_, shortage)| *shortage).collect()
     }
 
-    /// Subscribes to whether any master's disk is nearly full.
+    /// Subscribes to whether any master's disk is nearly full. While one is, the receiver is notified every second.
     #[must_use]
     pub fn watch_shortage(&self) -> watch::Receiver<bool> {
         self.short.subscribe()
@@ -96,12 +110,12 @@ impl Disks {
         }
         known.retain(|id, (at, _)| *id == self.node_id || at.elapsed() < REMOTE_REPORT_TTL);
         let is_short = !known.is_empty();
-        self.short.send_if_modified(|short| std::mem::replace(short, is_short) != is_short);
+        self.short.send_if_modified(|short| std::mem::replace(short, is_short) || is_short);
     }
 
     /// Updates the alarm for the local disk and returns whether it is raised. It clears only at 25% above the
     /// limit, so that it does not flap.
-    fn evaluate(&self, space: Space) -> bool {
+    pub fn evaluate(&self, space: Space) -> bool {
         let limit = free_bytes_min(space.total_bytes, self.free_percent_min);
         let was_short = self.local_shortage().is_some();
         let is_short = space.free_bytes < if was_short { limit + limit / 4 } else { limit };
@@ -110,7 +124,7 @@ impl Disks {
         self.record(self.node_id, is_short.then_some(shortage));
         match (was_short, is_short) {
             (false, true) => {
-                tracing::error!(free_bytes, total_bytes, "the disk is nearly full: rejecting new work");
+                tracing::error!(free_bytes, total_bytes, "the disk is nearly full");
             }
             (true, false) => tracing::info!(free_bytes, total_bytes, "the disk has enough free space again"),
             (true, true) | (false, false) => {}
@@ -119,18 +133,38 @@ impl Disks {
     }
 }
 
-fn monitor(disks: &Weak<Disks>, reserve: &Reserve) {
+fn monitor(disks: &Weak<Disks>, data_dir: &Path) {
+    let reserve = Reserve::for_data_dir(data_dir);
+    let mut probed_at = Instant::now();
+
     while let Some(disks) = disks.upgrade() {
+        *disks.checking_since.lock() = Some(Instant::now());
+
         let result = reserve.space().and_then(|space| {
             let is_short = disks.evaluate(space);
             if is_short { Ok(()) } else { reserve.fill() }
         });
-        if let Err(error) = result {
+        let probed = if probed_at.elapsed() >= PROBE_INTERVAL {
+            probed_at = Instant::now();
+            probe(data_dir)
+        } else {
+            Ok(())
+        };
+        if let Err(error) = result.and(probed) {
             tracing::debug!(%error, "failed to check the disk or allocate its reserve");
         }
+
+        *disks.checking_since.lock() = None;
         drop(disks);
         std::thread::sleep(CHECK_INTERVAL);
     }
+}
+
+/// Syncs a write that needs no free space.
+fn probe(data_dir: &Path) -> std::io::Result<()> {
+    let directory = File::open(data_dir)?;
+    directory.set_modified(SystemTime::now())?;
+    directory.sync_all()
 }
 
 /// Returns whether a command may be proposed while a disk is nearly full: commands from masters and agents,

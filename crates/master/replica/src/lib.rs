@@ -11,6 +11,7 @@
 //! - A proposal's result comes from *this* master's state machine, so the proposer can read its own write
 //!   here.
 //! - A linearizable read sees every write acknowledged before it began, on any master.
+//! - A proposal carries the time of a majority of the voters, whatever this master's clock says.
 //! - Watchers receive changes in log order without gaps, or are notified that their cursor has expired.
 //! - An entry that cannot be decoded halts the master, because skipping it would make its state diverge.
 //! - A halted master serves neither proposals nor reads. A master also halts if its state digest differs from
@@ -55,7 +56,7 @@ pub use disk::{DiskShortage, Disks, free_bytes_min};
 pub use drill::DrillReservation;
 pub use error::{ProposeError, ReadError};
 pub use feed::{FEED_SUBSCRIPTION_KIND, FeedGap, FeedItem, FeedPosition, FeedSubject};
-pub use health::Health;
+pub use health::{BLOB_KIND, Health};
 pub use history::{Change, CursorExpired};
 pub use machine::Machine;
 pub use masters::MasterAction;

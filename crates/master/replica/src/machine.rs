@@ -32,7 +32,7 @@ pub(crate) struct Shared {
     pub(crate) feed: Mutex<Feed>,
     /// Locked after `state` and `history`.
     pub(crate) subscriptions: Mutex<Subscriptions>,
-    pub(crate) clock: Clock,
+    pub(crate) clock: Mutex<Clock>,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) halt: watch::Sender<Option<String>>,
 }
@@ -47,7 +47,7 @@ impl Default for Shared {
             origins: Mutex::default(),
             feed: Mutex::default(),
             subscriptions: Mutex::default(),
-            clock: Clock::start(),
+            clock: Mutex::new(Clock::start()),
             applied: watch::Sender::new(0),
             halt: watch::Sender::new(None),
         }
@@ -55,6 +55,12 @@ impl Default for Shared {
 }
 
 impl Shared {
+    fn follow_state_clock(&self) {
+        // Readers of the state lock the clock, so the state's lock is released first.
+        let now = self.state.read().now();
+        self.clock.lock().follow(now);
+    }
+
     /// Announces that the state reflects `index`.
     fn publish(&self, index: u64) {
         self.applied.send_replace(index);
@@ -127,7 +133,7 @@ impl StateMachine for Machine {
     }
 
     fn batch_applied(&mut self, index: u64) {
-        self.shared.clock.follow(self.shared.state.read().now());
+        self.shared.follow_state_clock();
         let observed = std::mem::take(&mut self.observed);
         if let Some(archive) = self.archive.as_ref().filter(|_| !observed.is_empty()) {
             archive.add_events(observed);
@@ -172,7 +178,7 @@ impl StateMachine for Machine {
         }
         // Dropping some 100,000 values is slow, so do it outside the lock.
         drop(replaced);
-        self.shared.clock.follow(self.shared.state.read().now());
+        self.shared.follow_state_clock();
         self.shared.publish(last_applied);
         Ok(())
     }

@@ -1,6 +1,5 @@
 //! Join requests from new masters, and audit records and events about membership changes.
 
-use crate::clock::wall_clock;
 use crate::replica::Replica;
 use barque_consensus::MembershipError;
 use barque_model::AuditRecord;
@@ -49,7 +48,7 @@ impl Replica {
         let MasterAction { action, master, others, message } = master_action;
         tracing::warn!(action, master, message, "a master took an automatic action");
         let record = AuditRecord {
-            at: wall_clock(),
+            at: self.wall_clock(),
             principal: AUTOPILOT.to_owned(),
             source: String::new(),
             action: action.to_owned(),

@@ -13,9 +13,9 @@ use crate::read_guard::ReadGuard;
 use barque_codec::feature_level::check_proposal;
 use barque_codec::{ProposedEntry, encode_entry};
 use barque_consensus::{Consensus, ConsensusConfig, LeaderToken, StartError};
-use barque_model::{AuditRecord, Task, Timestamp};
+use barque_model::{AuditRecord, Task};
 use barque_state::{Applied, Command, RequestId, State};
-use barque_storage::{FileSystem, Reserve, ReservedDisk};
+use barque_storage::{FileSystem, ReservedDisk};
 use barque_telemetry::Proposal;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -34,7 +34,7 @@ pub struct ReplicaConfig {
     pub consensus: ConsensusConfig,
     /// Retention limits of the archive.
     pub archive: ArchiveLimits,
-    /// New work is rejected while less than this percentage of the disk is free.
+    /// The disk is nearly full while less than this percentage of it is free.
     pub disk_free_percent_min: u32,
     /// Number of entries whose changes are kept for watchers.
     pub history_entries_max: usize,
@@ -90,7 +90,7 @@ impl Replica {
     pub async fn start(config: ReplicaConfig) -> Result<Self, StartError> {
         let data_dir = config.consensus.data_dir.clone();
         let replica = Self::start_on(Arc::new(ReservedDisk::for_data_dir(&data_dir)), config).await?;
-        replica.disks.start_monitor(Reserve::for_data_dir(&data_dir))?;
+        replica.disks.start_monitor(data_dir)?;
         Ok(replica)
     }
 
@@ -114,8 +114,12 @@ impl Replica {
             calls: None,
         };
         let disks = Arc::new(Disks::new(config.consensus.node_id, config.disk_free_percent_min));
-        let alarms = Arc::new(Alarms::new(config.consensus.node.name.clone()));
+        let alarms = Arc::new(Alarms::new(config.consensus.node.name.clone(), Arc::clone(&disks)));
         let consensus = Consensus::start_on(disk, config.consensus, machine).await?;
+
+        let reported = Arc::clone(&shared);
+        consensus.set_clock(move || reported.clock.lock().read());
+
         Ok(Self { consensus, shared, archive, drill: Arc::default(), disks, alarms })
     }
 
@@ -142,8 +146,9 @@ impl Replica {
         command: Command,
     ) -> Result<Applied, ProposeError> {
         let request = RequestId(Proposal::next_entry_id().unwrap_or_else(rand::random));
+        let deadline = self.wait_for_clocks(DEFAULT_TIMEOUT).await.ok_or(ProposeError::NoLeader)?;
         let payload = self.encode(request, principal, calls, command)?;
-        self.commit(None, payload, DEFAULT_TIMEOUT).await
+        self.commit(None, payload, deadline).await
     }
 
     /// Proposes a command with the caller's request ID. Retries with the same ID are applied only once.
@@ -158,6 +163,7 @@ impl Replica {
         command: Command,
         deadline: Duration,
     ) -> Result<Applied, ProposeError> {
+        let deadline = self.wait_for_clocks(deadline).await.ok_or(ProposeError::NoLeader)?;
         let payload = self.encode(request, principal, Vec::new(), command)?;
         self.commit(None, payload, deadline).await
     }
@@ -176,6 +182,7 @@ impl Replica {
         command: Command,
         deadline: Duration,
     ) -> Result<Applied, ProposeError> {
+        let deadline = self.wait_for_clocks(deadline).await.ok_or(ProposeError::NoLeader)?;
         let payload = self.encode(request, principal, Vec::new(), command)?;
         self.commit(Some(token), payload, deadline).await
     }
@@ -213,7 +220,7 @@ impl Replica {
         }
         let level = self.with_state(State::feature_level);
         check_proposal(&command, level)?;
-        if *self.disks.watch_shortage().borrow()
+        if self.lacks_space()
             && !self.with_state(|state| disk::is_allowed_when_disk_full(state, principal, &command))
         {
             return Err(ProposeError::DiskFull(self.disk_alarms().join(", ")));
@@ -234,15 +241,14 @@ impl Replica {
         }
         match consistency {
             Consistency::Stale => Ok(*self.shared.applied.borrow()),
-            Consistency::Linearizable => Ok(self.consensus.read_barrier(DEFAULT_TIMEOUT).await?),
-        }
-    }
+            Consistency::Linearizable => {
+                let index = self.consensus.read_barrier(DEFAULT_TIMEOUT).await?;
 
-    /// Returns the time used for proposals and planning: the wall clock, unless the state's clock is ahead of
-    /// it.
-    #[must_use]
-    pub fn now(&self) -> Timestamp {
-        self.shared.clock.now()
+                // Callers compare what they read with the time.
+                self.wait_for_clocks(DEFAULT_TIMEOUT).await.ok_or(ReadError::Behind)?;
+                Ok(index)
+            }
+        }
     }
 
     /// Reads the locally applied state. Keep `read` short, because it blocks apply. Never nest calls: they
@@ -320,8 +326,30 @@ impl Replica {
         &self.drill
     }
 
-    /// Returns one message for each master whose disk is nearly full. New work is rejected while there is
-    /// any.
+    /// Returns whether this master can apply new entries: it is in contact with a quorum, and its disk responds.
+    #[must_use]
+    pub fn is_applying(&self) -> bool {
+        self.consensus.is_ready() && !self.disks.is_stalled()
+    }
+
+    /// Returns whether new work is rejected, because every quorum includes a master whose disk is nearly full.
+    #[must_use]
+    pub fn lacks_space(&self) -> bool {
+        let shortages = self.disks.shortages();
+        if shortages.is_empty() {
+            return false;
+        }
+
+        let voters = self.consensus.status().voters;
+        let members = self.consensus.member_health();
+        let is_short = |id: &u64| shortages.iter().any(|shortage| shortage.node_id == *id);
+        let is_usable =
+            |id: &&u64| !is_short(id) && members.get(*id).is_some_and(|member| member.is_reachable);
+
+        voters.iter().any(is_short) && voters.iter().filter(is_usable).count() <= voters.len() / 2
+    }
+
+    /// Returns one message for each master whose disk is nearly full.
     #[must_use]
     pub fn disk_alarms(&self) -> Vec<String> {
         self.disk_shortages_by_name().into_iter().map(|(_, message)| message).collect()

@@ -1,6 +1,7 @@
 //! State shared by all parts of a Raft node, independent of the state machine type.
 
 use crate::batch::Batcher;
+use crate::clocks::ClockSource;
 use crate::forwarded::ForwardedRequests;
 use crate::leadership::{LeaderToken, Leadership};
 use crate::leadership_transfer::LeadershipTransfers;
@@ -17,6 +18,7 @@ use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{Fatal, LinearizableReadError, RaftError};
 use openraft::{Raft, ReadPolicy};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -38,6 +40,10 @@ pub(crate) struct Core {
     pub(crate) peers: Arc<Peers>,
     /// The state of the connections to the other members.
     pub(crate) links: parking_lot::Mutex<Links>,
+    /// The clock that this node reports in its probe responses.
+    pub(crate) clock: OnceLock<ClockSource>,
+    /// Whether this node holds its copies of the data outside the log.
+    pub(crate) has_blobs: AtomicBool,
     /// When this node last accepted entries or a heartbeat.
     pub(crate) leader_seen_at: parking_lot::Mutex<Option<Instant>>,
     /// Whether this node can serve.

@@ -11,6 +11,7 @@ use barque_proto::raft::v1::{MemberProgress, PingResponse};
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// The reachability and replication progress of one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,9 +22,16 @@ pub struct MemberHealth {
     pub matched_index: u64,
     /// Number of committed entries that the member is not known to have.
     pub lag_entries: u64,
+    /// Whether the member has confirmed that it holds its copies of the data outside the log.
+    pub has_blobs: bool,
 }
 
 impl<S: StateMachine> Consensus<S> {
+    /// Sets what this node reports as [`MemberHealth::has_blobs`], which is initially `true`.
+    pub fn set_has_blobs(&self, has_blobs: bool) {
+        self.core.has_blobs.store(has_blobs, Relaxed);
+    }
+
     /// Returns the health of every member by node ID, from memory. Works on any node.
     pub fn member_health(&self) -> BTreeMap<u64, MemberHealth> {
         let core = &self.core;
@@ -38,9 +46,10 @@ impl<S: StateMachine> Consensus<S> {
         };
         // The local view remains for members that the leader has not reported yet.
         let mut members = local_view(core);
-        for MemberProgress { node_id, is_reachable, matched_index, lag_entries } in reported {
+        for MemberProgress { node_id, is_reachable, matched_index, lag_entries, has_blobs } in reported {
             if let Some(member) = members.get_mut(&node_id) {
-                *member = MemberHealth { is_reachable, matched_index, lag_entries };
+                let has_blobs = has_blobs && (node_id != core.node_id || member.has_blobs);
+                *member = MemberHealth { is_reachable, matched_index, lag_entries, has_blobs };
             }
         }
         members
@@ -51,6 +60,9 @@ impl<S: StateMachine> Consensus<S> {
 pub(crate) fn probe_response(core: &Core, caller: u64) -> PingResponse {
     let mut response = core.links.lock().report(caller);
     response.last_log_index = core.raft.metrics().borrow_watched().last_log_index.unwrap_or_default();
+    response.clock = core.clock.get().map(|read| read());
+    response.has_blobs = core.has_blobs.load(Relaxed);
+
     let is_leader = core.leadership.borrow().is_local;
     if is_leader {
         let age = readiness::quorum_ack_age(core).unwrap_or_default();
@@ -72,7 +84,17 @@ fn local_view(core: &Core) -> BTreeMap<u64, MemberHealth> {
             None if id == core.node_id => (true, metrics.last_log_index.unwrap_or_default()),
             None => (false, 0),
         };
-        MemberHealth { is_reachable, matched_index, lag_entries: committed.saturating_sub(matched_index) }
+        let has_blobs = match links.get(&id) {
+            Some(link) => link.report.has_blobs,
+            None => id == core.node_id && core.has_blobs.load(Relaxed),
+        };
+
+        MemberHealth {
+            is_reachable,
+            matched_index,
+            lag_entries: committed.saturating_sub(matched_index),
+            has_blobs,
+        }
     };
     metrics.membership_config.membership().nodes().map(|(id, _)| (*id, health(*id))).collect()
 }
@@ -91,7 +113,7 @@ fn leader_view(core: &Core) -> Vec<MemberProgress> {
         let matched = metrics.replication.as_ref().and_then(|matched| *matched.get(&node_id)?);
         let matched_index = matched.map_or(probed.matched_index, |id| id.index);
         let lag_entries = committed.saturating_sub(matched_index);
-        MemberProgress { node_id, is_reachable, matched_index, lag_entries }
+        MemberProgress { node_id, is_reachable, matched_index, lag_entries, has_blobs: probed.has_blobs }
     };
     local.into_iter().map(progress).collect()
 }

@@ -35,7 +35,7 @@
 //!   (pending outcomes), `compaction` (snapshots and log purges).
 //! - Reads: `follower_read` and `lease` (reads without a heartbeat round).
 //! - Leadership: `leadership`, `leadership_transfer`, `slow_disk` (transfers away from a slow disk), `ticker`
-//!   (heartbeats), `links` (peer probes), `health` (reachability and lag of the members).
+//!   (heartbeats), `links` (peer probes), `health` (reachability and lag of the members), `clocks` (their time).
 //! - Membership: `membership` (bootstrap, directory identities, addresses) and [`autopilot`] (voter
 //!   selection).
 //! - `transport`: gRPC between masters.
@@ -43,6 +43,7 @@
 mod append;
 pub mod autopilot;
 mod batch;
+mod clocks;
 mod compaction;
 mod config;
 mod core;
@@ -68,6 +69,7 @@ mod timing;
 mod transport;
 
 pub use barque_storage::{Encode, Halt, Node, OpenError, Usage};
+pub use clocks::Clocks;
 pub use compaction::SnapshotPolicy;
 pub use config::{ConsensusConfig, PAYLOAD_BYTES_MAX};
 pub use error::{MembershipError, ProposeError, ReadError, StartError};

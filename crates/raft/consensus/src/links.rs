@@ -7,7 +7,7 @@
 use crate::core::Core;
 use crate::transport::Lane;
 use barque_identity::root_cause;
-use barque_proto::raft::v1::{PingRequest, PingResponse};
+use barque_proto::raft::v1::{ClockReading, PingRequest, PingResponse};
 use barque_storage::Node;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -49,6 +49,8 @@ pub(crate) struct Link {
     pub(crate) last_log_index: u64,
     /// When the member last responded, less the age of its quorum's acknowledgement if it is the leader.
     pub(crate) confirmed_at: Option<Instant>,
+    /// The member's clock, and when the reading arrived. It is kept during an outage.
+    pub(crate) clock: Option<(ClockReading, Instant)>,
 }
 
 /// The reason a link is unsuitable for a leader.
@@ -89,7 +91,7 @@ impl Link {
 pub(crate) struct Links {
     node_id: u64,
     /// One set, or two during a joint configuration.
-    voters: Vec<BTreeSet<u64>>,
+    pub(crate) voters: Vec<BTreeSet<u64>>,
     pub(crate) by_member: BTreeMap<u64, Link>,
 }
 
@@ -187,6 +189,11 @@ async fn keep_probing(core: &Core, id: u64, node: &Node, lane: Lane) {
                     let age = Duration::from_millis(report.quorum_ack_age_ms.into());
                     link.confirmed_at = Instant::now().checked_sub(age);
                     link.last_log_index = report.last_log_index;
+
+                    // A delayed response would make the member's clock seem late.
+                    if link.clock.is_none() || started.elapsed() <= core.timing.silence_max() {
+                        link.clock = report.clock.map(|reading| (reading, Instant::now()));
+                    }
                 }
                 link.report = result.unwrap_or_default();
             }

@@ -124,6 +124,8 @@ impl<S: StateMachine> Consensus<S> {
             snapshots: Arc::downgrade(&storage.snapshots),
             peers,
             links: Mutex::default(),
+            clock: OnceLock::new(),
+            has_blobs: true.into(),
             leader_seen_at: Mutex::default(),
             ready: watch::Sender::new(false),
             progress,

@@ -25,6 +25,9 @@ const WINDOW: Duration = Duration::from_secs(5);
 /// The longest supported round trip between an agent and a master.
 const AGENT_ROUND_TRIP_MS: u64 = 600;
 
+/// How far ahead the clock of a restarted master is.
+const STARTUP_SKEW_S: i64 = 50 * 60;
+
 /// A directed link between two machines.
 type Link = (u64, u64);
 
@@ -130,6 +133,28 @@ impl World {
         }
     }
 
+    /// Gives one master a nearly full disk, or restarts it with a wrong clock. All masters must keep serving.
+    pub(super) fn run_host_drill(&mut self) {
+        let masters: Vec<u64> = self.masters.keys().copied().collect();
+        let master = self.random.pick(&masters).unwrap_or_default();
+
+        let fault = if self.seed.is_multiple_of(10) {
+            self.masters[&master].low_space.notify_one();
+            "disk of a minority nearly full"
+        } else {
+            self.oracle.expect_right_majority();
+            system::set_skew(master, STARTUP_SKEW_S);
+            self.kill(master, 100);
+            "master started with a wrong clock"
+        };
+
+        self.count(fault);
+        self.run_for(3 * SETTLE);
+        self.oracle.take_service();
+        self.run_for(WINDOW);
+        self.check_availability(&fault, 0);
+    }
+
     /// Returns the fault of a drill, and how many masters it may make unavailable.
     fn drill(&mut self, number: u64) -> (Degradation, usize) {
         let leader = self.oracle.leader();
@@ -170,14 +195,14 @@ impl World {
         }
     }
 
-    fn check_availability(&self, fault: &Degradation, tolerated: usize) {
+    fn check_availability(&self, fault: &impl std::fmt::Debug, tolerated: usize) {
         let availability = self.oracle.take_service();
         let availability_of = |id: &u64| availability.get(id).copied().unwrap_or_default();
         let idle: BTreeSet<u64> =
             self.masters.keys().copied().filter(|id| !availability_of(id).has_written).collect();
         if idle.len() > tolerated {
             let found = format!("masters {idle:?} acknowledged no write under {fault:?}");
-            self.oracle.violate("writes succeed during a sustained network fault", found);
+            self.oracle.violate("writes succeed during a sustained fault", found);
         }
         if let Some(id) = idle.iter().find(|id| !availability_of(id).was_unready) {
             let found = format!("master {id} was ready and acknowledged no write under {fault:?}");

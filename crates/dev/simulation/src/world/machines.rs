@@ -46,6 +46,7 @@ impl World {
             read_pause_ms_max: self.faults.read_pause_ms_max,
             read_mode: self.reads.mode(self.seed, id),
             transfer: Arc::default(),
+            low_space: Arc::default(),
             exit: Arc::default(),
         };
         master.disk.switch_on();

@@ -5,7 +5,6 @@ use super::access_request::{AccessRequest, check_facts_size, global_facts};
 use crate::error::OperationError;
 use crate::{Consistency, Operations};
 use barque_policy::{Permissions, PolicyKind, RequestContext, ResourcePolicy};
-use barque_replica::wall_clock;
 
 /// The actions that a resource's policy cannot deny to an unrestricted caller, so that no policy is permanent.
 const POLICY_ACTIONS: [&str; 6] = [
@@ -83,6 +82,9 @@ impl<'a> Authorizer<'a> {
     fn read_permissions(&self) -> Result<(Permissions, RequestContext), OperationError> {
         let Self { operations, requester, .. } = self;
         let policies = operations.replica().with_state(|state| operations.policies(state, requester))?;
-        Ok((operations.compile(policies)?, global_facts(operations.scope(), requester, wall_clock())))
+        Ok((
+            operations.compile(policies)?,
+            global_facts(operations.scope(), requester, operations.replica().wall_clock()),
+        ))
     }
 }

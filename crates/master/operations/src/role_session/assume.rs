@@ -8,7 +8,6 @@ use barque_model::Tag;
 use barque_policy::{
     ConditionValue, Permissions, PolicyKind, PrincipalKind, Request, RequestContext, ResourcePolicy,
 };
-use barque_replica::wall_clock;
 use barque_state::State;
 use std::collections::BTreeMap;
 
@@ -93,7 +92,7 @@ impl Operations {
         let document = self.document(PolicyKind::Trust, role.trust_policy.clone())?;
         let resource_policy =
             Some(ResourcePolicy { document: &document, trusted_ids: Some(&role.trusted_ids) });
-        let mut context = global_facts(self.scope(), requester, wall_clock());
+        let mut context = global_facts(self.scope(), requester, self.replica().wall_clock());
         add_request_facts(&mut context, &request, &session);
         add_role_tags(&mut context, &role);
         let tag_session = (!session.tags.is_empty()).then_some("sts:TagSession");
@@ -121,7 +120,7 @@ impl Operations {
             policy: request.policy.clone(),
             policy_arns: request.policy_arns.clone(),
             source_identity: request.source_identity.clone(),
-            ..RoleSession::new(state, role, request.name.clone(), wall_clock(), duration_s)
+            ..RoleSession::new(state, role, request.name.clone(), self.replica().wall_clock(), duration_s)
         };
         for Tag { key, value } in &request.tags {
             session.tags.insert(key.clone(), value.clone());

@@ -2,7 +2,6 @@
 
 use super::{DEFAULT_DURATION_S, RoleSession, ServiceRole, SessionCredentials};
 use crate::{OperationError, Operations};
-use barque_replica::wall_clock;
 
 impl Operations {
     /// Issues credentials of an instance profile's role to the EC2 instance `instance_id`. They last one hour.
@@ -20,7 +19,13 @@ impl Operations {
         let session = self.replica().with_state(|state| {
             let role = self.check_service_trust(state, ServiceRole::InstanceProfile(profile), &arn)?;
             let name = instance_id.to_owned();
-            Ok::<_, OperationError>(RoleSession::new(state, &role, name, wall_clock(), DEFAULT_DURATION_S))
+            Ok::<_, OperationError>(RoleSession::new(
+                state,
+                &role,
+                name,
+                self.replica().wall_clock(),
+                DEFAULT_DURATION_S,
+            ))
         })?;
         self.session_credentials(&RoleSession { is_detached: true, ..session })
     }

@@ -4,7 +4,6 @@ use super::{DEFAULT_DURATION_S, RoleSession};
 use crate::Operations;
 use crate::access::directory::{Identity, Role};
 use barque_model::{Scope, Task};
-use barque_replica::wall_clock;
 
 /// Returns the service-linked role of EKS. It is not in the directory, and no principal can assume it.
 pub(super) fn role(scope: &Scope) -> Role {
@@ -30,7 +29,7 @@ impl Operations {
                 state,
                 &role(self.scope()),
                 task.id.to_string(),
-                wall_clock(),
+                self.replica().wall_clock(),
                 DEFAULT_DURATION_S,
             );
             Some(RoleSession { managed_repositories: repositories.map(str::to_owned).collect(), ..session })

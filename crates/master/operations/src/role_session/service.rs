@@ -4,11 +4,10 @@ use super::{DEFAULT_DURATION_S, RoleSession, SessionCredentials, find_role};
 use crate::access::directory::{Directory, Role, Snapshot};
 use crate::access::{Principal, Requester, global_facts};
 use crate::{ErrorKind, OperationError, Operations};
-use barque_model::Task;
+use barque_model::{Task, Timestamp};
 use barque_policy::{
     ConditionValue, Document, Permissions, PolicyKind, PrincipalKind, Request, ResourcePolicy,
 };
-use barque_replica::wall_clock;
 use barque_state::State;
 
 /// A role that an AWS service assumes.
@@ -27,27 +26,12 @@ pub enum ServiceRole<'a> {
     },
 }
 
-/// Returns a role if its trust policy allows the service to assume it for the resource `source_arn`.
-///
-/// # Errors
-///
-/// Returns `AccessDeniedException` if the role does not exist or does not trust the service.
-pub fn check_service_trust(
-    directory: &dyn Directory,
-    snapshot: Snapshot<'_>,
-    role: ServiceRole<'_>,
-    source_arn: &str,
-) -> Result<Role, OperationError> {
-    check_trust(directory, snapshot, role, source_arn, |text| {
-        Document::parse_as(PolicyKind::Trust, text).ok()
-    })
-}
-
 fn check_trust(
     directory: &dyn Directory,
     snapshot: Snapshot<'_>,
     role: ServiceRole<'_>,
     source_arn: &str,
+    now: Timestamp,
     parse: impl FnOnce(&str) -> Option<Document>,
 ) -> Result<Role, OperationError> {
     let (service, reference, found) = match role {
@@ -68,7 +52,7 @@ fn check_trust(
         parse(&role.trust_policy).ok_or_else(|| denied("this master cannot evaluate its trust policy"))?;
     let requester =
         Requester { principal: Principal::Anonymous(None), access_key_id: None, source: None, is_tls: true };
-    let mut context = global_facts(snapshot.scope, &requester, wall_clock());
+    let mut context = global_facts(snapshot.scope, &requester, now);
     let account = snapshot.scope.account.as_str();
     let keys = [
         ("aws:SourceAccount", account),
@@ -100,7 +84,7 @@ impl Operations {
     ///
     /// # Errors
     ///
-    /// Same as [`check_service_trust`].
+    /// Same as [`Operations::check_service_trust`].
     pub fn assume_service_role(
         &self,
         service: &str,
@@ -110,16 +94,17 @@ impl Operations {
         self.replica().with_state(|state| {
             let role = self.check_service_trust(state, ServiceRole::Other { service, role }, source_arn)?;
             let name = session_name(source_arn).to_owned();
-            let session = RoleSession::new(state, &role, name, wall_clock(), DEFAULT_DURATION_S);
+            let session =
+                RoleSession::new(state, &role, name, self.replica().wall_clock(), DEFAULT_DURATION_S);
             Ok(RoleSession { is_detached: true, ..session }.into())
         })
     }
 
-    /// Calls [`check_service_trust`] with this master's directory.
+    /// Returns a role if its trust policy allows the service to assume it for the resource `source_arn`.
     ///
     /// # Errors
     ///
-    /// Same as [`check_service_trust`].
+    /// Returns `AccessDeniedException` if the role does not exist or does not trust the service.
     pub fn check_service_trust(
         &self,
         state: &State,
@@ -127,14 +112,15 @@ impl Operations {
         source_arn: &str,
     ) -> Result<Role, OperationError> {
         let parse = |text: &str| self.document(PolicyKind::Trust, text.to_owned()).ok();
-        check_trust(self.directory(), self.snapshot(state), role, source_arn, parse)
+        let now = self.replica().wall_clock();
+        check_trust(self.directory(), self.snapshot(state), role, source_arn, now, parse)
     }
 
     /// Creates a session for a task from the local state. It lasts one hour, or until the task stops.
     ///
     /// # Errors
     ///
-    /// Returns `ResourceNotFoundException` if the task has stopped, or the error of [`check_service_trust`].
+    /// Returns `ResourceNotFoundException` if the task has stopped, or the error of [`Operations::check_service_trust`].
     pub fn assume_role_for_task(
         &self,
         task: &Task,
@@ -163,7 +149,13 @@ impl Operations {
                 _ => (role, self.scope().task(&task.cluster, task.id)),
             };
             let role = self.check_service_trust(state, role, &source_arn)?;
-            Ok(RoleSession::new(state, &role, task.id.to_string(), wall_clock(), DEFAULT_DURATION_S))
+            Ok(RoleSession::new(
+                state,
+                &role,
+                task.id.to_string(),
+                self.replica().wall_clock(),
+                DEFAULT_DURATION_S,
+            ))
         })
     }
 

@@ -6,7 +6,6 @@ use crate::user::{ID_ALPHABET, ID_LENGTH, SECRET_ALPHABET, SECRET_LENGTH, random
 use crate::{ErrorKind, OperationError, Operations};
 use barque_identity::Sealer;
 use barque_model::Timestamp;
-use barque_replica::wall_clock;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -60,7 +59,7 @@ impl Operations {
     #[must_use]
     pub fn role_session(&self, access_key_id: &str, session_token: &str) -> Option<(Principal, String)> {
         let Claims { session, secret } =
-            open(self.sealer().ok()?, access_key_id, session_token, wall_clock())?;
+            open(self.sealer().ok()?, access_key_id, session_token, self.replica().wall_clock())?;
         let has_ended = self.replica().with_state(|state| self.has_ended(state, &session));
         (!has_ended).then(|| (Principal::Role(Arc::new(session)), secret))
     }

@@ -5,7 +5,6 @@ use barque_service_kit::code::from_operation;
 use barque_service_kit::{Access, Action, Context, Error, Query, View};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use std::time::SystemTime;
 
 use super::{Api, registry_id};
 use crate::HOUR_MS;
@@ -31,7 +30,7 @@ pub(super) fn issue(
     lifetime_ms: u64,
 ) -> Result<(String, Timestamp), Error> {
     // Tokens are verified against the wall clock, which the state's clock can be ahead of.
-    let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() * 1000;
+    let now_ms = context.operations.replica().wall_clock().0 / 1000 * 1000;
     let expires_at = barque_model::Timestamp(now_ms + lifetime_ms);
     let expires_at = context.requester.principal.expires_at().map_or(expires_at, |own| own.min(expires_at));
     let token = context.operations.issue_bearer_token(&context.requester, audience, expires_at);

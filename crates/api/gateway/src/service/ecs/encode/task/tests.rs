@@ -95,6 +95,7 @@ fn view() -> TaskView {
         instance_name: "i-1".to_owned(),
         zone: "us-east-1a".to_owned(),
         connected: true,
+        protected_until: None,
     }
 }
 

@@ -1,0 +1,97 @@
+//! The alarms about container instances, which follow from the replicated state.
+
+use crate::alarms::AlarmKind;
+use barque_model::attribute::LOW_RESOURCES;
+use barque_model::{ClusterName, ContainerInstance, DesiredStatus, InstanceStatus, Timestamp};
+use barque_reconcile::mass_loss;
+use barque_state::State;
+use std::sync::Arc;
+
+/// Maximum number of instances that an alarm names.
+const NAMES_MAX: usize = 5;
+
+/// Returns the kind and the message of each active alarm.
+pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<(AlarmKind, String)> {
+    let disconnected = describe(state, "agent", "disconnected", |instance| !instance.connected);
+    let full =
+        describe(state, "disk", "nearly full", |instance| instance.connected && instance.has_full_disk());
+    let held = state.clusters().filter_map(|cluster| held_replacements(state, &cluster.name, now));
+
+    let mut alarms: Vec<_> = held.map(|message| (AlarmKind::ReplacementsHeld, message)).collect();
+    alarms.extend(disconnected.map(|message| (AlarmKind::AgentsDisconnected, message)));
+    alarms.extend(full.map(|message| (AlarmKind::InstanceDiskFull, message)));
+    alarms.extend(state.instances().filter_map(low_resources).take(NAMES_MAX));
+    alarms
+}
+
+fn low_resources(instance: &Arc<ContainerInstance>) -> Option<(AlarmKind, String)> {
+    let names = instance.attribute(LOW_RESOURCES).filter(|_| instance.connected)?;
+    Some((AlarmKind::InstanceResourcesLow, format!("instance {} is running out of: {names}", instance.name)))
+}
+
+/// Describes the ACTIVE instances whose `part` has a `fault`. An operator drains an instance before maintenance,
+/// so a DRAINING one raises no alarm.
+fn describe(
+    state: &State,
+    part: &str,
+    fault: &str,
+    is_affected: fn(&ContainerInstance) -> bool,
+) -> Option<String> {
+    let affected = state
+        .instances()
+        .filter(|instance| instance.status == InstanceStatus::Active && is_affected(instance));
+    let mut names: Vec<&str> = affected.map(|instance| instance.name.as_str()).collect();
+    names.sort_unstable();
+
+    let listed = names.iter().take(NAMES_MAX).copied().collect::<Vec<_>>().join(", ");
+    match names.len() {
+        0 => None,
+        1 => Some(format!("the {part} of instance {listed} is {fault}")),
+        count if count <= NAMES_MAX => Some(format!("the {part}s of instances {listed} are {fault}")),
+        count => Some(format!("the {part}s of {count} instances are {fault}, including {listed}")),
+    }
+}
+
+fn held_replacements(state: &State, cluster: &ClusterName, now: Timestamp) -> Option<String> {
+    let loss = mass_loss(state, cluster)?;
+
+    let lost = state.instances_of(cluster).filter(|instance| loss.holds_tasks_of(instance, now));
+    let assigned = lost.flat_map(|instance| state.assigned_to(instance.id));
+    let is_held = assigned.filter_map(|(id, _)| state.task(id)).any(|task| {
+        task.service.is_some()
+            && task.desired_status == DesiredStatus::Running
+            && loss.holds(state, task, now)
+    });
+
+    is_held.then(|| {
+        format!(
+            "lost tasks of cluster {cluster} are not replaced yet, because many instances went silent at once; if \
+             their hosts are gone, run `barque instance prune --force --cluster {cluster}`"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barque_model::Attribute;
+    use barque_model::attribute::FULL_DISK;
+    use barque_state::Command;
+    use barque_state::builder::Builder;
+    use barque_test_support::master::register_instance;
+
+    #[test]
+    fn full_disk_of_an_instance_is_an_alarm() {
+        let mut cluster = Builder::new("default");
+        let Command::RegisterInstance(mut registration) = register_instance(1, 1024, 1024) else {
+            unreachable!()
+        };
+        registration.name = "agent-1".to_owned();
+        registration.attributes.push(Attribute { name: FULL_DISK.to_owned(), value: None });
+        cluster.accept(Command::RegisterInstance(registration));
+
+        let expected =
+            (AlarmKind::InstanceDiskFull, "the disk of instance agent-1 is nearly full".to_owned());
+        assert_eq!(alarms(cluster.state(), cluster.now()), [expected]);
+    }
+}
