@@ -246,6 +246,7 @@ fn open(bytes: Vec<u8>, secret: &[u8]) -> Result<Backup, Error> {
         BackupError::WrongSecret => format!("{error}: pass the correct one with --key-file").into(),
         BackupError::Damaged(_)
         | BackupError::DroppedFormat(_)
+        | BackupError::Incomplete { .. }
         | BackupError::Store { .. }
         | BackupError::NotReady(_) => error.into(),
     })

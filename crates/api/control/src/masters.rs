@@ -58,9 +58,9 @@ impl Masters for Api {
         &self,
         request: Request<RemoveMasterRequest>,
     ) -> Result<Response<RemoveMasterResponse>, Status> {
-        let RemoveMasterRequest { name } = request.into_inner();
+        let RemoveMasterRequest { name, force } = request.into_inner();
         self.change(async {
-            self.operations.remove_master(&name).await.map_err(status)?;
+            self.operations.remove_master(&name, force).await.map_err(status)?;
             Ok(RemoveMasterResponse {})
         })
         .await

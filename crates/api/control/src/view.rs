@@ -116,6 +116,7 @@ pub(crate) fn master(master: Master) -> wire::Master {
         matched_index: master.matched_index.unwrap_or_default(),
         non_voter: master.node.non_voter,
         lag_entries: master.lag_entries,
+        fault: master.fault.unwrap_or_default(),
     }
 }
 

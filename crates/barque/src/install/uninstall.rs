@@ -125,7 +125,7 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
         let request = PromoteLearnerRequest { name: successor.name.clone() };
         client.promote_learner(request).await.map_err(|status| failed(status.message()))?;
     }
-    let removed = client.remove_master(RemoveMasterRequest { name: name.clone() }).await;
+    let removed = client.remove_master(RemoveMasterRequest { name: name.clone(), force: false }).await;
     // A leader that removes itself may fail to respond, so the other masters have the last word.
     let addresses: Vec<String> = others.into_iter().map(|master| master.grpc).collect();
     let remaining = admin.status_preferring(&addresses, cluster_id.as_deref()).await.ok().filter(|status| {

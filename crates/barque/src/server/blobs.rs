@@ -143,7 +143,7 @@ impl RemovalGuard for CopyFirst {
     async fn prepare_removal(&self, node_id: u64) -> Result<(), OperationError> {
         self.0.prepare_removal(node_id, REMOVAL_TIMEOUT).await.map_err(|error| {
             let kind = match error {
-                RemovalError::TooFewCopies(_) => ErrorKind::InvalidParameter,
+                RemovalError::TooFewCopies(_) | RemovalError::LastCopy(_) => ErrorKind::InvalidParameter,
                 RemovalError::Unavailable(_) => ErrorKind::Unavailable,
             };
             OperationError::new(kind, error.to_string())

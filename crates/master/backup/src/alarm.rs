@@ -61,10 +61,11 @@ impl Attempts {
         self.failure.as_ref().is_some_and(|failure| !failure.is_scheduled)
     }
 
-    /// Clears the failure if a backup was created between it and `now`.
+    /// Clears the failure if a complete backup was created between it and `now`.
     pub(crate) fn observe(&mut self, stored: &[StoredBackup], now: Timestamp) {
+        let mut complete = stored.iter().filter(|backup| backup.is_complete());
         self.failure
-            .take_if(|failure| stored.iter().any(|backup| (failure.at..=now).contains(&backup.created_at)));
+            .take_if(|failure| complete.any(|backup| (failure.at..=now).contains(&backup.created_at)));
     }
 
     /// Raises or clears both alarms.

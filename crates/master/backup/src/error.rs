@@ -23,6 +23,16 @@ pub enum BackupError {
         /// The store's error message.
         reason: String,
     },
+    /// The backup was stored, but would not restore completely.
+    #[error(
+        "{name} was stored without {missing} blobs that no master has: check `barque status`, and back up again"
+    )]
+    Incomplete {
+        /// Name of the backup.
+        name: String,
+        /// Number of blobs that it lacks.
+        missing: usize,
+    },
     /// The current state is unavailable.
     #[error("the state is not available for a backup: {0}")]
     NotReady(String),

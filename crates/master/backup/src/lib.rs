@@ -10,7 +10,8 @@
 //! - A backup gets its final name only after it has been read back from the store and fully decoded.
 //! - A backup is unreadable without the operator's secret, and restoring it does not depend on any master's
 //!   disk.
-//! - Only this installation's backups are deleted, and never the newest one.
+//! - Only this installation's backups are deleted, and never the newest complete one.
+//! - An incomplete backup says so in its name, and counts towards neither the schedule nor the retention.
 //! - The leader creates scheduled backups. The schedule is derived from the store's contents, so a new leader
 //!   continues it without creating extra backups.
 //!
@@ -29,6 +30,6 @@ mod store;
 
 pub use error::BackupError;
 pub use file::Backup;
-pub use name::StoredBackup;
+pub use name::{StoredBackup, attachments_name};
 pub use scheduler::{Attachments, BackupPolicy, BackupScheduler, Backups, Origin};
 pub use store::{S3, Store};

@@ -6,12 +6,14 @@ use sha2::{Digest, Sha256};
 use std::time::Duration;
 
 const SUFFIX: &str = ".backup";
+/// The suffix of a backup that lacks some of the blobs that its state refers to.
+const INCOMPLETE_SUFFIX: &str = ".incomplete.backup";
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
 /// A backup as listed by the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredBackup {
-    /// `barque-INSTALLATION-TIME-INDEX.backup`.
+    /// `barque-INSTALLATION-TIME-INDEX.backup`, or `.incomplete.backup` if the backup lacks blobs.
     pub name: String,
     /// Creation time.
     pub created_at: Timestamp,
@@ -19,6 +21,25 @@ pub struct StoredBackup {
     pub index: u64,
     /// Size in bytes.
     pub size_bytes: u64,
+}
+
+impl StoredBackup {
+    /// Returns whether the backup has all the blobs that its state refers to.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        !self.name.ends_with(INCOMPLETE_SUFFIX)
+    }
+}
+
+/// Returns the name under which a backup's attachments are stored, which is the name that it has if it is complete.
+#[must_use]
+pub fn attachments_name(name: &str) -> String {
+    name.replace(INCOMPLETE_SUFFIX, SUFFIX)
+}
+
+/// Returns the name that marks the backup `name` as incomplete.
+pub(crate) fn incomplete(name: &str) -> String {
+    name.replace(SUFFIX, INCOMPLETE_SUFFIX)
 }
 
 /// Returns the name prefix of an installation's backups. It is unchanged by a recovery or restore.
@@ -39,24 +60,26 @@ pub(crate) fn draft(prefix: &str, master: &str) -> String {
     format!("{prefix}{master}.draft")
 }
 
-/// Returns the time until the next backup is due. A backup dated far in the future comes from a wrong clock
-/// and must not suspend the schedule.
+/// Returns the time until the next backup is due. Neither an incomplete backup nor one that a wrong clock has dated
+/// far in the future suspends the schedule.
 pub(crate) fn due_in(stored: &[StoredBackup], now: Timestamp, interval: Duration) -> Duration {
-    let nearest = stored.iter().map(|stored| now.0.abs_diff(stored.created_at.0)).min();
+    let complete = stored.iter().filter(|stored| stored.is_complete());
+    let nearest = complete.map(|stored| now.0.abs_diff(stored.created_at.0)).min();
     nearest.map_or(Duration::ZERO, |age| interval.saturating_sub(Duration::from_millis(age)))
 }
 
 /// Parses a backup name of any installation. Returns `None` for other names.
 pub(crate) fn parse(name: &str, size_bytes: u64) -> Option<StoredBackup> {
-    let parts: Vec<&str> = name.strip_suffix(SUFFIX)?.split('-').collect();
+    let stem = name.strip_suffix(INCOMPLETE_SUFFIX).or_else(|| name.strip_suffix(SUFFIX))?;
+    let parts: Vec<&str> = stem.split('-').collect();
     let ["barque", _, time, index] = parts[..] else { return None };
     let time = jiff::civil::DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
     let created_at = Timestamp(u64::try_from(time.timestamp().as_millisecond()).ok()?);
     Some(StoredBackup { name: name.to_owned(), created_at, index: index.parse().ok()?, size_bytes })
 }
 
-/// Returns the backups that exceed the count or age limit. The newest is always kept. `stored` must be sorted
-/// newest first.
+/// Returns the complete backups that exceed the count or age limit. The newest is always kept. `stored` must be
+/// sorted newest first.
 pub(crate) fn outdated(
     stored: &[StoredBackup],
     now: Timestamp,
@@ -66,7 +89,8 @@ pub(crate) fn outdated(
     let oldest = now.0.saturating_sub(u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
     let is_outdated =
         move |(at, backup): &(usize, &StoredBackup)| *at >= count_max || backup.created_at.0 < oldest;
-    stored.iter().enumerate().skip(1).filter(is_outdated).map(|(_, backup)| backup)
+    let complete = stored.iter().filter(|backup| backup.is_complete());
+    complete.enumerate().skip(1).filter(is_outdated).map(|(_, backup)| backup)
 }
 
 #[cfg(test)]
@@ -104,6 +128,18 @@ mod tests {
         assert_eq!(due_in(&[95, 88]), days(2));
         assert_eq!(due_in(&[9000, 95]), days(2));
         assert_eq!([due_in(&[]), due_in(&[90]), due_in(&[9000, 90])], [Duration::ZERO; 3]);
+    }
+
+    #[test]
+    fn incomplete_backup_counts_towards_neither_schedule_nor_retention() {
+        let day = Duration::from_hours(24);
+        let now = Timestamp(100 * 86_400_000);
+        let complete = name("barque-1-", Timestamp(0), 1);
+        let newest = name("barque-1-", now, 2).replace(".backup", ".incomplete.backup");
+        let stored = [newest, complete].map(|name| parse(&name, 0).unwrap());
+
+        assert_eq!(due_in(&stored, now, day), Duration::ZERO);
+        assert_eq!(outdated(&stored, now, 1, day).count(), 0);
     }
 
     #[test]

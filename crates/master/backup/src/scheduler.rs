@@ -6,7 +6,7 @@ use crate::file::Backup;
 use crate::name::{self, StoredBackup, outdated};
 use crate::store::Store;
 use barque_proto::backup::v1::BackupHeader;
-use barque_replica::{Replica, StateCopy, wall_clock};
+use barque_replica::{Replica, StateCopy};
 use barque_telemetry::metrics::{self, Timer};
 use futures::future::BoxFuture;
 use std::convert::Infallible;
@@ -42,11 +42,18 @@ pub struct BackupPolicy {
 
 /// Data outside the replicated state that is stored next to each backup.
 pub trait Attachments: Send + Sync {
-    /// Stores the data for the backup `name`, whose state has just been copied.
-    fn save<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), BackupError>>;
+    /// Keeps the data that exists from now on available to [`Attachments::save`], until the result is dropped.
+    fn retain(&self) -> BoxFuture<'_, Result<Arc<dyn Send + Sync>, BackupError>>;
+
+    /// Stores the data that `state` refers to, for the backup `name`. Returns the number of objects that no master
+    /// has any more.
+    fn save<'a>(&'a self, name: &'a str, state: &'a StateCopy) -> BoxFuture<'a, Result<usize, BackupError>>;
+
+    /// Forgets which data the backup `name` needs, so that [`Attachments::prune`] can delete it.
+    fn discard<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), BackupError>>;
 
     /// Deletes the data that only backups older than `oldest` need.
-    fn prune<'a>(&'a self, oldest: &'a str) -> BoxFuture<'a, Result<(), BackupError>>;
+    fn prune<'a>(&'a self, oldest: &'a StoredBackup) -> BoxFuture<'a, Result<(), BackupError>>;
 }
 
 /// The master that creates the backups.
@@ -74,6 +81,7 @@ pub struct Backups {
     store: Store,
     replica: Replica,
     cluster_id: String,
+    interval: Option<Duration>,
 }
 
 /// Creates backups while [`BackupScheduler::run`] is being polled.
@@ -113,7 +121,13 @@ impl Backups {
     ) -> (Self, BackupScheduler) {
         let (requests, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
         let (replicated, cluster_id) = (replica.clone(), origin.cluster_id.clone());
-        let backups = Self { requests, store: store.clone(), replica: replicated, cluster_id };
+        let backups = Self {
+            requests,
+            store: store.clone(),
+            replica: replicated,
+            cluster_id,
+            interval: policy.interval,
+        };
         let creator = Creator { store, policy, origin, replica, attempts: watch::Sender::default() };
         (backups, BackupScheduler { requests: receiver, creator })
     }
@@ -124,7 +138,11 @@ impl Backups {
     ///
     /// Returns an error if the state is unavailable, the store fails, or verification fails.
     pub async fn create(&self) -> Result<StoredBackup, BackupError> {
-        let shutting_down = || BackupError::NotReady("this master is shutting down".to_owned());
+        let shutting_down = || {
+            BackupError::NotReady(
+                "this master is shutting down, or the backup settings have changed".to_owned(),
+            )
+        };
         let (reply, response) = oneshot::channel();
         self.requests.send(reply).await.map_err(|_| shutting_down())?;
         response.await.map_err(|_| shutting_down())?
@@ -137,6 +155,12 @@ impl Backups {
     /// Returns an error if the store cannot be listed.
     pub async fn list(&self) -> Result<Vec<StoredBackup>, BackupError> {
         self.store.list(&prefix(&self.replica, &self.cluster_id)).await
+    }
+
+    /// Returns the interval between scheduled backups, or `None` if there is no schedule.
+    #[must_use]
+    pub const fn interval(&self) -> Option<Duration> {
+        self.interval
     }
 
     /// Returns the location of the store.
@@ -218,7 +242,7 @@ impl Creator {
                 && let Ok(Ok(stored)) =
                     timeout(RECOVERY_CHECK_INTERVAL, self.store.list(&self.prefix())).await
             {
-                self.update(|attempts| attempts.observe(&stored, wall_clock()));
+                self.update(|attempts| attempts.observe(&stored, self.replica.wall_clock()));
             }
         }
     }
@@ -235,7 +259,8 @@ impl Creator {
                 timeout(RECOVERY_CHECK_INTERVAL, self.store.list(&self.prefix())).await
             {
                 // An empty directory may be local to this master, and then shows nothing about the leader.
-                let is_due = !stored.is_empty() && name::due_in(&stored, wall_clock(), interval).is_zero();
+                let is_due = !stored.is_empty()
+                    && name::due_in(&stored, self.replica.wall_clock(), interval).is_zero();
                 self.update(|attempts| attempts.observe_leader(is_due, Instant::now()));
             }
         }
@@ -252,7 +277,7 @@ impl Creator {
             metrics.backup_failures.inc();
         }
         self.update(|attempts| {
-            if attempts.record_failure(error, is_scheduled, wall_clock()) {
+            if attempts.record_failure(error, is_scheduled, self.replica.wall_clock()) {
                 tracing::error!(%error, is_scheduled, "failed to create a backup");
             }
         });
@@ -294,12 +319,17 @@ impl Creator {
         self.update(|attempts| attempts.begin_check(Instant::now()));
         let stored = self.store.list(&self.prefix()).await?;
         observe_stored(&stored);
-        Ok(Some(name::due_in(&stored, wall_clock(), interval)))
+        Ok(Some(name::due_in(&stored, self.replica.wall_clock(), interval)))
     }
 
     async fn create(&self) -> Result<StoredBackup, BackupError> {
+        let _retained = match &self.origin.attachments {
+            Some(attachments) => Some(attachments.retain().await?),
+            None => None,
+        };
+
         let state = self.replica.copy().await.map_err(|error| BackupError::NotReady(error.to_string()))?;
-        let created_at = wall_clock();
+        let created_at = self.replica.wall_clock();
         let index = state.contents().index;
         let prefix = self.prefix();
         let name = name::name(&prefix, created_at, index);
@@ -312,9 +342,11 @@ impl Creator {
             version: self.origin.version.clone(),
             authority_pem: self.origin.ca_pem.as_ref().map(|read_pem| read_pem()).unwrap_or_default(),
         };
-        if let Some(attachments) = &self.origin.attachments {
-            attachments.save(&name).await?;
-        }
+        let missing = match &self.origin.attachments {
+            Some(attachments) => attachments.save(&name, &state).await?,
+            None => 0,
+        };
+
         let bytes = self.encrypt(header, state.clone()).await?;
         let size_bytes = bytes.len() as u64;
         // An unverified file must never look like a backup, even if the process or the connection fails now.
@@ -322,10 +354,18 @@ impl Creator {
         let draft = name::draft(&prefix, &self.origin.name);
         self.store.put(&draft, bytes).await?;
         self.verify(&draft, state).await?;
+
+        // The state is worth keeping even if objects are missing.
+        let name = if missing > 0 { name::incomplete(&name) } else { name };
         self.store.rename(&draft, &name).await?;
+
         let stored = StoredBackup { name, created_at, index, size_bytes };
-        if let Err(error) = self.delete_outdated().await {
+        if let Err(error) = self.delete_outdated(&stored).await {
             tracing::warn!(%error, "failed to delete old backups");
+        }
+
+        if missing > 0 {
+            return Err(BackupError::Incomplete { name: stored.name, missing });
         }
         Ok(stored)
     }
@@ -353,24 +393,40 @@ impl Creator {
         .await
     }
 
-    async fn delete_outdated(&self) -> Result<(), BackupError> {
+    /// Deletes the backups that `new` makes unnecessary.
+    async fn delete_outdated(&self, new: &StoredBackup) -> Result<(), BackupError> {
         let stored = self.store.list(&self.prefix()).await?;
-        for old in outdated(&stored, wall_clock(), self.policy.count_max, self.policy.retention) {
+
+        // Attempts are repeated every few minutes, so incomplete backups would otherwise fill the store.
+        let is_earlier = |old: &StoredBackup| old.created_at.0 / 1000 < new.created_at.0 / 1000;
+        for old in stored.iter().filter(|old| !old.is_complete() && is_earlier(old)) {
+            self.store.delete(&old.name).await?;
+            if let Some(attachments) = &self.origin.attachments {
+                attachments.discard(&name::attachments_name(&old.name)).await?;
+            }
+        }
+
+        // Older backups may have the objects that an incomplete one lacks.
+        let expired =
+            outdated(&stored, self.replica.wall_clock(), self.policy.count_max, self.policy.retention);
+        for old in expired.filter(|_| new.is_complete()) {
             self.store.delete(&old.name).await?;
             tracing::info!(name = old.name, "deleted an old backup");
         }
+
         if let Some(attachments) = &self.origin.attachments
             && let Some(oldest) = self.store.list(&self.prefix()).await?.last()
         {
-            attachments.prune(&oldest.name).await?;
+            attachments.prune(oldest).await?;
         }
         Ok(())
     }
 }
 
-/// Publishes the creation time of the newest of these backups.
+/// Publishes the creation time of the newest complete one of these backups.
 fn observe_stored(stored: &[StoredBackup]) {
-    let newest_ms = stored.iter().map(|backup| backup.created_at.0).max();
+    let complete = stored.iter().filter(|backup| backup.is_complete());
+    let newest_ms = complete.map(|backup| backup.created_at.0).max();
     if let (Some(metrics), Some(newest_ms)) = (metrics::master(), newest_ms) {
         metrics.backup_created_at.set(i64::try_from(newest_ms / 1000).unwrap_or(i64::MAX));
     }

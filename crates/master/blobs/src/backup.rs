@@ -7,12 +7,12 @@
 //! An index is written before its copies. An interrupted backup therefore resumes with the same key, and pruning
 //! never deletes the copies of a backup in progress.
 
-use crate::catalog::Catalog;
 use crate::disk::{Disk, DiskConfig, blocking};
 use crate::format::{self, Encoder};
-use crate::{Blobs, read};
-use barque_backup::{Attachments, BackupError, Store};
+use crate::{Blobs, Content, catalog, read};
+use barque_backup::{Attachments, BackupError, Store, StoredBackup, attachments_name};
 use barque_proto::blobs::v1::{BackupIndex, File};
+use barque_replica::StateCopy;
 use barque_seal::{DataKey, Sealer, WrappedKey};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
@@ -22,7 +22,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use prost::Message;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_util::io::StreamReader;
 
@@ -112,44 +112,88 @@ impl Blobs {
 }
 
 impl Attachments for BlobBackups {
-    fn save<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), BackupError>> {
-        self.copy_new_files(name).map_err(|error| failed(&self.store, "copy", &error)).boxed()
+    fn retain(&self) -> BoxFuture<'_, Result<Arc<dyn Send + Sync>, BackupError>> {
+        let ids = Arc::new(OnceLock::new());
+        *self.blobs.disk.retained.lock() = Arc::downgrade(&ids);
+        let bucket = self.blobs.bucket.lock().clone();
+
+        Box::pin(async move {
+            if let Some(bucket) = bucket {
+                bucket.begin_backup().await.map_err(|error| failed(&self.store, "retain", &error))?;
+            }
+            Ok(ids as Arc<dyn Send + Sync>)
+        })
     }
 
-    fn prune<'a>(&'a self, oldest: &'a str) -> BoxFuture<'a, Result<(), BackupError>> {
-        self.delete_unused(oldest).map_err(|error| failed(&self.store, "delete", &error)).boxed()
+    fn save<'a>(&'a self, name: &'a str, state: &'a StateCopy) -> BoxFuture<'a, Result<usize, BackupError>> {
+        self.copy_new_files(name, state).map_err(|error| failed(&self.store, "copy", &error)).boxed()
+    }
+
+    fn discard<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), BackupError>> {
+        let copies = Copies::of(&self.store, name);
+        let deleted = async move { copies.objects.delete(&copies.path(&format!("indexes/{name}"))).await };
+        deleted.map_err(|error| failed(&self.store, "delete", &error.into())).boxed()
+    }
+
+    fn prune<'a>(&'a self, oldest: &'a StoredBackup) -> BoxFuture<'a, Result<(), BackupError>> {
+        let bucket = self.blobs.bucket.lock().clone();
+        let deleted = async move {
+            if let Some(bucket) = bucket {
+                bucket.prune(oldest.created_at.0).await?;
+            }
+            self.delete_unused(&oldest.name).await
+        };
+        deleted.map_err(|error| failed(&self.store, "delete", &error)).boxed()
     }
 }
 
 impl BlobBackups {
-    async fn copy_new_files(&self, name: &str) -> io::Result<()> {
-        let files = Catalog::stale(&self.blobs.replica).files().await?;
+    /// Returns the number of files that no master has.
+    async fn copy_new_files(&self, name: &str, state: &StateCopy) -> io::Result<usize> {
+        let mut files: Vec<File> =
+            state.rows(catalog::KIND).map(catalog::decode).collect::<io::Result<_>>()?;
         if files.is_empty() {
-            return Ok(());
+            return Ok(0);
         }
+
+        let retained = self.blobs.disk.retained.lock().upgrade();
+        if let Some(ids) = retained {
+            ids.get_or_init(|| files.iter().map(|file| file.id.clone()).collect());
+        }
+
+        // The other masters retain nothing for this backup, so the files that only they have come first.
+        files.sort_by_cached_key(|file| self.blobs.disk.has_intact(&file.id));
+
         let copies = Copies::of(&self.store, name);
         let (previous, sealer) = copies.key(&self.secret).await?;
         let index = BackupIndex { files, ..previous };
         copies.objects.put(&copies.path(&format!("indexes/{name}")), index.encode_to_vec().into()).await?;
         let existing = copies.list("files").await?;
+
+        let mut missing = 0;
         for file in &index.files {
             let path = copies.file_path(&index, file);
-            if !existing.contains(&path) {
-                self.copy_file(file, &sealer, BufWriter::new(Arc::clone(&copies.objects), path)).await?;
+            if existing.contains(&path) {
+                continue;
+            }
+
+            match read::open(self.blobs.masters(), file, 0..file.size_bytes).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => missing += 1,
+                content => {
+                    let writer = BufWriter::new(Arc::clone(&copies.objects), path);
+                    Self::copy_file(file, content?, &sealer, writer).await?;
+                }
             }
         }
-        Ok(())
+        Ok(missing)
     }
 
-    async fn copy_file(&self, file: &File, sealer: &Sealer, writer: BufWriter) -> io::Result<()> {
-        let mut content = match read::open(self.blobs.masters(), file, 0..file.size_bytes).await {
-            // The object has been deleted since, or is lost and has its own alarm. Neither may prevent backups.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "the backup omits a blob");
-                return Ok(());
-            }
-            content => content?,
-        };
+    async fn copy_file(
+        file: &File,
+        mut content: Content,
+        sealer: &Sealer,
+        writer: BufWriter,
+    ) -> io::Result<()> {
         let (mut writer, mut encoder) =
             (writer.with_max_concurrency(2), Encoder::new(sealer.clone(), &file.id));
         let copied = async {
@@ -218,6 +262,8 @@ pub async fn restore(
     disk: DiskConfig,
 ) -> Result<Option<Restored>, BackupError> {
     let copies = Copies::of(store, name);
+    let name = attachments_name(name);
+
     let restored = async {
         let index = match copies.index(&copies.path(&format!("indexes/{name}"))).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -8,10 +8,10 @@ use prost::Message;
 use std::io;
 use std::sync::Arc;
 
-pub(crate) const KIND: &str = "blobs:object";
+pub(crate) const KIND: &str = barque_replica::BLOB_KIND;
 const PRINCIPAL: &str = "barque:blobs";
 /// Maximum number of objects. Each takes about 500 bytes of every master's memory.
-const OBJECTS_MAX: u32 = 1_000_000;
+pub const OBJECTS_MAX: u32 = 1_000_000;
 
 /// A snapshot of the catalog.
 pub(crate) struct Catalog(Store);
@@ -51,7 +51,7 @@ impl Catalog {
     }
 }
 
-fn decode(row: &Row) -> io::Result<File> {
+pub(crate) fn decode(row: &Row) -> io::Result<File> {
     File::decode(row.body.as_slice()).map_err(io::Error::other)
 }
 
@@ -68,7 +68,7 @@ pub(crate) async fn delete(replica: &Replica, name: &str) -> io::Result<()> {
     commit(replica, None, Write::Delete(Key::new(KIND, name))).await
 }
 
-async fn commit(replica: &Replica, condition: Option<Condition>, write: Write) -> io::Result<()> {
+pub(crate) async fn commit(replica: &Replica, condition: Option<Condition>, write: Write) -> io::Result<()> {
     let commit =
         Commit { level: BASE_LEVEL, conditions: condition.into_iter().collect(), writes: vec![write] };
     match replica.propose(PRINCIPAL, Command::Commit(commit)).await.map_err(io::Error::other)?.outcome {

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 use tokio::sync::Notify;
@@ -40,6 +40,8 @@ pub(crate) struct Disk {
     config: DiskConfig,
     files: Mutex<BTreeMap<String, Entry>>,
     used_bytes: AtomicU64,
+    /// The IDs of the files that a backup in progress needs. Until it has set them, it may need any.
+    pub(crate) retained: Mutex<Weak<OnceLock<BTreeSet<String>>>>,
     /// Notified when a file has been written.
     pub(crate) file_added: Notify,
 }
@@ -81,7 +83,13 @@ impl Disk {
                 }
             }
             let used_bytes = AtomicU64::new(files.values().map(|entry| entry.stored_bytes).sum());
-            Ok(Arc::new(Self { config, files: Mutex::new(files), used_bytes, file_added: Notify::new() }))
+            Ok(Arc::new(Self {
+                config,
+                files: Mutex::new(files),
+                used_bytes,
+                retained: Mutex::default(),
+                file_added: Notify::new(),
+            }))
         })
         .await
     }
@@ -160,8 +168,13 @@ impl Disk {
         .await;
     }
 
-    /// Deletes a file if it exists. A failure is logged, and the next repair tries again.
+    /// Deletes a file if it exists. If that fails or a backup needs the file, a later repair tries again.
     pub(crate) async fn remove(self: &Arc<Self>, id: String) {
+        let retained = self.retained.lock().upgrade();
+        if retained.is_some_and(|ids| ids.get().is_none_or(|ids| ids.contains(&id))) {
+            return;
+        }
+
         let disk = Arc::clone(self);
         let removed = blocking(move || {
             if !disk.files.lock().contains_key(&id) {

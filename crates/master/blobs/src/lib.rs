@@ -12,6 +12,9 @@
 //! - An object becomes visible only after a majority of the voters has synced its file. A failed or interrupted
 //!   write leaves no partial object.
 //! - Reads, lists and deletes are linearizable, so a master that missed a delete cannot bring the object back.
+//! - A master counts towards the failure tolerance only after it has compared its disk with the catalog, and has
+//!   every file that any master has.
+//! - An object in an S3 bucket is not deleted while a retained backup may refer to it.
 //! - A file never changes, and its ID is never reused.
 //! - Every block is encrypted on disk and verified before it is returned.
 //! - The memory of a transfer does not depend on the size of the object.
@@ -22,6 +25,7 @@
 #![warn(missing_docs)]
 
 mod backup;
+mod bucket;
 mod catalog;
 mod disk;
 mod format;
@@ -38,15 +42,19 @@ mod write;
 mod tests;
 
 pub use backup::{Restored, restore};
+pub use catalog::OBJECTS_MAX;
 pub use disk::DiskConfig;
 pub use removal::RemovalError;
 
 use barque_identity::Security;
 use barque_replica::Replica;
+use bucket::Bucket;
 use bytes::Bytes;
 use catalog::Catalog;
 use disk::Disk;
 use futures::stream::BoxStream;
+use object_store::ObjectStore;
+use parking_lot::Mutex;
 use pool::Pool;
 use std::io;
 use std::sync::Arc;
@@ -67,6 +75,8 @@ pub struct Blobs {
     disk: Arc<Disk>,
     repair_requested: Arc<Notify>,
     missing: Arc<AtomicU64>,
+    /// The bucket that the installation uses instead of this store.
+    bucket: Arc<Mutex<Option<Bucket>>>,
 }
 
 /// The state of the blob store on one master.
@@ -91,8 +101,23 @@ impl Blobs {
     /// Returns an error if the directory cannot be created or read, or the sealer has no key.
     pub async fn open(replica: Replica, security: Security, disk: DiskConfig) -> io::Result<Self> {
         let disk = Disk::open(disk).await?;
-        let (pool, repair_requested, missing) = Default::default();
-        Ok(Self { replica, security, pool, disk, repair_requested, missing })
+        replica.consensus().set_has_blobs(false);
+
+        let (pool, repair_requested, missing, bucket) = Default::default();
+        Ok(Self { replica, security, pool, disk, repair_requested, missing, bucket })
+    }
+
+    /// Returns the store that services use: `bucket` if there is one, and otherwise this store. From now on,
+    /// backups keep the bucket's objects from being deleted.
+    #[must_use]
+    pub fn select(&self, bucket: Option<Arc<dyn ObjectStore>>) -> Arc<dyn ObjectStore> {
+        let bucket = bucket.map(|objects| Bucket { objects, replica: self.replica.clone() });
+        self.bucket.lock().clone_from(&bucket);
+
+        match bucket {
+            Some(bucket) => Arc::new(bucket),
+            None => Arc::new(self.clone()),
+        }
     }
 
     /// Returns the state of the store, without contacting other masters.

@@ -9,6 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of objects that an error names.
+const NAMES_MAX: usize = 5;
 
 /// The reason that a master cannot be removed yet.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +22,14 @@ pub enum RemovalError {
          one first."
     )]
     TooFewCopies(usize),
+    /// The master is unreachable, and no reachable one has the objects with these names.
+    #[error(
+        "The master is unreachable, and may hold the last copy of {count} blobs, including {names}. Start it, or \
+         give them up with `barque master rm --force`.",
+        count = .0.len(),
+        names = .0.iter().take(NAMES_MAX).cloned().collect::<Vec<_>>().join(", ")
+    )]
+    LastCopy(Vec<String>),
     /// The catalog cannot be read.
     #[error("Failed to check the copies of this master's blobs: {0}")]
     Unavailable(#[from] io::Error),
@@ -28,8 +38,8 @@ pub enum RemovalError {
 impl Blobs {
     /// Waits until a majority of the remaining voters has each object that the master `node_id` has.
     ///
-    /// Unreachable masters do not count: keeping one that is being removed would save nothing, and a remaining one
-    /// must not block the replacement of another.
+    /// If that master is unreachable, one copy of each object suffices. A remaining master that is unreachable does
+    /// not count, because it must not block the replacement of another.
     ///
     /// # Errors
     ///
@@ -49,12 +59,13 @@ impl Blobs {
     }
 
     /// Returns the number of objects that depend on the master's copy, and starts a repair on the others.
-    async fn count_dependent(&self, node_id: u64) -> io::Result<usize> {
-        let files = Catalog::current(&self.replica).await?.files().await?;
+    async fn count_dependent(&self, node_id: u64) -> Result<usize, RemovalError> {
+        let mut objects = Catalog::current(&self.replica).await?.list(String::new()).await?;
         let (leaving, mut remaining): (Vec<_>, Vec<_>) =
             self.masters().into_iter().partition(|master| master.id == node_id);
         let Some(leaving) = leaving.first() else { return Ok(0) };
-        let Ok(held) = leaving.list(false).await else { return Ok(0) };
+        let held = leaving.list(false).await;
+
         let voters = remaining.iter().filter(|master| master.is_voter).count();
         // The only voter can be replaced by a learner.
         remaining.retain(|master| if voters > 0 { master.is_voter } else { master.keeps_copies });
@@ -62,6 +73,19 @@ impl Blobs {
         let inventories: Vec<_> = inventories.into_iter().flatten().collect();
         let required = majority(voters).min(inventories.len()).max(1);
         let copies = |id: &String| inventories.iter().filter(|ids| ids.contains(id)).count();
-        Ok(files.iter().filter(|file| held.contains(&file.id) && copies(&file.id) < required).count())
+
+        if let Ok(held) = held {
+            let dependent =
+                objects.iter().filter(|(_, file)| held.contains(&file.id) && copies(&file.id) < required);
+            return Ok(dependent.count());
+        }
+
+        // An object that was deleted in the meantime has no copy either.
+        let catalog = Catalog::current(&self.replica).await?;
+        objects.retain(|(name, file)| copies(&file.id) == 0 && !matches!(catalog.get(name), Ok(None)));
+        if objects.is_empty() {
+            return Ok(0);
+        }
+        Err(RemovalError::LastCopy(objects.into_iter().map(|(name, _)| name).collect()))
     }
 }

@@ -203,7 +203,7 @@ fn at(location: &Path, error: io::Error) -> Error {
     }
 }
 
-fn generic(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
+pub(crate) fn generic(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
     Error::Generic { store: NAME, source: source.into() }
 }
 

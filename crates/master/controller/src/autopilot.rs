@@ -51,8 +51,17 @@ async fn run(replica: &Replica, replace_after: Option<Duration>) {
             leader_since = None;
         } else {
             let since: Instant = *leader_since.get_or_insert_with(Instant::now);
-            let status = replica.consensus().status();
-            if let Some(change) = next_change(&status, since.elapsed(), replace_after) {
+            let mut status = replica.consensus().status();
+            let mut change = next_change(&status, since.elapsed(), replace_after);
+
+            // The silent master may have the last copy of what a spare lacks.
+            if matches!(change, Some(Change::Replace { .. })) {
+                let faults = replica.health().faults;
+                status.learners.retain(|id| !faults.contains_key(id));
+                change = next_change(&status, since.elapsed(), replace_after);
+            }
+
+            if let Some(change) = change {
                 apply_change(replica, change).await;
             }
         }

@@ -45,9 +45,10 @@ impl From<BackupError> for OperationError {
     fn from(error: BackupError) -> Self {
         let kind = match &error {
             BackupError::Store { .. } | BackupError::NotReady(_) => ErrorKind::Unavailable,
-            BackupError::WrongSecret | BackupError::Damaged(_) | BackupError::DroppedFormat(_) => {
-                ErrorKind::Server
-            }
+            BackupError::WrongSecret
+            | BackupError::Incomplete { .. }
+            | BackupError::Damaged(_)
+            | BackupError::DroppedFormat(_) => ErrorKind::Server,
         };
         Self::new(kind, error.to_string())
     }

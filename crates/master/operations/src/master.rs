@@ -34,6 +34,8 @@ pub struct Master {
     pub lag_entries: u64,
     /// Whether the member responds to the leader or, while there is no leader, to the responding master.
     pub reachable: bool,
+    /// Why the member does not count towards the failure tolerance.
+    pub fault: Option<String>,
 }
 
 /// A summary of the installation, as seen by the responding master.
@@ -150,16 +152,19 @@ impl Operations {
         Ok(())
     }
 
-    /// Removes a master from the Raft membership.
+    /// Removes a master from the Raft membership. With `force`, its blobs may be lost.
     ///
     /// # Errors
     ///
     /// Returns `ResourceNotFoundException` if no master has this name, `InvalidParameterException` if the
     /// membership change is rejected or would lose blobs, or an unavailable error if no leader completes it in
     /// time.
-    pub async fn remove_master(&self, name: &str) -> Result<(), OperationError> {
+    pub async fn remove_master(&self, name: &str, force: bool) -> Result<(), OperationError> {
         let id = self.master_id(name)?;
-        self.prepare_removal(id).await?;
+        if !force {
+            self.prepare_removal(id).await?;
+        }
+
         self.replica().consensus().remove(id).await?;
         self.emit_membership_event(name, "was removed").await;
         Ok(())
@@ -248,6 +253,7 @@ fn overview(status: &Status, health: Health, counts: Counts, feature_level: u32)
         matched_index: Some(member(id).matched_index).filter(|index| *index > 0),
         lag_entries: member(id).lag_entries,
         reachable: member(id).is_reachable,
+        fault: health.faults.get(id).cloned(),
     });
     Overview {
         answered_by: name(status.node_id),

@@ -10,6 +10,7 @@ use barque_consensus::{Node, OfflineNode, StartError};
 use barque_identity::lineage;
 use barque_model::{InstanceStatus, ServiceStatus, Timestamp};
 use barque_seal::Sealer;
+use barque_state::store::Row;
 use barque_state::{State, StateParts};
 use barque_storage::ClusterSeed;
 use std::collections::BTreeSet;
@@ -64,6 +65,11 @@ impl StateCopy {
     /// Returns an error if the data is corrupt or from a later release.
     pub fn read(reader: &mut dyn Read) -> Result<Self, SnapshotError> {
         decode_snapshot(reader).map(Self)
+    }
+
+    /// Returns the resource store's rows of one kind.
+    pub fn rows<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Row> {
+        self.0.rows.iter().map(|found| &*found.row).filter(move |row| row.key.kind == kind)
     }
 
     /// Writes the state in the snapshot encoding.

@@ -30,6 +30,9 @@ pub enum Master {
     Rm {
         /// Master name
         name: String,
+        /// Remove it even if it may hold the last copy of images or logs
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -140,9 +143,9 @@ impl Master {
                     .promote_learner(PromoteLearnerRequest { name })
                     .await?;
             }
-            Self::Rm { name, target } => {
+            Self::Rm { name, force, target } => {
                 MastersClient::new(target.connect().await?)
-                    .remove_master(RemoveMasterRequest { name })
+                    .remove_master(RemoveMasterRequest { name, force })
                     .await?;
             }
             Self::Replace { old, new, target } => {

@@ -515,6 +515,6 @@ async fn reports_masters_and_validates_membership_changes() {
     assert_eq!(error_of(world.masters().add_learner(request).await).0, Code::InvalidArgument);
     let request = AddLearnerRequest { master: None };
     assert_eq!(error_of(world.masters().add_learner(request).await).0, Code::InvalidArgument);
-    let request = RemoveMasterRequest { name: "m9".into() };
+    let request = RemoveMasterRequest { name: "m9".into(), force: false };
     assert_eq!(error_of(world.masters().remove_master(request).await).0, Code::NotFound);
 }

@@ -139,3 +139,36 @@ async fn removal_waits_for_copies() {
     }
     assert_eq!(cluster.files(3).len(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unreachable_master_with_the_last_copy_is_not_removed() {
+    let cluster = Cluster::of(3).await;
+    cluster.put("precious", 10).await;
+    for id in [1, 2] {
+        flip_byte(&cluster.files(id)[0], 1);
+        cluster.blobs[&id].scrub(Duration::ZERO).await;
+    }
+    cluster.set_port(3, Port::Closes);
+
+    let error = cluster.blobs[&1].prepare_removal(3, Duration::ZERO).await.unwrap_err();
+    assert!(error.to_string().contains("last copy of 1 blobs, including precious"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn master_counts_only_once_it_has_the_blobs() {
+    let cluster = Cluster::of(3).await;
+    cluster.set_port(3, Port::Closes);
+    cluster.put("a", 10).await;
+
+    let all_report = |faulty: &[u64], tolerance| {
+        let mut reports = cluster.masters.running.values().map(barque_replica::Replica::health);
+        reports.all(|health| health.faults.keys().eq(faulty) && health.failure_tolerance == tolerance)
+    };
+    wait::until_true("only master 3 has a fault", async || all_report(&[3], 0)).await;
+
+    tokio::select! {
+        never = cluster.blobs[&3].run() => match never {},
+        () = wait::until_true("no master has a fault", async || all_report(&[], 1)) => {}
+    }
+    assert_eq!(cluster.files(3).len(), 1);
+}

@@ -28,7 +28,7 @@ async fn validates_membership_changes() {
     let operations = &world.operations;
     let existing = world.masters.nodes[&1].clone();
     assert_rejected(
-        operations.remove_master("nope").await,
+        operations.remove_master("nope", false).await,
         expect!["ResourceNotFound: There is no master 'nope'. The masters are: master-1."],
     );
     assert_rejected(

@@ -139,6 +139,7 @@ fn view(
         is_reachable: master.reachable,
         matched_index: master.matched_index,
         release: release(&master.name),
+        fault: master.fault,
         grpc: master.grpc,
         name: master.name,
     });

@@ -15,6 +15,8 @@ pub(super) enum PlanError {
     Unreachable(String),
     #[error("master {name} is {entries} entries behind; wait until it has caught up")]
     Lagging { name: String, entries: u64 },
+    #[error("{0}; wait until `barque status` no longer reports that")]
+    Fault(String),
 }
 
 /// A master that lags by more entries than this is not caught up. Under write load, some entries are always
@@ -41,6 +43,8 @@ pub(super) struct Master {
     pub(super) is_voter: bool,
     pub(super) is_reachable: bool,
     pub(super) matched_index: u64,
+    /// Why the master cannot stand in for another; empty if it can.
+    pub(super) fault: String,
     /// The master's release, or `None` if it did not report one.
     pub(super) release: Option<Release>,
 }
@@ -62,13 +66,16 @@ impl MastersSnapshot {
 
     /// Checks that a master can safely be restarted now, and returns the reason if not.
     pub(super) fn check(&self) -> Result<(), PlanError> {
-        for Master { name, is_reachable, matched_index, release, .. } in &self.masters {
+        for Master { name, is_reachable, matched_index, release, fault, .. } in &self.masters {
             if !is_reachable || release.is_none() {
                 return Err(PlanError::Unreachable(name.clone()));
             }
             let behind = self.last_log_index.saturating_sub(*matched_index);
             if *name != self.leader && behind > ENTRIES_BEHIND_MAX {
                 return Err(PlanError::Lagging { name: name.clone(), entries: behind });
+            }
+            if !fault.is_empty() {
+                return Err(PlanError::Fault(fault.clone()));
             }
         }
         Ok(())

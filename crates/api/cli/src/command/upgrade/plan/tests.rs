@@ -8,7 +8,7 @@ fn binary(levels: RangeInclusive<u32>) -> Binary {
 }
 
 /// Builds a snapshot in which the first master leads. `a` runs the old release, `a=` the new one; `a+` is a
-/// learner, `a-` is unreachable and `a~` lags.
+/// learner, `a-` is unreachable, `a~` lags and `a!` has another fault.
 fn view(level: u32, masters: &str) -> MastersSnapshot {
     let master = |text: &str| {
         let (name, marks) = text.split_at(1);
@@ -19,6 +19,7 @@ fn view(level: u32, masters: &str) -> MastersSnapshot {
             is_voter: !marks.contains('+'),
             is_reachable: !marks.contains('-'),
             matched_index: if marks.contains('~') { 10 } else { 4990 },
+            fault: if marks.contains('!') { format!("{name} lacks blobs") } else { String::new() },
             release: Some(Release {
                 version: version.into(),
                 program_sha256: sha256.into(),
@@ -57,6 +58,12 @@ fn upgrades_followers_before_leader() {
 
 #[test]
 fn rejects_unsafe_upgrades() {
+    check(
+        1,
+        "a b! c",
+        1..=2,
+        &expect!["rejected: b lacks blobs; wait until `barque status` no longer reports that"],
+    );
     check(
         1,
         "a b- c",
