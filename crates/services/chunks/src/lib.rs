@@ -15,6 +15,7 @@
 //! - Compaction replaces rows in one transaction, so a reader sees each record exactly once.
 //! - A read that cannot load a block fails. It never returns fewer records instead.
 //! - The queue, the cache, the rate of chunks, the index and the stored bytes are bounded.
+//! - At a limit, only the largest partitions are throttled or lose records.
 //! - An object's name is never reused.
 //! - A family without chunks has no timer.
 //!
@@ -29,6 +30,7 @@ mod index;
 mod maintenance;
 mod object;
 mod read;
+mod shares;
 mod write;
 
 #[allow(unreachable_pub, reason = "prost generates public items")]
@@ -36,6 +38,7 @@ mod stored {
     include!(concat!(env!("OUT_DIR"), "/barque.chunks.v1.rs"));
 }
 
+pub use barque_replica::AlarmKind;
 pub use error::ChunkError;
 pub use maintenance::Maintenance;
 pub use read::{Block, Follower, Selection};
@@ -79,6 +82,10 @@ pub struct Family {
     /// Returns the time before which a partition's records have expired: 0 keeps all, and `u64::MAX` none. They are
     /// removed within about two days, so readers must skip them too.
     pub expires_before_ms: fn(&View<'_>, &str) -> Result<u64, StoreError>,
+    /// Returns how an alarm names a partition, such as `log group /ecs/web`.
+    pub describe: fn(&View<'_>, &str) -> Result<String, StoreError>,
+    /// The alarm that an eviction raises.
+    pub alarm: AlarmKind,
     /// Called during compaction, on a blocking thread.
     pub merge: Option<Merge>,
     /// The ages of its newest record at which a chunk is merged again, even if it is too large for compaction.
@@ -92,7 +99,7 @@ pub struct Usage {
     pub chunks: u64,
     /// Size of their objects.
     pub stored_bytes: u64,
-    /// The size beyond which the oldest chunks are evicted.
+    /// The size beyond which records are evicted.
     pub budget_bytes: u64,
     /// Size of their rows.
     pub index_bytes: u64,
@@ -127,7 +134,7 @@ impl Local {
     }
 }
 
-/// Sets the stored size beyond which this master, while it is the leader, evicts the oldest chunks of the family
+/// Sets the stored size beyond which this master, while it is the leader, evicts records of the family
 /// with this name.
 pub fn set_budget(operations: &Operations, family: &'static str, budget_bytes: u64) {
     Local::of(operations, family).budget_bytes.store(budget_bytes.max(1), Relaxed);

@@ -4,6 +4,7 @@
 //! the pass of a former leader.
 
 mod compact;
+mod evict;
 mod sweep;
 
 use barque_operations::{Consistency, Operations};
@@ -12,13 +13,12 @@ use barque_state::store::Selector;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-use crate::index::{Entry, INDEX_BYTES_MAX, Index};
+use crate::index::{Entry, Index};
 use crate::stored::{Chunk, Retired};
-use crate::{ChunkError, DAY_MS, Family, Local, caller};
+use crate::{ChunkError, DAY_MS, Family, caller};
 
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -84,7 +84,7 @@ impl<'a> Maintenance<'a> {
                 self.log("remove expired records", outcome);
                 expiry_due_at = Instant::now() + EXPIRY_INTERVAL;
             }
-            self.log("evict chunks", self.evict().await);
+            self.log("evict chunks", self.evict(now_ms).await);
             self.log("delete retired chunks", self.delete_retired(now_ms).await);
             let outcome = self.compact(now_ms).await;
             self.log("compact chunks", outcome);
@@ -120,8 +120,7 @@ impl<'a> Maintenance<'a> {
     }
 
     fn may_rewrite(&self, Entry { chunk, .. }: &Entry, now_ms: u64) -> bool {
-        (chunk.level > 0 || chunk.created_at_ms.abs_diff(now_ms) >= FOLLOW_MS)
-            && !self.unreadable.contains(&chunk.id)
+        !is_followed(chunk, now_ms) && !self.unreadable.contains(&chunk.id)
     }
 
     /// The snapshot is newer than `entries`, so it does not mistake a new partition for a deleted one.
@@ -167,37 +166,6 @@ impl<'a> Maintenance<'a> {
         Ok(())
     }
 
-    /// Retires the oldest chunks until the family is within its budget and the limit of its index.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the index is unavailable.
-    pub async fn evict(&self) -> Result<(), ChunkError> {
-        let (local, mut entries) = (Local::of(self.operations, self.family.name), self.entries()?);
-        let (budget_bytes, mut stored_bytes, mut index_bytes) = (local.budget_bytes(), 0, 0);
-        let kept = entries.iter().rev().take_while(|entry| {
-            stored_bytes += entry.size_bytes;
-            index_bytes += entry.index_bytes;
-            stored_bytes <= budget_bytes && index_bytes <= INDEX_BYTES_MAX
-        });
-        let count = entries.len() - kept.count();
-        entries.truncate(count);
-        let Some(newest) = entries.last() else { return Ok(()) };
-        self.retire(&entries).await?;
-        let (family, appended_before_ms) = (self.family.name, newest.chunk.appended_at_ms);
-        let size_bytes: u64 = entries.iter().map(|entry| entry.size_bytes).sum();
-        local.evicted_bytes.fetch_add(size_bytes, Relaxed);
-        let limit = if stored_bytes > budget_bytes { "budget_mib" } else { "the size of the index" };
-        tracing::warn!(
-            family,
-            size_bytes,
-            appended_before_ms,
-            limit,
-            "evicted the oldest data before it expired"
-        );
-        Ok(())
-    }
-
     async fn retire(&self, entries: &[Arc<Entry>]) -> Result<(), ChunkError> {
         for entries in entries.chunks(RETIRED_MAX) {
             self.replace(entries, None).await?;
@@ -221,4 +189,9 @@ impl<'a> Maintenance<'a> {
         })
         .await
     }
+}
+
+/// Returns whether followers may not have read an appended chunk yet.
+const fn is_followed(chunk: &Chunk, now_ms: u64) -> bool {
+    chunk.level == 0 && chunk.created_at_ms.abs_diff(now_ms) < FOLLOW_MS
 }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::block::{BLOCK_BYTES, Builder, FILTER_BYTES_MAX, FILTER_BYTES_PER_KEY, INFO_BYTES};
 use crate::index::{INDEX_BYTES_MAX, Index, ROW_BYTES_MAX};
+use crate::shares::Shares;
 use crate::{ChunkError, Family, Local, Record, blocking, caller, object};
 
 const PARTITION_BYTES_MAX: usize = 300;
@@ -25,6 +26,8 @@ const QUEUE_BYTES_MAX: usize = 32 << 20;
 const CHUNK_INTERVAL: Duration = Duration::from_millis(200);
 /// How far chunks may run ahead of that rate, so that occasional appends do not wait.
 const BURST: Duration = Duration::from_secs(8);
+/// The use of a limit at which throttling begins. A full store exceeds it slightly between two evictions.
+const THROTTLE_PERCENT: u64 = 125;
 
 struct Append {
     records: Vec<Record>,
@@ -114,10 +117,15 @@ impl Family {
             if due_at > Instant::now() {
                 sleep_until(due_at).await;
             }
-            let appends = local.writer.queue.lock().take_chunk();
+            let mut appends = local.writer.queue.lock().take_chunk();
+            self.throttle(&operations, &local, &mut appends);
+            if appends.is_empty() {
+                continue;
+            }
+
             let (records, senders): (Vec<_>, Vec<_>) =
                 appends.into_iter().map(|append| (append.records, append.outcome)).unzip();
-            let outcome = self.write(&operations, &local, records.into_iter().flatten().collect()).await;
+            let outcome = self.write(&operations, records.into_iter().flatten().collect()).await;
             for sender in senders {
                 // The caller may have been cancelled.
                 let _ = sender.send(outcome.clone());
@@ -125,15 +133,29 @@ impl Family {
         }
     }
 
-    async fn write(
-        &'static self,
-        operations: &Operations,
-        local: &Local,
-        records: Vec<Record>,
-    ) -> Result<(), ChunkError> {
+    /// Rejects the appends to the largest partitions while eviction is not keeping up.
+    fn throttle(&'static self, operations: &Operations, local: &Local, appends: &mut Vec<Append>) {
+        // `write` reports an index that cannot be loaded.
+        let index = Index::load(operations, self.name).unwrap_or_default();
+        let Some(shares) = Shares::beyond(&index.entries, local.budget_bytes(), THROTTLE_PERCENT) else {
+            return;
+        };
+
+        // New partitions have no share yet, and must not fill the store while eviction fails.
+        let is_overrun = index.stored_bytes() / 2 > local.budget_bytes().max(INDEX_BYTES_MAX);
+        let is_excessive = |append: &mut Append| {
+            is_overrun || append.records.iter().any(|record| shares.is_excessive(&record.partition))
+        };
+        for append in appends.extract_if(.., is_excessive) {
+            // The caller may have been cancelled.
+            let _ = append.outcome.send(Err(ChunkError::Throttled));
+        }
+    }
+
+    async fn write(&'static self, operations: &Operations, records: Vec<Record>) -> Result<(), ChunkError> {
         let index = Index::load(operations, self.name)?;
         // The leader normally evicts long before this.
-        if index.stored_bytes() / 2 > local.budget_bytes() || index.index_bytes() / 2 > INDEX_BYTES_MAX {
+        if index.index_bytes() / 2 > INDEX_BYTES_MAX {
             return Err(ChunkError::Throttled);
         }
         let master = operations.clone();

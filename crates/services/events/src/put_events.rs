@@ -48,7 +48,7 @@ impl Action<op::PutEvents> for PutEvents {
         let mut entries: Vec<_> = events.iter().map(result).collect();
         let mut committed = 0;
         while committed < events.len() {
-            match commit_batch(context, &events[committed..]).await {
+            match commit_batch(context, &events[committed..], &mut entries[committed..]).await {
                 Ok(count) => committed += count,
                 Err(error) if committed == 0 => return Err(error.into()),
                 Err(error) => {
@@ -74,8 +74,13 @@ fn failure(code: &str, message: &str) -> PutEventsResultEntry {
     }
 }
 
-/// Commits the deliveries of as many events as fit in a transaction, and returns their number.
-async fn commit_batch(context: &Context, events: &[Parsed<'_>]) -> Result<usize, StoreError> {
+/// Commits the deliveries of as many events as fit in a transaction, and returns their number. Marks the
+/// `entries` of the events that a target had no room for.
+async fn commit_batch(
+    context: &Context,
+    events: &[Parsed<'_>],
+    entries: &mut [PutEventsResultEntry],
+) -> Result<usize, StoreError> {
     let (mut batch, mut count) = (Batch::new(&context.operations), 0);
     while let Some(event) = events.get(count).filter(|_| !batch.is_full()) {
         if let Ok((bus, event)) = event {
@@ -90,6 +95,12 @@ async fn commit_batch(context: &Context, events: &[Parsed<'_>]) -> Result<usize,
         transact(&context.operations, &caller, |tx| batch.write(tx)).await?
     };
     batch.report(&full);
+
+    let valid = entries.iter_mut().filter(|entry| entry.event_id.is_some());
+    for (entry, _) in valid.zip(batch.refusals(&full)).filter(|(_, is_refused)| *is_refused) {
+        *entry =
+            failure("ThrottlingException", "A target's queue is full. Any other targets receive the event.");
+    }
     Ok(count)
 }
 

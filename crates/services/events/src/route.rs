@@ -1,10 +1,10 @@
 //! Turns events into deliveries. Planning may write to the blob store, so it precedes the transaction.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use barque_operations::{Consistency, Operations};
-use barque_outbox::{Authority, INLINE_BYTES_MAX, Payload, is_full};
+use barque_outbox::{Authority, INLINE_BYTES_MAX, Payload, admit};
 use barque_service_kit::{Resource, StoreError, Transaction, read};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -51,7 +51,12 @@ impl Patterns {
 /// The deliveries of one transaction.
 pub(crate) struct Batch<'a> {
     operations: &'a Operations,
-    deliveries: Vec<(barque_outbox::Target<'static>, Payload)>,
+    /// Each delivery with the number of its event.
+    deliveries: Vec<(barque_outbox::Target<'static>, Payload, usize)>,
+    /// Number of calls of [`Batch::add_event`], and so the number of the current event.
+    event_count: usize,
+    /// The numbers of the events for which some target had no room.
+    refused: BTreeSet<usize>,
     /// The IDs of the rules that were triggered.
     triggered: Vec<String>,
     size_bytes: usize,
@@ -64,7 +69,16 @@ pub(crate) struct Batch<'a> {
 impl<'a> Batch<'a> {
     pub(crate) fn new(operations: &'a Operations) -> Self {
         let (deliveries, triggered, blobs) = Default::default();
-        Self { operations, deliveries, triggered, size_bytes: 0, event_start_bytes: 0, blobs }
+        Self {
+            operations,
+            deliveries,
+            triggered,
+            event_count: 0,
+            refused: BTreeSet::new(),
+            size_bytes: 0,
+            event_start_bytes: 0,
+            blobs,
+        }
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
@@ -78,6 +92,8 @@ impl<'a> Batch<'a> {
     /// Adds the deliveries of an event to the targets of all rules of `bus` that match it.
     pub(crate) async fn add_event(&mut self, bus: &str, event: &Value) -> Result<(), StoreError> {
         (self.event_start_bytes, self.blobs) = (self.size_bytes, HashMap::new());
+        self.event_count += 1;
+
         let rules: Vec<_> = read(self.operations, Consistency::Stale, |view| {
             view.find::<Rule>(LISTENS_INDEX, bus, None).collect::<Result<_, _>>()
         })
@@ -140,9 +156,8 @@ impl<'a> Batch<'a> {
         target: barque_outbox::Target<'static>,
         input: String,
     ) -> Result<(), StoreError> {
-        if read(self.operations, Consistency::Stale, |view| Ok::<_, StoreError>(is_full(view, &target.queue)))
-            .await?
-        {
+        if !admit(self.operations, &target.queue, input.len()).await? {
+            self.refused.insert(self.event_count);
             self.drop_event(&target.queue, QUEUE_FULL);
             return Ok(());
         }
@@ -169,6 +184,7 @@ impl<'a> Batch<'a> {
                 Ok(payload) => payload,
                 // An unusable blob store must not hold up the events that follow.
                 Err(error) if self.operations.replica().consensus().leader_token().is_some() => {
+                    self.refused.insert(self.event_count);
                     self.drop_event(&target.queue, &format!("The event was dropped. {error}"));
                     return Ok(());
                 }
@@ -179,25 +195,32 @@ impl<'a> Batch<'a> {
             self.blobs.insert(input, payload.clone());
         }
         self.size_bytes = size_bytes;
-        self.deliveries.push((target, payload));
+        self.deliveries.push((target, payload, self.event_count));
         Ok(())
     }
 
-    /// Writes the deliveries, and returns the queues that were full.
-    pub(crate) fn write(&self, tx: &mut Transaction<'_>) -> Result<Vec<&str>, StoreError> {
+    /// Writes the deliveries, and returns the queue and the event number of those that found their queue full.
+    pub(crate) fn write(&self, tx: &mut Transaction<'_>) -> Result<Vec<(&str, usize)>, StoreError> {
         let mut full = Vec::new();
-        for (target, payload) in &self.deliveries {
+        for (target, payload, event) in &self.deliveries {
             if !barque_outbox::deliver(tx, target, payload)? {
-                full.push(target.queue.as_str());
+                full.push((target.queue.as_str(), *event));
             }
         }
         Ok(full)
     }
 
     /// Reports the outcome once the transaction has committed.
-    pub(crate) fn report(&self, full: &[&str]) {
+    pub(crate) fn report(&self, full: &[(&str, usize)]) {
         self.triggered.iter().for_each(|rule_id| Reporter::count_trigger(self.operations, rule_id));
-        full.iter().for_each(|queue| self.drop_event(queue, QUEUE_FULL));
+        full.iter().for_each(|(queue, _)| self.drop_event(queue, QUEUE_FULL));
+    }
+
+    /// Returns for each event, in order, whether some target had no room for it.
+    pub(crate) fn refusals(&self, full: &[(&str, usize)]) -> Vec<bool> {
+        let is_refused =
+            |number| self.refused.contains(&number) || full.iter().any(|(_, event)| *event == number);
+        (1..=self.event_count).map(is_refused).collect()
     }
 
     fn drop_event(&self, queue: &str, cause: &str) {

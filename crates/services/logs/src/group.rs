@@ -81,6 +81,11 @@ pub(crate) fn expires_before_ms(view: &View<'_>, uid: &str) -> Result<u64, Store
     Ok(Group::with_uid(view, uid)?.map_or(u64::MAX, |group| group.expires_before_ms(view.now().0)))
 }
 
+pub(crate) fn describe_partition(view: &View<'_>, uid: &str) -> Result<String, StoreError> {
+    let group = Group::with_uid(view, uid)?;
+    Ok(group.map_or_else(|| "a deleted log group".to_owned(), |group| format!("log group {}", group.name)))
+}
+
 fn update(tx: &mut Transaction<'_>, name: &str, change: impl FnOnce(&mut Group)) -> Result<Empty, Error> {
     let mut group = Group::find(tx, name)?;
     change(&mut group);

@@ -56,8 +56,14 @@ use barque_service_kit::{Code, Error, Kind, Service, Services, code as generic};
 use shapes::{code, op};
 
 /// The chunks of log events.
-pub static LOGS: Family =
-    Family { name: "logs", expires_before_ms: group::expires_before_ms, merge: None, merge_ages_ms: &[] };
+pub static LOGS: Family = Family {
+    name: "logs",
+    expires_before_ms: group::expires_before_ms,
+    describe: group::describe_partition,
+    alarm: barque_chunks::AlarmKind::LogsEvicted,
+    merge: None,
+    merge_ages_ms: &[],
+};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;

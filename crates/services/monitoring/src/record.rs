@@ -20,6 +20,8 @@ const RECORD_BYTES: usize = 256 << 10;
 pub static METRICS: Family = Family {
     name: "metrics",
     expires_before_ms: |view, _| Ok(view.now().0.saturating_sub(RETENTION_MS)),
+    describe: |_, namespace| Ok(format!("namespace {namespace}")),
+    alarm: barque_chunks::AlarmKind::MetricsEvicted,
     merge: Some(roll_up),
     merge_ages_ms: &[SECONDS_KEPT_MS, MINUTES_KEPT_MS, FIVE_MINUTES_KEPT_MS],
 };

@@ -2,6 +2,7 @@
 
 use barque_service_kit::{IndexEntry, Resource, StoreError, Transaction, View};
 
+use crate::budget::LARGE_INDEX;
 use crate::payload::{Content, Payload};
 use crate::stored::Delivery;
 
@@ -87,9 +88,8 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Returns whether a queue accepts no more deliveries. Check this before storing a large [`Payload`].
-#[must_use]
-pub fn is_full(view: &View<'_>, queue: &str) -> bool {
+/// Returns whether a queue accepts no more deliveries.
+pub(crate) fn is_full(view: &View<'_>, queue: &str) -> bool {
     let total = view.total::<Delivery>();
     let length_max = if total < CONGESTION_THRESHOLD { QUEUE_LENGTH_MAX } else { CONGESTED_LENGTH_MAX };
     total >= Delivery::QUOTA.into() || view.count::<Delivery>(QUEUE_INDEX, queue, length_max) == length_max
@@ -124,7 +124,10 @@ pub fn deliver(tx: &mut Transaction<'_>, target: &Target<'_>, payload: &Payload)
     };
     match &payload.0 {
         Content::Inline(bytes) => delivery.payload.clone_from(bytes),
-        Content::Blob(name) => delivery.blob.clone_from(name),
+        Content::Blob { name, size_bytes } => {
+            delivery.blob.clone_from(name);
+            delivery.blob_bytes = *size_bytes;
+        }
     }
     tx.put(&delivery)?;
     Ok(true)
@@ -139,7 +142,11 @@ impl Resource for Delivery {
     }
 
     fn indexes(&self) -> Vec<IndexEntry> {
-        let blob = (!self.blob.is_empty()).then(|| IndexEntry::new(BLOB_INDEX, &self.blob));
-        [IndexEntry::new(QUEUE_INDEX, &self.queue)].into_iter().chain(blob).collect()
+        let mut entries = vec![IndexEntry::new(QUEUE_INDEX, &self.queue)];
+        if !self.blob.is_empty() {
+            entries
+                .extend([IndexEntry::new(BLOB_INDEX, &self.blob), IndexEntry::new(LARGE_INDEX, LARGE_INDEX)]);
+        }
+        entries
     }
 }

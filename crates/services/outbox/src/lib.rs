@@ -8,13 +8,14 @@
 //! # Invariants
 //! - An event or a delivery exists if and only if its transaction committed.
 //! - No event is stored while no rule could match it.
-//! - Every queue is bounded, and a full queue never fails the caller's transaction.
+//! - Every queue is bounded in length and bytes, and a full queue never fails the caller's transaction.
 //! - A payload above [`INLINE_BYTES_MAX`] is encrypted and kept out of the Raft log.
 //!
 //! # Not here
 //! Matching events and making the calls (`barque-events`).
 #![warn(missing_docs)]
 
+mod budget;
 mod delivery;
 mod event;
 mod payload;
@@ -25,7 +26,8 @@ pub mod stored {
     include!(concat!(env!("OUT_DIR"), "/barque.outbox.v1.rs"));
 }
 
-pub use delivery::{Authority, BLOB_INDEX, QUEUE_INDEX, QUEUE_LENGTH_MAX, Retry, Target, deliver, is_full};
+pub use budget::{admit, set_budget};
+pub use delivery::{Authority, BLOB_INDEX, QUEUE_INDEX, QUEUE_LENGTH_MAX, Retry, Target, deliver};
 pub use event::{Event, format_time, publish};
 pub use payload::{BLOB_DIRECTORY, INLINE_BYTES_MAX, Payload};
 

@@ -18,7 +18,7 @@ pub struct Payload(pub(crate) Content);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Content {
     Inline(Vec<u8>),
-    Blob(String),
+    Blob { name: String, size_bytes: u64 },
 }
 
 impl Payload {
@@ -44,7 +44,7 @@ impl Payload {
         let sealed = operations.sealer()?.seal(&name, &bytes).map_err(|error| failed("encrypt", &error))?;
         let blobs = operations.blobs_for_write().await?;
         blobs.put(&name.as_str().into(), sealed.into()).await.map_err(|error| failed("store", &error))?;
-        Ok(Self(Content::Blob(name)))
+        Ok(Self(Content::Blob { name, size_bytes: bytes.len() as u64 }))
     }
 
     /// Returns the payload of a delivery.

@@ -1,6 +1,6 @@
 //! Appends, reads and maintenance of chunks.
 
-use barque_chunks::{ChunkError, Family, Maintenance, Record, Selection, set_budget, usage};
+use barque_chunks::{AlarmKind, ChunkError, Family, Maintenance, Record, Selection, set_budget, usage};
 use barque_operations::Consistency;
 use futures::TryStreamExt;
 use futures::future::try_join_all;
@@ -21,12 +21,16 @@ static PLAIN: Family = Family {
     },
     merge: None,
     merge_ages_ms: &[],
+    describe: |_, partition| Ok(partition.to_owned()),
+    alarm: AlarmKind::LogsEvicted,
 };
 
 static JOINED: Family = Family {
     name: "joined",
     expires_before_ms: |_, _| Ok(0),
     merge_ages_ms: &[],
+    describe: |_, partition| Ok(partition.to_owned()),
+    alarm: AlarmKind::LogsEvicted,
     merge: Some(|records, _| {
         let data: Vec<u8> = records.iter().flat_map(|record| record.data.to_vec()).collect();
         vec![Record { data: data.into(), ..records[0].clone() }]
@@ -169,10 +173,34 @@ async fn budget_evicts_the_oldest_and_throttles_until_then() {
     let chunk_bytes = usage(operations, "plain").stored_bytes / 5;
     set_budget(operations, "plain", 2 * chunk_bytes);
     assert!(matches!(PLAIN.append(operations, vec![record("a", 6)]).await, Err(ChunkError::Throttled)));
-    Maintenance::new(&PLAIN, operations).evict().await.unwrap();
+    Maintenance::new(&PLAIN, operations).evict(0).await.unwrap();
     assert_eq!(usage(operations, "plain").evicted_bytes, 3 * chunk_bytes);
     PLAIN.append(operations, vec![record("a", 7)]).await.unwrap();
     assert_eq!(times(&master, &all("a")).await, [4, 5, 7]);
+}
+
+#[tokio::test]
+async fn only_the_largest_partition_is_throttled_and_evicted() {
+    let master = Master::start().await;
+    let operations = &master.operations;
+    PLAIN.append(operations, vec![record("quiet", 1)]).await.unwrap();
+    PLAIN.append(operations, vec![record("quiet", 2), record("noisy", 2)]).await.unwrap();
+    for at_ms in 3..=30 {
+        PLAIN.append(operations, vec![record("noisy", at_ms)]).await.unwrap();
+    }
+
+    let budget_bytes = usage(operations, "plain").stored_bytes / 3;
+    set_budget(operations, "plain", budget_bytes);
+    assert!(matches!(PLAIN.append(operations, vec![record("noisy", 31)]).await, Err(ChunkError::Throttled)));
+    PLAIN.append(operations, vec![record("quiet", 31)]).await.unwrap();
+
+    Maintenance::new(&PLAIN, operations).evict(operations.replica().now().0 + MINUTE_MS).await.unwrap();
+    assert!(usage(operations, "plain").stored_bytes <= budget_bytes);
+    assert_eq!(times(&master, &all("quiet")).await, [1, 2, 31]);
+    assert_eq!(times(&master, &all("noisy")).await, Vec::from_iter(24..=30));
+
+    let alarms = operations.health().alarms;
+    assert!(alarms.iter().any(|alarm| alarm.message.contains("noisy")), "{alarms:?}");
 }
 
 #[tokio::test]

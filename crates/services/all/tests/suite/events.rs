@@ -210,3 +210,29 @@ async fn full_queue_drops_events_visibly() {
         || fixture.rows("events:target-status").iter().any(|status| status["failureCount"] == "10");
     fixture.until("the drops are reported", is_reported).await;
 }
+
+#[tokio::test]
+async fn stuck_target_leaves_blob_space_for_others() {
+    let mut fixture = Fixture::start().await;
+    fixture.workers.shutdown().await;
+    barque_outbox::set_budget(&fixture.master.operations, 1 << 20);
+
+    let mut target = ecs_target(1);
+    target["InputPath"] = "$.detail".into();
+    for source in ["stuck", "other"] {
+        fixture.add_rule(source, json!({"source": [source]}), target.clone()).await;
+    }
+
+    let detail = json!({"filler": "x".repeat(200_000)}).to_string();
+    let mut refusals = Vec::new();
+    for source in ["stuck", "stuck", "stuck", "stuck", "other"] {
+        let entry = json!({"Source": source, "DetailType": "Test", "Detail": detail});
+        let response = fixture.ok("events:PutEvents", json!({"Entries": [entry]})).await;
+        refusals.push(response["Entries"][0]["ErrorCode"] == "ThrottlingException");
+    }
+
+    assert_eq!(refusals, [false, false, false, true, false]);
+    assert_eq!(fixture.rows("events:delivery").len(), 4);
+    let alarms = fixture.master.operations.health().alarms;
+    assert!(alarms.iter().any(|alarm| alarm.message.contains("stuck")), "{alarms:?}");
+}

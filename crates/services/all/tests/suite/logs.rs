@@ -138,7 +138,7 @@ async fn upkeep_removes_only_streams_without_events() {
     remove_streams(operations, now_ms + 2 * DAY_MS).await.unwrap();
     assert_eq!(names().await, ["s", "task"]);
     barque_chunks::set_budget(operations, "logs", 1);
-    barque_chunks::Maintenance::new(&barque_logs::LOGS, operations).evict().await.unwrap();
+    barque_chunks::Maintenance::new(&barque_logs::LOGS, operations).evict(0).await.unwrap();
     remove_streams(operations, now_ms).await.unwrap();
     assert_eq!(names().await, ["s", "task"]);
     remove_streams(operations, now_ms + 2 * DAY_MS).await.unwrap();

@@ -51,13 +51,23 @@ impl Maintenance<'_> {
         level: u32,
         now_ms: u64,
     ) -> Result<(), ChunkError> {
-        let outcome = self.try_rewrite(inputs, level, now_ms).await;
+        let outcome = self.try_rewrite(inputs, &[], level, now_ms).await;
         self.unreadable.extend(outcome.as_ref().err().and_then(ChunkError::lost_chunk).map(str::to_owned));
         outcome
     }
 
-    async fn try_rewrite(&self, inputs: Vec<Arc<Entry>>, level: u32, now_ms: u64) -> Result<(), ChunkError> {
-        let (family, operations, cutoffs) = (self.family, self.operations, self.cutoffs(&inputs).await?);
+    /// Replaces chunks with one that has their unexpired records, except those of the `evicted` partitions.
+    pub(super) async fn try_rewrite(
+        &self,
+        inputs: Vec<Arc<Entry>>,
+        evicted: &[String],
+        level: u32,
+        now_ms: u64,
+    ) -> Result<(), ChunkError> {
+        let Self { family, operations, .. } = *self;
+        let mut cutoffs = self.cutoffs(&inputs).await?;
+        cutoffs.extend(evicted.iter().map(|partition| (partition.clone(), u64::MAX)));
+
         let reads = stream::iter(inputs.clone()).map(|entry| async move {
             object::read(operations, &entry.chunk.id, 0..entry.size_bytes)
                 .await

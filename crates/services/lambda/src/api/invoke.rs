@@ -9,7 +9,7 @@ use barque_aws_protocol::shape::Blob;
 use barque_model::function::PAYLOAD_BYTES_MAX;
 use barque_operations::Consistency;
 use barque_operations::function::arn;
-use barque_outbox::{Authority, Payload, Target, deliver, is_full};
+use barque_outbox::{Authority, Payload, Target, admit, deliver};
 use barque_proto::agent::v1::function_result::Status;
 use barque_service_kit::{Access, Action, Context, Error, View, read};
 use serde::de::IgnoredAny;
@@ -88,7 +88,7 @@ async fn enqueue(context: &Context, name: &str, payload: Vec<u8>) -> Result<(), 
     let operations = &context.operations;
     let target = Target::function(arn(operations.scope(), name), Authority::Granted);
     // A flood must not write payloads to the blob store.
-    if !read(operations, Consistency::Stale, |view| Ok::<_, Error>(is_full(view, &target.queue))).await? {
+    if admit(operations, &target.queue, payload.len()).await? {
         let payload = Payload::store(operations, payload).await?;
         if change(context, |tx| Ok(deliver(tx, &target, &payload)?)).await? {
             return Ok(());

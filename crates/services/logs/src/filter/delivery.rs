@@ -2,8 +2,7 @@
 
 use barque_aws_protocol::shape::Blob;
 use barque_operations::{Consistency, Operations};
-use barque_outbox::stored::Delivery;
-use barque_outbox::{Authority, Payload, QUEUE_INDEX, QUEUE_LENGTH_MAX, Target};
+use barque_outbox::{Authority, Payload, Target};
 use barque_service_kit::{Code, Error, Resource, View, read, transact};
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -183,17 +182,17 @@ async fn queue(operations: &Operations, batch: &[Arc<Matched>]) -> Result<usize,
 
 /// Returns `None` instead of storing a payload that no delivery would use.
 async fn payload(operations: &Operations, matched: Arc<Matched>) -> Result<Option<Payload>, Error> {
-    let has_room = read(operations, Consistency::Stale, |view| {
-        let length = |current| view.count::<Delivery>(QUEUE_INDEX, &target(&current).queue, QUEUE_LENGTH_MAX);
-        Ok::<_, Error>(current(view, &matched)?.is_some_and(|current| length(current) < QUEUE_LENGTH_MAX))
-    });
-    if !has_room.await? {
-        return Ok(None);
-    }
+    let subscription = read(operations, Consistency::Stale, |view| current(view, &matched)).await?;
+    let Some(subscription) = subscription else { return Ok(None) };
+
     let owner = operations.scope().account.clone();
     let encoded = blocking(move || encode(&owner, &matched)).await?;
     let encoded =
         encoded.map_err(|error| Error::new(Code::Internal, format!("Failed to compress events: {error}")))?;
+
+    if !barque_outbox::admit(operations, &target(&subscription).queue, encoded.len()).await? {
+        return Ok(None);
+    }
     Ok(Some(Payload::store(operations, encoded).await?))
 }
 
