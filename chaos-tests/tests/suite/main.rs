@@ -72,4 +72,5 @@ mod tutorial;
 mod upgrade;
 mod users;
 mod vpcs;
+mod waiting;
 mod workflows;

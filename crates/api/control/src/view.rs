@@ -89,6 +89,7 @@ pub(crate) fn service(view: &ServiceView) -> wire::ServiceView {
         arn: view.arn.clone(),
         running_count: view.running_count,
         pending_count: view.pending_count,
+        healthy_count: view.healthy_count,
         deployments: deployments.collect(),
     }
 }

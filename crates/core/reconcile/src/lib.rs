@@ -106,7 +106,7 @@ pub use rebalance::{Move, moves};
 pub use release::{affects_drains, plan_drains};
 pub use service::{plan, plan_full, plan_with};
 pub use stall::report_failure;
-pub use task_counts::{Reservation, TaskCounts, reservation, task_counts};
+pub use task_counts::{Reservation, TaskCounts, healthy_count, reservation, task_counts};
 pub use task_set::stability;
 pub use traffic::{RuleWeights, TrafficShift};
 pub use view_cache::{TENTATIVE_CHARGE_MS, ViewCache};

@@ -1,8 +1,10 @@
 //! Task counts and reservations reported by the Describe APIs.
 
+use crate::service_tasks::count;
 use barque_model::id::{ClusterName, DeploymentId, ServiceKey};
-use barque_model::{OnDisconnect, Resources, TaskStatus};
+use barque_model::{DesiredStatus, OnDisconnect, Resources, Service, TaskStatus, Timestamp};
 use barque_state::State;
+use barque_state::health::{Health, evaluate_status, instance_counts};
 
 /// `runningCount` and `pendingCount` of a service or deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -34,6 +36,24 @@ pub fn task_counts(state: &State, key: &ServiceKey, deployment: Option<Deploymen
         task_counts.pending += u32::from(task.last_status < TaskStatus::Running);
     }
     task_counts
+}
+
+/// Counts the tasks of a service's PRIMARY deployment that are healthy and are not being stopped.
+#[must_use]
+pub fn healthy_count(state: &State, service: &Service, now: Timestamp) -> u32 {
+    let Some(primary) = service.primary() else { return 0 };
+    let definition = state.task_definition(&primary.definition).map(AsRef::as_ref);
+
+    count(state.task_summaries_of(&service.key).filter(|task| {
+        let instance = task.instance.and_then(|id| state.instance(id)).map(AsRef::as_ref);
+        let status = (task.health, task.target_health, task.started_at);
+
+        task.deployment == primary.id
+            && task.last_status == TaskStatus::Running
+            && task.desired_status == DesiredStatus::Running
+            && instance_counts(instance, service)
+            && evaluate_status(status, definition, service, now) == Health::Healthy
+    }))
 }
 
 /// ECS's `CPUReservation` and `MemoryReservation` for a cluster: the resources reserved by tasks, in whole

@@ -28,7 +28,8 @@ pub fn evaluate(
 
 /// Evaluates a task given only the health of its containers and of its targets, and the time at which it
 /// became RUNNING.
-pub(crate) fn evaluate_status(
+#[must_use]
+pub fn evaluate_status(
     (health, target_health, started_at): (HealthStatus, Option<HealthStatus>, Option<Timestamp>),
     definition: Option<&TaskDefinition>,
     service: &Service,

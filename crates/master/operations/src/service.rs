@@ -34,6 +34,8 @@ pub struct ServiceView {
     pub running_count: u32,
     /// Number of tasks that have not reached RUNNING yet.
     pub pending_count: u32,
+    /// Number of healthy tasks of the PRIMARY deployment.
+    pub healthy_count: u32,
     /// Running and pending task counts per deployment.
     pub deployments: BTreeMap<DeploymentId, (u32, u32)>,
     /// The task sets, for a service with an EXTERNAL deployment controller.
@@ -426,6 +428,7 @@ impl Operations {
             service: Arc::clone(service),
             running_count: total.running,
             pending_count: total.pending,
+            healthy_count: barque_reconcile::healthy_count(state, service, self.replica().now()),
             deployments: deployments.collect(),
             task_sets: self.task_sets_of(state, service),
             network_mode: definition.map(|definition| definition.spec.network_mode),

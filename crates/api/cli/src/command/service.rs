@@ -4,6 +4,7 @@ mod balance;
 mod deployment;
 mod placement;
 mod scaling;
+mod waiting;
 
 use super::lb::publish::{self, PublishArgs};
 use super::lb::unpublish;
@@ -12,7 +13,6 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::invoke::{Invoker, error_code};
 use crate::output::{Output, age, key_values, print, table, time};
-use crate::wait::{self, Progress};
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::tags_client::TagsClient;
 use barque_proto::control::v1::{
@@ -184,7 +184,7 @@ pub struct Rollout {
 /// Options for waiting.
 #[derive(Debug, Args)]
 pub struct WaitArgs {
-    /// Wait until the operation completes
+    /// Wait until the operation completes, and fail if it does not
     #[arg(long)]
     wait: bool,
     /// Maximum seconds to wait
@@ -412,7 +412,7 @@ async fn list(scope: CommonArgs) -> Result<(), Error> {
     }
 }
 
-/// Prints the service. With `--wait`, first waits until it is steady or deleted.
+/// Prints the service. With `--wait`, first waits until its deployment or deletion is complete.
 async fn finish(
     client: &mut ServicesClient<Channel>,
     one: &ServiceArgs,
@@ -421,42 +421,11 @@ async fn finish(
 ) -> Result<(), Error> {
     let mut last = barque_proto::control::v1::GetServiceResponse { service: view };
     if waiting.wait {
-        let request = GetServiceRequest {
-            cluster: one.scope.cluster.clone(),
-            service: one.service.clone(),
-            stale: false,
-        };
-        last = wait::until(waiting.timeout, one.scope.output.is_json(), async || {
-            let found = client.get_service(request.clone()).await?.into_inner();
-            let progress = found.service.as_ref().and_then(pending_progress);
-            Ok(progress.map_or_else(|| Progress::Reached(found.clone()), Progress::NotYet))
-        })
-        .await?;
+        last.service = Some(
+            waiting::until_complete(client, one, &last.service.unwrap_or_default(), waiting.timeout).await?,
+        );
     }
     one.scope.output.print(&last, |last| render_table(last.service.as_slice()))
-}
-
-/// Returns a progress message, or `None` if the service is steady or deleted.
-fn pending_progress(view: &ServiceView) -> Option<String> {
-    let service = view.service.clone().unwrap_or_default();
-    if service.status == "INACTIVE" {
-        return None;
-    }
-    // An external controller may keep several task sets indefinitely.
-    let is_external = service.controller == "EXTERNAL";
-    let steady = service.status == "ACTIVE"
-        && (is_external || service.deployments.len() == 1)
-        && view.running_count == service.desired_count;
-    let last_event = service.events.first().map(|event| event.message.clone()).unwrap_or_default();
-    (!steady).then(|| {
-        format!(
-            "{} of {} running, {} pending, {} deployments. {last_event}",
-            view.running_count,
-            service.desired_count,
-            view.pending_count,
-            service.deployments.len()
-        )
-    })
 }
 
 /// Formats a task definition. A service with an external controller may not have one yet.
