@@ -1,8 +1,11 @@
 //! Selects the instances that a command applies to.
 
 use crate::error::Error;
+use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::{GetInstanceRequest, InstanceView, ListInstancesRequest};
+use barque_proto::control::v1::{
+    GetInstanceRequest, InstanceView, ListClustersRequest, ListInstancesRequest,
+};
 use clap::Args;
 use tonic::transport::Channel;
 
@@ -54,6 +57,24 @@ impl Selection {
             found.extend(client.get_instance(request).await?.into_inner().instance);
         }
         Ok(found)
+    }
+}
+
+/// Returns the names of the clusters that have instances.
+pub(crate) async fn clusters_with_instances(channel: Channel) -> Result<Vec<String>, Error> {
+    let mut client = ClustersClient::new(channel);
+    let mut request = ListClustersRequest::default();
+    let mut names = Vec::new();
+
+    loop {
+        let page = client.list_clusters(request.clone()).await?.into_inner();
+        let used = page.clusters.into_iter().filter(|view| view.instance_count > 0);
+        names.extend(used.map(|view| view.cluster.unwrap_or_default().name));
+
+        if page.next_page_token.is_empty() {
+            return Ok(names);
+        }
+        request.page_token = page.next_page_token;
     }
 }
 

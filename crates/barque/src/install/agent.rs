@@ -144,9 +144,10 @@ impl AgentPlan {
         }
         if !response.conflicting_instance.is_empty() && !response.is_connected {
             return Err(format!(
-                "the connected instance {} is already named {}: choose another name with --name",
-                response.conflicting_instance,
-                self.name()
+                "the instance {id} is already named {}: choose another name with --name or, if this host replaces \
+                 it, run `barque instance deregister {id} --cluster {cluster} --force` on a master",
+                self.name(),
+                id = response.conflicting_instance,
             )
             .into());
         }

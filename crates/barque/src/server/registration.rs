@@ -71,9 +71,8 @@ impl RegistrationService for Registrations {
         let masters =
             replica.consensus().status().members.into_values().map(|node| node.control_addr).collect();
         Ok(Response::new(replica.with_state(|state| {
-            let conflicting = state
-                .instances_named(&name)
-                .find(|other| other.connected && other.cluster == cluster && Some(other.id) != own);
+            let conflicting =
+                state.instances_named(&name).find(|other| other.cluster == cluster && Some(other.id) != own);
             GetRegistrationResponse {
                 masters,
                 is_cluster_available: is_cluster_available(state, &cluster),

@@ -1,5 +1,6 @@
 //! `barque instance`.
 
+mod prune;
 mod run;
 mod sink;
 mod tasks;
@@ -72,6 +73,8 @@ pub enum Instance {
         #[arg(long)]
         force: bool,
     },
+    /// Deregister the disconnected instances of all clusters, to confirm that their hosts are gone
+    Prune(prune::Prune),
 }
 
 /// Cluster, connection and output options.
@@ -101,6 +104,7 @@ impl Instance {
         let result = match self {
             Self::Run(run) => return run.run().await,
             Self::UpdateAgent(update) => update.run().await,
+            Self::Prune(prune) => prune.run().await,
             Self::Ls { filter, scope } => list(filter, scope).await,
             Self::Show(InstanceArgs { instance, scope }) => {
                 let request = GetInstanceRequest { cluster: scope.cluster, instance, stale: false };

@@ -5,8 +5,6 @@ use crate::command::instance::UpdateAgent;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::selection::{self, Selection};
-use barque_proto::control::v1::ListClustersRequest;
-use barque_proto::control::v1::clusters_client::ClustersClient;
 use tonic::transport::Channel;
 
 /// The outdated agents of a cluster: the IDs of the connected ones, and the number of disconnected ones.
@@ -42,29 +40,17 @@ impl Outdated {
 
 /// Finds the agents in all clusters that do not run `version`.
 pub(super) async fn outdated(channel: Channel, version: &str) -> Result<Vec<Outdated>, Error> {
-    let (mut client, mut page_token) = (ClustersClient::new(channel.clone()), String::new());
     let mut found = Vec::new();
-    loop {
-        let request = ListClustersRequest { page_token, ..ListClustersRequest::default() };
-        let page = client.list_clusters(request).await?.into_inner();
-        for view in page.clusters.into_iter().filter(|view| view.instance_count > 0) {
-            let cluster = view.cluster.unwrap_or_default().name;
-            let mut old = selection::all(channel.clone(), &cluster, "").await?;
-            old.retain(|view| {
-                view.instance.as_ref().is_some_and(|instance| instance.agent_version != version)
-            });
-            let (connected, disconnected): (Vec<_>, Vec<_>) =
-                old.into_iter().partition(selection::is_connected);
-            if !connected.is_empty() || !disconnected.is_empty() {
-                let instances = connected.iter().map(selection::id).collect();
-                found.push(Outdated { cluster, instances, disconnected: disconnected.len() });
-            }
-        }
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return Ok(found);
+    for cluster in selection::clusters_with_instances(channel.clone()).await? {
+        let mut old = selection::all(channel.clone(), &cluster, "").await?;
+        old.retain(|view| view.instance.as_ref().is_some_and(|instance| instance.agent_version != version));
+        let (connected, disconnected): (Vec<_>, Vec<_>) = old.into_iter().partition(selection::is_connected);
+        if !connected.is_empty() || !disconnected.is_empty() {
+            let instances = connected.iter().map(selection::id).collect();
+            found.push(Outdated { cluster, instances, disconnected: disconnected.len() });
         }
     }
+    Ok(found)
 }
 
 /// Describes the planned agent updates, one line per cluster.
