@@ -42,7 +42,7 @@ impl Master {
         Self::start_with(installation, (name, "us-east-1d"), number, |_| extra)
     }
 
-    /// Starts a master that joins the installation automatically. As leader, it replaces masters that are
+    /// Starts a master that joins the installation automatically. From now on, spares replace masters that are
     /// unreachable for two seconds.
     ///
     /// # Panics
@@ -50,10 +50,15 @@ impl Master {
     /// Panics if it cannot be started.
     #[must_use]
     pub fn join(installation: &Installation, name: &str, zone: &str, number: u16) -> Self {
+        let config = installation.data_dir().join("masters/master-1.toml").display().to_string();
+        command_line::text(
+            installation,
+            &["config", "set", "replace_masters_after_s=2", "--config", &config],
+        );
+
         let masters = installation.file().grpc;
         let masters: Vec<&str> = masters.iter().map(|url| url.trim_start_matches("http://")).collect();
-        let extra =
-            format!("{}join = {masters:?}\nreplace_masters_after_s = 2\n", access_key_toml(installation));
+        let extra = format!("{}join = {masters:?}\n", access_key_toml(installation));
         Self::start_with(installation, (name, zone), number, |_| extra)
     }
 

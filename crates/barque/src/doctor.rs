@@ -102,7 +102,7 @@ impl Configuration {
     fn read(file: &Path) -> Result<Self, config::FileError> {
         let table: toml::Table = config::read(file)?;
         if table.contains_key("raft_addr") {
-            config::read(file).map(Self::Master)
+            crate::server::settings::startup::read_config(file).map(Box::new).map(Self::Master)
         } else {
             let mut config: Box<AgentFile> = config::read(file)?;
             config.adopt_host_proxy();

@@ -35,6 +35,7 @@ mod restore;
 mod secret;
 mod self_update;
 mod server;
+mod settings;
 mod shutdown;
 mod support_bundle;
 mod systemd;
@@ -57,14 +58,15 @@ fn main() -> ExitCode {
     let options = Options::from_command_line();
     let result = match options.command {
         Command::Install(command) => install::run(command),
-        Command::Server(options) => server::run(options),
-        Command::Agent(options) => agent::run(options),
+        Command::Server(options) => server::run(options).map_err(with_advice),
+        Command::Agent(options) => agent::run(options).map_err(with_advice),
         Command::Proxy(options) => proxy::run(&options),
         Command::Dev(options) => dev::run(options),
         Command::Authority(Authority::Lost(command)) => {
             return client::run(barque_cli::run_revocation(command));
         }
         Command::Authority(Authority::Own(command)) => authority::run(command),
+        Command::Config(command) => settings::run(command),
         Command::Recover(options) => recover::run(&options),
         Command::Restore(options) => restore::run(&options),
         Command::SupportBundle(options) => support_bundle::run(options),
@@ -85,4 +87,13 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Makes sure that the error of a master or an agent names a command.
+fn with_advice(error: error::Error) -> error::Error {
+    if error.to_string().contains("`barque ") {
+        return error;
+    }
+    format!("{error}\nRun `barque doctor` on this host to check its ports, permissions, disk and runtime.")
+        .into()
 }

@@ -52,6 +52,9 @@ pub(crate) enum Command {
     /// Manage the certificate authority, join tokens and operator credentials.
     #[command(subcommand)]
     Authority(Authority),
+    /// Show or change the installation's settings, on the host of a master
+    #[command(subcommand)]
+    Config(crate::settings::Config),
     /// Create a single-master cluster from a surviving master after quorum loss
     Recover(RecoverOptions),
     /// Create a single-master cluster from a backup

@@ -4,6 +4,8 @@ use crate::error::{Error, at};
 use crate::install::{HostOptions, MasterService, PREVIOUS_PREFIX};
 use crate::owner::{self, Owner};
 use crate::recover::{describe, finish, print};
+use crate::server::settings::REHEARSAL_MARKER;
+use crate::server::settings::document::{self, Document};
 use crate::server::{OfMaster, ServerConfig, blobs, encryption};
 use crate::{authority, logging, secret};
 use barque_backup::{Backup, BackupError, S3, Store};
@@ -47,6 +49,9 @@ pub(crate) struct RestoreOptions {
     /// Restore only the state, without the image layers and other blobs
     #[arg(long)]
     without_blobs: bool,
+    /// Restore a copy that does not use the original's backup destination, bucket or machine driver
+    #[arg(long)]
+    rehearsal: bool,
     /// Read and validate the backup, but change nothing
     #[arg(long)]
     dry_run: bool,
@@ -75,7 +80,7 @@ pub(crate) fn run(options: &RestoreOptions) -> Result<(), Error> {
 async fn restore(
     options: &RestoreOptions,
     config: &ServerConfig,
-    service: Option<MasterService>,
+    mut service: Option<MasterService>,
 ) -> Result<(), Error> {
     let empty_check = match check_empty(&config.data_dir) {
         Err(error) if !options.dry_run && !options.force => return Err(error.into()),
@@ -101,11 +106,12 @@ async fn restore(
         );
         return print(&format!("{result}. Nothing was changed."));
     }
-    if let Some(service) = &service {
+    if let Some(service) = &mut service {
         if header.authority_pem.is_empty() && config.authority.as_ref().is_some_and(|file| !file.exists()) {
             return Err("the backup has no CA: pass --config with a configuration without `authority`".into());
         }
         service.check_no_quorum(&header.authority_pem).await?;
+        service.inherit(&settings_of(&header, &state)?);
         service.prepare(empty_check.is_err())?;
     }
     let owner = owner::of_directory(&config.data_dir);
@@ -121,12 +127,25 @@ async fn restore(
             if let Some(store) = store.filter(|_| !options.without_blobs) {
                 restore_blobs(config, &store, &name, &secret, sealer.clone()).await?;
             }
+            if options.rehearsal {
+                barque_files::durable::write(&config.data_dir.join(REHEARSAL_MARKER), b"")?;
+            }
             create_cluster(config, header, state, sealer).await
         };
         // After a failure, the next attempt must find the directory empty.
         created.await.inspect_err(|_| drop(clear(&config.data_dir)))?
     };
     finish(service, &cluster_id, &config.name).await
+}
+
+/// Returns the installation's settings in a backup. They are encrypted with a key of its CA.
+fn settings_of(header: &BackupHeader, state: &StateCopy) -> Result<toml::Table, Error> {
+    let Some(row) = state.rows(document::KIND).next().filter(|_| !header.authority_pem.is_empty()) else {
+        return Ok(toml::Table::new());
+    };
+
+    let ca = CertificateAuthority::from_pem(&header.authority_pem)?;
+    Ok(Document::open(row, &barque_identity::Sealer::from_ca(&ca.into()))?.values)
 }
 
 /// Restores the blobs that were copied with the backup `name`, and reports the result.
@@ -144,7 +163,7 @@ async fn restore_blobs(
     print(&format!("Restored {} blobs", restored.objects))?;
     if restored.lost > 0 {
         print(&format!(
-            "The copies of {} blobs are missing or damaged: push their images again",
+            "The copies of {} blobs are missing or damaged: push their images again, or restore an older backup",
             restored.lost
         ))?;
     }
@@ -222,7 +241,9 @@ async fn read(
         }
         (name, Some(configured)) => (configured.store()?, name),
         (_, None) => {
-            return Err("specify a backup file, directory or bucket: no [backup] table is configured".into());
+            return Err(
+                "specify a backup file, directory or bucket: server.toml has no [backup] table".into()
+            );
         }
     };
     let (name, bytes) = store.get(name).await?;
@@ -230,7 +251,8 @@ async fn read(
 }
 
 fn read_secret(config: &ServerConfig, key_file: Option<&Path>) -> Result<Vec<u8>, Error> {
-    let configured = config.backup.as_ref().filter(|backup| backup.key_file.exists());
+    let configured =
+        config.backup.as_ref().filter(|backup| backup.key_file.as_deref().is_none_or(Path::exists));
     Ok(match (key_file, std::env::var(BACKUP_KEY_VARIABLE), configured) {
         (Some(file), _, _) => secret::read_file(file).map_err(at(file))?,
         (None, Ok(secret), _) => secret.into_bytes(),

@@ -22,6 +22,7 @@ mod ports;
 mod registration;
 mod revocations;
 mod security;
+pub(crate) mod settings;
 
 pub(crate) use config::{MasterConfig, OperatorsConfig, ServerConfig, TimingName, bound_address};
 pub(crate) use config_file::OfMaster;
@@ -32,7 +33,8 @@ pub(crate) use security::{
 
 use crate::error::Error;
 use crate::self_update::{Update, trial};
-use crate::{config as file, descriptors, logging, shutdown, systemd};
+use crate::{descriptors, logging, shutdown, systemd};
+use backup::BackupService;
 use barque_consensus::{ConsensusConfig, ReadMode, current_cluster_id};
 use barque_console::Console;
 use barque_control::NodeIdentity;
@@ -42,6 +44,7 @@ use barque_identity::authorization::AWS_PATH;
 use barque_identity::{CertificateAuthority, CertificateIssuer, Clients, Security};
 use barque_model::Scope;
 use barque_operations::Operations;
+use barque_proto::peer::v1::settings_service_server::SettingsServiceServer;
 use barque_replica::{Replica, ReplicaConfig};
 use barque_seal::Sealer;
 use barque_traffic::Traffic;
@@ -50,6 +53,7 @@ use blobs::BlobStores;
 use clap::Args;
 use leader_tasks::LeaderTasks;
 use ports::Ports;
+use settings::Settings;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -57,6 +61,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
+use tonic::service::interceptor::InterceptedService;
 
 /// Options of `barque server`.
 #[derive(Debug, Args)]
@@ -84,7 +89,10 @@ const SOLE_FOUNDER_DELAY: std::time::Duration = std::time::Duration::from_secs(2
 pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
     logging::start(logging::Level::default());
     descriptors::raise_limit();
-    let config: ServerConfig = file::read(&options.config)?;
+    binary::restore_process_name();
+
+    let config = settings::startup::read_config(&options.config)?;
+    let table = settings::read_file(&options.config)?;
     barque_storage::check_format(&config.data_dir)?;
     let _spans = crate::otlp::start("barque-master", Some(&config.name));
     let (binary, mut updates) = InstalledBinary::new(&config)?;
@@ -114,10 +122,11 @@ pub(crate) fn run(options: ServerOptions) -> Result<(), Error> {
         ca_result?;
         let is_interactive = !options.stop_with_stdin && !options.on_trial;
         let context = ProcessContext { binary, last_update, stop, is_interactive, is_on_trial: options.on_trial };
-        serve(config, context, &mut updates).await
+        serve(config, table, context, &mut updates).await
     }))?;
     match exit {
         Exit::Stopped => Ok(()),
+        Exit::Restart => Err(format!("failed to restart the master: {}", binary::reexec()).into()),
         Exit::StartTrial(update) => {
             Err(format!("failed to update the master: {}", binary::reexec_for_trial(update)).into())
         }
@@ -144,6 +153,8 @@ fn client_threads() -> usize {
 enum Exit {
     /// Shutdown was requested.
     Stopped,
+    /// The installation has changed a setting that the master reads at start-up.
+    Restart,
     /// An update arrived and needs a trial run.
     StartTrial(Update),
     /// An update passed its trial run and must be executed.
@@ -162,6 +173,7 @@ struct ProcessContext {
 
 async fn serve(
     config: ServerConfig,
+    table: toml::Table,
     context: ProcessContext,
     updates: &mut mpsc::Receiver<Update>,
 ) -> Result<Exit, Error> {
@@ -171,14 +183,8 @@ async fn serve(
     let (administrator, sealer) = administrator::keys(&config, authority.as_ref())?;
     // Unlock before binding the ports, or agents would wait on a master that is itself waiting for its
     // passphrase.
-    let key = tokio::select! {
-        () = stop.cancelled() => return Ok(Exit::Stopped),
-        key = encryption::open(&config.encryption, &config.data_dir, is_interactive) => key?,
-    };
-    let node_id = config.master().id();
-    tokio::task::block_in_place(|| join::release_unused(&config.data_dir, node_id, key.clone()))?;
-    let configured = stop.run_until_cancelled(join::cluster_id(&config, &security)).await;
-    let Some(configured) = configured.transpose()? else { return Ok(Exit::Stopped) };
+    let unlocked = stop.run_until_cancelled(unlock(&config, &security, is_interactive)).await;
+    let Some((key, configured)) = unlocked.transpose()? else { return Ok(Exit::Stopped) };
     // Bind before opening storage, so that a port conflict fails before recovery starts. Bind after querying
     // the other masters, so that two that start together do not wait for each other.
     let ports = Ports::bind(&config).await?;
@@ -190,21 +196,21 @@ async fn serve(
     let is_new =
         !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
     let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
-    let (backups, backup_scheduler) =
-        backup::prepare(&config, &replica, &blobs, &cluster_id, authority.as_ref())?;
-    let operations = configured_operations(&config, &replica, &dispatcher);
-    let operations = operations.with_backups(backups).with_binary(Arc::new(binary)).with_sealer(sealer);
+    let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()));
+    let operations = operations.with_binary(Arc::new(binary)).with_sealer(sealer);
     let operations = barque_services::install(barque_gateway::install(blobs.install(operations)));
-    logs::configure(&config, &operations)?;
+    let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
+    let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
     let traffic = Traffic::new(operations.clone(), security.clone());
-    let leading = LeaderTasks::start(&config, &operations, &traffic)?;
+    let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &traffic);
+    let is_unattended = !is_on_trial && !config.encryption.needs_manual_unlock();
     let has_key = administrator.is_some();
     let listeners_stop = stop.child_token();
     let credentials = UserKeys::new(operations.clone(), administrator);
     let (api, gateway) = front_ends(&operations, cluster_id, credentials, listeners_stop.clone());
     let grpc =
         routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
-    let grpc = traffic.add_services(grpc);
+    let grpc = traffic.add_services(grpc).add_service(SettingsServiceServer::from_arc(settings.clone()));
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;
@@ -215,21 +221,24 @@ async fn serve(
         tokio::spawn(serve_with_monitoring(gateway, monitoring, ports.aws, acceptor, listeners_stop.clone()));
     let incoming = security.incoming(ports.grpc, Clients::Any)?;
     let authorization = background::authorization(operations.clone());
-    let grpc = tokio::spawn(ports::serve_grpc(authorization, grpc, incoming, listeners_stop.clone()));
+    let observer = security::watch_operator_certificates(&replica);
+    let grpc =
+        tokio::spawn(ports::serve_grpc(authorization, observer, grpc, incoming, listeners_stop.clone()));
     systemd::ready("running");
     let exit = tokio::select! {
         () = stop.cancelled() => Ok(Exit::Stopped),
         reason = replica.halted() => Err(reason),
         Some(update) = updates.recv() => Ok(Exit::StartTrial(update)),
+        () = settings.wait_for_restart(is_unattended) => Ok(Exit::Restart),
         never = background::run(&operations, &security, has_key) => match never {},
         never = security::reload_files(&config, &security, aws_certificate.as_deref(), replica.alarms()) => match never {},
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
         never = monitor_replica(&config, &security, &replica) => match never {},
         never = barque_services::run_workers(&operations) => match never {},
-        never = Box::pin(barque_autoscaling::run(operations.clone(), leading.machines.clone())) => match never {},
         never = traffic.run() => match never {},
         never = blobs.run() => match never {},
-        never = backup::run_scheduler(backup_scheduler) => match never {},
+        never = settings.run() => match never {},
+        never = leading.follow(settings.subscribe(), &operations, &traffic) => match never {},
     };
     background::flush_audit_trail(&operations).await;
     // Give up leadership first, so that the other masters continue while this one shuts down.
@@ -239,6 +248,20 @@ async fn serve(
     dispatcher.shutdown().await;
     drain(aws, grpc).await?;
     exit.map_err(|reason| format!("the master halted: {reason}").into())
+}
+
+/// Returns the key of the data directory and the configured cluster ID. Both can involve a long wait.
+async fn unlock(
+    config: &ServerConfig,
+    security: &Security,
+    is_interactive: bool,
+) -> Result<(Sealer, String), Error> {
+    let key = encryption::open(&config.encryption, &config.data_dir, is_interactive).await?;
+
+    let node_id = config.master().id();
+    tokio::task::block_in_place(|| join::release_unused(&config.data_dir, node_id, key.clone()))?;
+
+    Ok((key, join::cluster_id(config, security).await?))
 }
 
 /// Builds the native API, and the AWS endpoint with the console.
@@ -292,18 +315,6 @@ async fn drain(
     Ok(())
 }
 
-fn configured_operations(config: &ServerConfig, replica: &Replica, dispatcher: &Dispatcher) -> Operations {
-    let operations = Operations::new(replica.clone(), scope(config), Arc::new(dispatcher.clone()));
-    let networks = config.api_destination_networks.iter().filter_map(|network| network.parse().ok());
-    barque_services::allow_api_destination_networks(&operations, networks.collect());
-    barque_services::configure_kubernetes(&operations, config.kubernetes.settings());
-    operations
-        .with_load_balancer_domain(config.load_balancer_domain())
-        .with_function_settings(config.functions.settings())
-        .with_healthy_after(config.healthy_after_s)
-        .with_rate_limits(config.rate_limits())
-}
-
 fn scope(config: &ServerConfig) -> Scope {
     Scope { region: config.region.clone(), account: config.account.clone() }
 }
@@ -355,17 +366,21 @@ fn routes(
     authority: Option<Arc<CertificateAuthority>>,
     gateway: &Gateway,
 ) -> Routes {
+    let clock_check = security::require_synchronized_clock(operations.replica());
+    let registrations = registration::Registrations::service(operations.clone(), authority.clone());
+
     let mut routes = api
         .add_service(dispatcher.agent_service())
         .add_service(dispatcher.name_service())
         .add_service(barque_services::LogServer::new(operations.clone()).service())
         .add_service(barque_services::ZoneServer::new(operations.clone()).service())
-        .add_service(registration::Registrations::service(operations.clone(), authority.clone()))
+        .add_service(InterceptedService::new(registrations, clock_check.clone()))
         .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {
-        routes = routes
-            .add_service(CertificateIssuer::service(authority, background::join_auditor(operations.clone())));
+        let issuer = CertificateIssuer::service(authority, background::join_auditor(operations.clone()));
+        routes = routes.add_service(InterceptedService::new(issuer, clock_check));
     }
+
     // The AWS API is also served here, because agents proxy container requests over their existing
     // connection.
     Routes::from(routes.into_axum_router().nest_service(AWS_PATH, gateway.router()))

@@ -126,9 +126,8 @@ impl<'a> View<'a> {
 
     /// Returns the domain in which new load balancers get their DNS names.
     #[must_use]
-    pub fn load_balancer_domain(&self) -> &'a str {
-        self.operations
-            .map_or(barque_operations::DEFAULT_LOAD_BALANCER_DOMAIN, Operations::load_balancer_domain)
+    pub fn load_balancer_domain(&self) -> String {
+        self.operations.map(Operations::settings).unwrap_or_default().load_balancer_domain.clone()
     }
 
     /// Returns a resource by ID.

@@ -45,7 +45,7 @@ pub(super) fn check(path: &Path, config: &ServerConfig) -> Vec<Finding> {
         .into_iter()
         .flatten()
         .cloned();
-    let backup_key = config.backup.iter().map(|backup| backup.key_file.clone());
+    let backup_key = config.backup.iter().filter_map(|backup| backup.key_file.clone());
     let files =
         keys.chain(backup_key).chain([config.encryption.secret_file(&config.data_dir), path.to_owned()]);
     let mut findings: Vec<Finding> = files.filter_map(|file| account.check(&file, READ)).collect();

@@ -10,6 +10,7 @@ use super::{credentials, membership, report, token, warn};
 use crate::doctor::Preflight;
 use crate::error::Error;
 use crate::server::ServerConfig;
+use crate::server::settings::startup;
 use crate::{authority, known_masters};
 use barque_identity::{CertificateAuthority, JoinToken, Role, Security, fetch_ca};
 use barque_proto::control::v1::clusters_client::ClustersClient;
@@ -27,6 +28,9 @@ const PORTS: [(&str, u16); 3] = [("control_addr", 7010), ("raft_addr", 7020), ("
 const IDENTIFYING_KEYS: [&str; 3] = ["name", "zone", "raft_addr"];
 /// Time to wait for the leader to promote learners, which it checks once a second.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time after which a master that copies nothing more counts as stuck. It spans several repairs.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The desired state of this host's master.
@@ -62,12 +66,12 @@ impl Existing {
         Some(Owner::from_data_dir(&self.config.data_dir).ok()??.cluster_id)
     }
 
-    fn has_data(&self) -> bool {
+    pub(super) fn has_data(&self) -> bool {
         has_data(&self.config.data_dir)
     }
 }
 
-fn has_data(data_dir: &Path) -> bool {
+pub(super) fn has_data(data_dir: &Path) -> bool {
     data_dir.join("raft").exists()
 }
 
@@ -116,7 +120,7 @@ fn check_no_unknown_data() -> Result<(), Error> {
     if has_data(Path::new(dir)) {
         let file = Service::Master.config_file().display();
         return Err(format!(
-            "{dir} holds a master's data: restore {file}, or run `barque uninstall --purge`"
+            "{dir} holds a master's data: restore {file}, or run `barque uninstall --purge --force`"
         )
         .into());
     }
@@ -146,7 +150,7 @@ impl MasterPlan {
                 let table = configure(old.table.clone(), options, &[])?;
                 host::check_unchanged(&old.table, &table, &IDENTIFYING_KEYS)?;
                 let ca = old.ca()?.ok_or(
-                    "this master's CA file is missing: restore it, or run `barque uninstall --purge`",
+                    "this master's CA file is missing: restore it, or run `barque uninstall --purge --force`",
                 )?;
                 (table, Some(ca), None)
             }
@@ -211,9 +215,7 @@ impl MasterPlan {
             table.retain(|key, _| !["masters", "cluster_id", "join_token"].contains(&key));
             let others = masters.iter().filter(|address| **address != own.control_addr);
             table.insert("join".into(), others.cloned().collect::<Vec<_>>().into());
-            if !status.registry_address.is_empty() {
-                table.insert("registry_address".into(), status.registry_address.clone().into());
-            }
+            inherit_settings(&mut table, &ca, &own.name, &status).await?;
             let peers =
                 status.masters.iter().filter(|master| master.role == "LEADER" && master.name != own.name);
             checks.raft_ports(peers.map(|master| master.raft.as_str())).await;
@@ -263,6 +265,8 @@ impl MasterPlan {
         if config.masters.len() == 1 && config.cluster_id.is_some() {
             self.finish_bootstrap(&admin, group).await?;
         }
+
+        let status = self.wait_for_data(&admin, status).await?;
         let is_voter =
             status.masters.iter().any(|master| master.name == config.name && membership::is_voter(master));
         report(&format!(
@@ -274,6 +278,40 @@ impl MasterPlan {
             membership::describe_tolerance(&status.masters)
         ));
         Ok(masters)
+    }
+
+    /// Waits until this master can stand in for another, for as long as it makes progress.
+    async fn wait_for_data(
+        &self,
+        admin: &Admin,
+        mut status: GetStatusResponse,
+    ) -> Result<GetStatusResponse, Error> {
+        let name = &self.config.name;
+        let mut previous = String::new();
+        let mut changed_at = Instant::now();
+        let mut reported_at = Instant::now();
+
+        while let Some(own) =
+            status.masters.iter().find(|master| master.name == *name && !master.fault.is_empty())
+        {
+            if own.fault != previous {
+                previous.clone_from(&own.fault);
+                changed_at = Instant::now();
+            } else if changed_at.elapsed() >= PROGRESS_TIMEOUT {
+                let advice = "do not stop another master until `barque status` exits with 0";
+                return Err(format!("master {name} is a member, but {previous}; {advice}").into());
+            }
+
+            if reported_at.elapsed() >= REPORT_INTERVAL {
+                report(&format!("Waiting: {previous}."));
+                reported_at = Instant::now();
+            }
+
+            tokio::time::sleep(POLL_INTERVAL).await;
+            status = admin.status(std::slice::from_ref(&self.config.control_addr)).await.unwrap_or(status);
+        }
+
+        Ok(status)
     }
 
     /// Writes the files and starts the service. Returns the ID of the service's group.
@@ -318,6 +356,27 @@ impl MasterPlan {
         table.entry("registry_address").or_insert(self.config.registry_address().into());
         layout::write_config(Service::Master, &table, group).map(drop)
     }
+}
+
+/// Adds the settings that a master needs before it can read the replicated ones.
+async fn inherit_settings(
+    table: &mut Table,
+    ca: &CertificateAuthority,
+    name: &str,
+    status: &GetStatusResponse,
+) -> Result<(), Error> {
+    if !status.registry_address.is_empty() {
+        table.insert("registry_address".into(), status.registry_address.clone().into());
+    }
+
+    let security =
+        Security::for_master(CertificateAuthority::from_pem(&ca.to_pem())?.into(), name, Vec::new())?;
+    match crate::settings::get(&addresses(status), &security).await {
+        Ok(settings) => table.extend(startup::select(&settings)),
+        // The masters of an earlier release have no such service. An alarm reports any difference.
+        Err(error) => warn(&error.to_string()),
+    }
+    Ok(())
 }
 
 fn new_installation(options: &HostOptions) -> Result<Table, Error> {

@@ -26,10 +26,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Options of `barque uninstall`.
 #[derive(Debug, Args)]
 pub(crate) struct UninstallOptions {
-    /// Also delete the data, the CA and the system user; on the last master, this destroys the installation
+    /// Also delete the data, the CA and the system user
     #[arg(long)]
     purge: bool,
-    /// Continue even if this master cannot leave the Raft membership, which may cost the others their quorum
+    /// Continue even if this master cannot leave the Raft membership, which may cost the others their quorum, or if
+    /// --purge deletes the last copy of the data
     #[arg(long)]
     force: bool,
 }
@@ -41,6 +42,11 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
         stored.map(|stored| Ok((agent::settings(stored.table)?, stored.is_uninstalled))).transpose()
     });
     let agent = tolerate(agent, options.force)?.flatten();
+    let has_backups = match &master {
+        Some(master) if options.purge => has_backups(master).await,
+        Some(_) | None => false,
+    };
+
     let mut has_left = false;
     if let Some(master) = master.as_ref().filter(|master| !master.is_uninstalled) {
         has_left = tolerate(leave(master).await, options.force)?.unwrap_or(false);
@@ -49,13 +55,21 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
         create_retained_dir()?;
         layout::write(Path::new(LEFT_MARKER), b"", 0o600, (0, 0))?;
     }
+
+    let has_data = master.as_ref().is_some_and(Existing::has_data)
+        || master::has_data(Path::new(Service::Master.default_data_dir()));
+    if options.purge && has_data && !Path::new(LEFT_MARKER).exists() {
+        let cause = "this master may hold the last copy of the installation's services, secrets, images, logs and CA, \
+                     which --purge deletes";
+        tolerate::<()>(Err(cause.into()), options.force)?;
+    }
+
     // The agent goes first, because it may need this host's master to deregister.
     Service::Agent.remove()?;
     if let Some((config, false)) = &agent {
         remove_instance(config).await?;
     }
     Service::Master.remove()?;
-    let has_backups = master.as_ref().is_some_and(|master| master.config.backup.is_some());
     let data_dirs = master
         .map(|master| master.config.data_dir)
         .into_iter()
@@ -74,6 +88,13 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
     Ok(())
 }
 
+async fn has_backups(master: &Existing) -> bool {
+    master.config.backup.is_some()
+        || crate::settings::of_master(&master.config)
+            .await
+            .is_ok_and(|settings| settings.contains_key("backup"))
+}
+
 /// Turns an error into a warning if `is_forced`.
 fn tolerate<T>(result: Result<T, Error>, is_forced: bool) -> Result<Option<T>, Error> {
     match result {
@@ -82,10 +103,10 @@ fn tolerate<T>(result: Result<T, Error>, is_forced: bool) -> Result<Option<T>, E
             warn(&error.to_string());
             Ok(None)
         }
-        Err(error) => {
-            Err(format!("{error}\nThis host is still installed. To uninstall it anyway, pass --force.")
-                .into())
-        }
+        Err(error) => Err(format!(
+            "{error}\nThis host is still installed, or keeps its data. To continue anyway, pass --force."
+        )
+        .into()),
     }
 }
 
@@ -116,7 +137,7 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
     let Some(successor) =
         others.iter().filter(|master| !master.non_voter).max_by_key(|master| master.reachable)
     else {
-        warn(&format!("{name} is the last master: the installation is unavailable from now on"));
+        warn(&format!("{name} is the last master: the installation is unavailable without it"));
         return Ok(false);
     };
     let leader = own.iter().chain(&others).find(|master| master.role == "LEADER").unwrap_or(successor);

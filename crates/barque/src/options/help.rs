@@ -49,7 +49,10 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
         &["cluster", "instance", "capacity", "group", "network", "security-group", "tag", "setting"],
     ),
     ("Control access", &["context", "env", "user", "key", "role", "policy", "authority", "audit"]),
-    ("Maintain the installation", &["master", "upgrade", "drill", "backup", "restore", "recover", "unlock"]),
+    (
+        "Maintain the installation",
+        &["master", "config", "upgrade", "drill", "backup", "restore", "recover", "unlock"],
+    ),
 ];
 
 /// Example command lines. Each appears in the help of the command that it invokes.
@@ -119,7 +122,9 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque upgrade --dry-run",
     "barque upgrade --wave 3",
     "barque restore --key-file backup.key /mnt/shared/barque",
-    "barque restore --dry-run",
+    "barque restore --dry-run --key-file backup.key /mnt/shared/barque",
+    "barque config set backup.to=/mnt/shared/barque backup.key_file=backup.key",
+    "barque config unset logs.budget_mib",
     "barque recover --dry-run",
 ];
 

@@ -1,18 +1,21 @@
 //! Backup location and schedule of a master.
 
-use super::ServerConfig;
-use super::blobs::BlobStores;
 use crate::error::Error;
 use crate::secret;
-use barque_backup::{BackupPolicy, BackupScheduler, Backups, Origin, S3, Store};
+use barque_backup::{BackupPolicy, Backups, Origin, S3, Store};
+use barque_blobs::Blobs;
 use barque_identity::CertificateAuthority;
-use barque_replica::Replica;
+use barque_operations::Operations;
+use barque_replica::AlarmKind;
+use futures::FutureExt;
 use serde::{Deserialize, Serialize};
-use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::task::AbortOnDropHandle;
 
+const OPEN_TIMEOUT: Duration = Duration::from_secs(8);
+const DIRECTORY_MARKER: &str = ".barque-backups";
 const DAY_S: u64 = 24 * 60 * 60;
 
 /// The `[backup]` table of the master configuration file.
@@ -22,7 +25,11 @@ pub(crate) struct BackupConfig {
     /// Destination: a directory shared by all masters, or `s3://BUCKET/PREFIX`.
     to: String,
     /// File with the passphrase or key that encrypts backups. Required for restoring them.
-    pub(crate) key_file: PathBuf,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key_file: Option<PathBuf>,
+    /// The content of `key_file` in hexadecimal, which is how the masters share it. One of the two is required.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key_hex: Option<String>,
     /// Interval between backups. 0 creates backups only on request.
     #[serde(default = "default_every_s")]
     every_s: u64,
@@ -59,6 +66,24 @@ impl BackupConfig {
         Ok(Store::open(&self.to, &self.s3())?)
     }
 
+    /// Opens the store for writing backups. Does not block on a network file system that hangs.
+    pub(super) async fn open_store(&self) -> Result<Store, Error> {
+        let config = self.clone();
+        let open = move || config.store().inspect(|_| config.mark_directory());
+
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, tokio::task::spawn_blocking(open)).await;
+        opened.map_err(|_elapsed| format!("the backup destination {} does not respond", self.to))??
+    }
+
+    /// Lets the agents of all hosts that mount the directory recognize it, and keep their tasks out of it.
+    fn mark_directory(&self) {
+        let directory = Path::new(&self.to);
+        if directory.is_dir() {
+            // A directory that is not writable also fails the next backup, which reports it.
+            let _ = std::fs::write(directory.join(DIRECTORY_MARKER), "");
+        }
+    }
+
     /// Returns the settings for an S3 destination.
     pub(crate) fn s3(&self) -> S3 {
         let access_key = self.access_key_id.clone().zip(self.secret_access_key.clone());
@@ -69,20 +94,20 @@ impl BackupConfig {
     ///
     /// # Errors
     ///
-    /// Returns an error if `key_file` cannot be read or is empty.
+    /// Returns an error if the key cannot be read or is empty.
     pub(crate) fn secret(&self) -> Result<Vec<u8>, Error> {
-        secret::read_file(&self.key_file)
-            .map_err(|error| format!("[backup] key_file {}: {error}", self.key_file.display()).into())
-    }
-
-    /// Returns the interval between scheduled backups, or `None` if there is no schedule.
-    pub(super) fn interval(&self) -> Option<Duration> {
-        Some(Duration::from_secs(self.every_s)).filter(|every| !every.is_zero())
+        match (&self.key_file, &self.key_hex) {
+            (Some(file), _) => secret::read_file(file)
+                .map_err(|error| format!("[backup] key_file {}: {error}", file.display()).into()),
+            (None, Some(key)) if !key.is_empty() => hex::decode(key)
+                .map_err(|_| "[backup] key_hex is not hexadecimal: set backup.key_file".into()),
+            (None, _) => Err("[backup] has no key: set backup.key_file".into()),
+        }
     }
 
     fn plan(&self) -> Result<BackupPolicy, Error> {
         Ok(BackupPolicy {
-            interval: self.interval(),
+            interval: Some(Duration::from_secs(self.every_s)).filter(|every| !every.is_zero()),
             count_max: self.keep,
             retention: Duration::from_secs(u64::from(self.keep_days) * DAY_S),
             secret: self.secret()?,
@@ -90,36 +115,67 @@ impl BackupConfig {
     }
 }
 
-/// Creates the backup handle and scheduler, if backups are configured.
-pub(super) fn prepare(
-    config: &ServerConfig,
-    replica: &Replica,
-    blobs: &BlobStores,
-    cluster_id: &str,
-    authority: Option<&Arc<CertificateAuthority>>,
-) -> Result<(Option<Backups>, Option<BackupScheduler>), Error> {
-    let Some(backup) = &config.backup else { return Ok((None, None)) };
-    let (store, policy) = (backup.store()?, backup.plan()?);
-    let origin = Origin {
-        cluster_id: cluster_id.to_owned(),
-        name: config.name.clone(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        ca_pem: authority.cloned().map(|authority| -> Arc<dyn Fn() -> String + Send + Sync> {
-            Arc::new(move || authority.to_pem())
-        }),
-        attachments: backup
-            .include_blobs
-            .then(|| blobs.embedded.attachments(store.clone(), policy.secret.clone())),
-    };
-    let (backups, scheduler) = Backups::new(replica.clone(), store, policy, origin);
-    Ok((Some(backups), Some(scheduler)))
+/// Runs the backup scheduler with the current settings.
+pub(super) struct BackupService {
+    origin: Origin,
+    blobs: Blobs,
+    running: Option<(BackupConfig, AbortOnDropHandle<()>)>,
 }
 
-/// Runs the backup scheduler, if there is one. Never returns.
-pub(super) async fn run_scheduler(scheduler: Option<BackupScheduler>) -> Infallible {
-    match scheduler {
-        Some(scheduler) => scheduler.run().await,
-        None => std::future::pending().await,
+impl BackupService {
+    pub(super) fn new(
+        name: &str,
+        blobs: &Blobs,
+        cluster_id: &str,
+        authority: Option<&Arc<CertificateAuthority>>,
+    ) -> Self {
+        let origin = Origin {
+            cluster_id: cluster_id.to_owned(),
+            name: name.to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            ca_pem: authority.cloned().map(|authority| -> Arc<dyn Fn() -> String + Send + Sync> {
+                Arc::new(move || authority.to_pem())
+            }),
+            attachments: None,
+        };
+        Self { origin, blobs: blobs.clone(), running: None }
+    }
+
+    /// Replaces the scheduler if the settings have changed.
+    pub(super) async fn configure(
+        &mut self,
+        config: Option<&BackupConfig>,
+        operations: &Operations,
+    ) -> Result<(), Error> {
+        if config == self.running.as_ref().map(|(config, _)| config) {
+            return Ok(());
+        }
+
+        // Backups continue with the old settings if the new ones are unusable.
+        let prepared = match config {
+            Some(config) => Some((config, config.open_store().await?, config.plan()?)),
+            None => None,
+        };
+
+        let replica = operations.replica().clone();
+        operations.update_settings(|settings| settings.backups = None);
+        if let Some((_, task)) = self.running.take() {
+            task.abort();
+            let _ = task.await;
+            replica.alarms().set(AlarmKind::BackupFailed, None);
+            replica.alarms().set(AlarmKind::BackupOverdue, None);
+        }
+
+        let Some((config, store, policy)) = prepared else { return Ok(()) };
+        let attachments =
+            config.include_blobs.then(|| self.blobs.attachments(store.clone(), policy.secret.clone()));
+        let origin = Origin { attachments, ..self.origin.clone() };
+
+        let (backups, scheduler) = Backups::new(replica.clone(), store, policy, origin);
+        let task = tokio::spawn(async move { replica.supervise("backups", scheduler.run().map(drop)).await });
+        self.running = Some((config.clone(), AbortOnDropHandle::new(task)));
+        operations.update_settings(|settings| settings.backups = Some(backups));
+        Ok(())
     }
 }
 

@@ -12,6 +12,7 @@ use super::config::ServerConfig;
 use crate::self_update::{CURRENT_EXE, TRIAL_BINARY_VARIABLE, TrialRole, Update, installed_path, version_of};
 use barque_operations::OperationError;
 use barque_operations::upgrade::MasterBinary;
+use std::ffi::CString;
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -98,9 +99,27 @@ pub(super) fn reexec_for_trial(update: Update) -> io::Error {
         Ok(file) => file,
         Err(error) => return error.error,
     };
+    own_command().env(TRIAL_BINARY_VARIABLE, format!("{} {}", update.id, file.display())).exec()
+}
+
+/// Re-executes the current binary, even if a package has replaced the installed one. Returns only on failure.
+pub(super) fn reexec() -> io::Error {
+    own_command().exec()
+}
+
+/// Names the process after `argv[0]`, because the kernel calls a re-executed one `exe`.
+pub(super) fn restore_process_name() {
+    let path = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    if let Some(Ok(name)) = path.file_name().map(|name| CString::new(name.as_encoded_bytes())) {
+        // The name only helps operators to find the process.
+        let _ = nix::sys::prctl::set_name(&name);
+    }
+}
+
+fn own_command() -> Command {
     let mut arguments = std::env::args_os();
     let mut command = Command::new(CURRENT_EXE);
     // `argv[0]` is preserved because the binary derives its installed path from it.
     command.arg0(arguments.next().unwrap_or_default()).args(arguments);
-    command.env(TRIAL_BINARY_VARIABLE, format!("{} {}", update.id, file.display())).exec()
+    command
 }

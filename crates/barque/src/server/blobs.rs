@@ -28,7 +28,7 @@ pub(crate) struct BlobsConfig {
     /// Whether to return to the embedded store after the installation has used a bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     embedded: bool,
-    /// `s3://BUCKET/PREFIX` to use instead of the embedded store, identical on all masters.
+    /// `s3://BUCKET/PREFIX` to use instead of the embedded store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     bucket: Option<String>,
     /// Endpoint of an S3-compatible store. Defaults to Amazon S3.
@@ -64,7 +64,7 @@ impl BlobsConfig {
     }
 
     /// Opens the bucket, if one is configured.
-    fn open_bucket(&self) -> Result<Option<Arc<dyn ObjectStore>>, Error> {
+    pub(super) fn open_bucket(&self) -> Result<Option<Arc<dyn ObjectStore>>, Error> {
         if self.access_key_id.is_some() != self.secret_access_key.is_some() {
             return Err("[blobs] needs both access_key_id and secret_access_key, or neither".into());
         }
@@ -97,10 +97,9 @@ pub(crate) fn disk(config: &ServerConfig, sealer: Sealer) -> DiskConfig {
 
 /// A master's blob stores. The embedded one also runs beside a bucket, so that its objects stay redundant and
 /// backed up in case the operator returns to it.
+#[derive(Clone)]
 pub(super) struct BlobStores {
     pub(super) embedded: Blobs,
-    bucket: Option<Arc<dyn ObjectStore>>,
-    setting: BlobSetting,
     registry_address: String,
 }
 
@@ -111,24 +110,28 @@ impl BlobStores {
         security: &Security,
         sealer: Sealer,
     ) -> Result<Self, Error> {
-        let (bucket, disk) = (config.blobs.open_bucket()?, disk(config, sealer));
+        let disk = disk(config, sealer);
         let directory = disk.directory.clone();
         let embedded = Blobs::open(replica.clone(), security.clone(), disk).await.map_err(at(&directory))?;
-        Ok(Self {
-            embedded,
-            bucket,
-            setting: config.blobs.setting(),
-            registry_address: config.registry_address(),
-        })
+        Ok(Self { embedded, registry_address: config.registry_address() })
     }
 
     /// Gives the operations their blob store and the registry's address.
     pub(super) fn install(&self, operations: Operations) -> Operations {
         operations
-            .with_blobs(self.bucket.clone().unwrap_or_else(|| Arc::new(self.embedded.clone())))
-            .with_blob_setting(self.setting)
+            .with_blobs(Arc::new(self.embedded.clone()))
             .with_removal_guard(Some(Arc::new(CopyFirst(self.embedded.clone()))))
             .with_registry_address(&self.registry_address)
+    }
+
+    /// Selects the store that the operations use.
+    pub(super) fn configure(&self, config: &BlobsConfig, operations: &Operations) -> Result<(), Error> {
+        let store = self.embedded.select(config.open_bucket()?);
+        operations.update_settings(|settings| {
+            settings.blobs = Some(store);
+            settings.blob_setting = config.setting();
+        });
+        Ok(())
     }
 
     pub(super) async fn run(&self) -> Infallible {

@@ -50,7 +50,7 @@ pub(crate) struct ServerConfig {
     /// AWS port of any master. If unset, it is the `aws_addr` of the first entry of `masters`, or else this master's.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "registry_host")]
     pub(crate) registry_address: Option<String>,
-    /// The domain in which new load balancers get their DNS names, identical on all masters. If unset, it is
+    /// The domain in which new load balancers get their DNS names. If unset, it is
     /// `barque.internal`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "domain")]
     pub(crate) load_balancer_domain: Option<String>,
@@ -117,11 +117,10 @@ pub(crate) struct ServerConfig {
     /// API rate limit for administrators, in the same unit.
     #[serde(default = "default_api_rate_administrators")]
     pub(crate) api_rate_administrators: u32,
-    /// The master accepts no new data while free disk space is below both this percentage and 4 GiB.
+    /// The disk is nearly full while its free space is below both this percentage and 4 GiB.
     #[serde(default = "default_disk_free_percent_min")]
     pub(crate) disk_free_percent_min: u32,
-    /// How long stopped tasks remain visible in the ECS API; afterwards they exist only in the archive. The
-    /// leader's value applies.
+    /// How long stopped tasks remain visible in the ECS API; afterwards they exist only in the archive.
     #[serde(default = "default_stopped_tasks_kept_s")]
     pub(crate) stopped_tasks_kept_s: u32,
     /// Maximum number of stopped tasks in the state, regardless of age.
@@ -155,10 +154,10 @@ pub(crate) struct ServerConfig {
     /// Storage of CloudWatch metrics.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) metrics: MetricsConfig,
-    /// Where and how Lambda functions run, identical on all masters.
+    /// Where and how Lambda functions run.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) functions: FunctionsConfig,
-    /// Where and how Kubernetes clusters run, identical on all masters.
+    /// Where and how Kubernetes clusters run.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub(crate) kubernetes: KubernetesConfig,
     /// Backup destination and schedule.

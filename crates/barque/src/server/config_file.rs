@@ -1,7 +1,8 @@
 //! The `--config` option of commands that run on the host of a master.
 
 use super::ServerConfig;
-use crate::config::{FileError, read};
+use super::settings::startup::read_config;
+use crate::config::FileError;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -23,8 +24,8 @@ impl OfMaster {
     ///
     /// # Errors
     ///
-    /// See [`read`].
+    /// See [`read_config`].
     pub(crate) fn read(&self) -> Result<ServerConfig, FileError> {
-        read(&self.file)
+        read_config(&self.file)
     }
 }

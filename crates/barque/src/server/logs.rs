@@ -3,7 +3,7 @@
 use super::ServerConfig;
 use crate::error::{Error, at};
 use barque_chunks::Usage;
-use barque_logs::Counter;
+use barque_logs::{Counter, ExportEndpoint};
 use barque_operations::Operations;
 use barque_telemetry::metrics::Catalog;
 use serde::{Deserialize, Serialize};
@@ -17,8 +17,8 @@ const FAMILIES: [&str; 2] = ["logs", "metrics"];
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LogsConfig {
-    /// Compressed size of log events beyond which the oldest are evicted. Use the same value on all masters. Defaults
-    /// to 100 GiB with a bucket, and otherwise to the least of 4 GiB, a tenth of the disk and a quarter of
+    /// Compressed size of log events beyond which the largest groups lose their oldest.
+    /// Defaults to 100 GiB with a bucket, and otherwise to the least of 4 GiB, a tenth of the disk and a quarter of
     /// `blobs.quota_mib`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     budget_mib: Option<NonZeroU64>,
@@ -31,14 +31,34 @@ pub(crate) struct LogsConfig {
     /// File with the headers of those requests, one `NAME: VALUE` per line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     otlp_headers_file: Option<PathBuf>,
+    /// The content of `otlp_headers_file` in hexadecimal, which is how the masters share it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    otlp_headers_hex: Option<String>,
+}
+
+impl LogsConfig {
+    pub(super) fn export_endpoint(&self) -> Result<Option<ExportEndpoint>, Error> {
+        let headers = self.otlp_headers_hex.as_ref().map(hex::decode).transpose()?;
+        match (&self.otlp_endpoint, headers) {
+            (Some(url), headers) => {
+                let endpoint =
+                    barque_logs::export_endpoint(url, &String::from_utf8(headers.unwrap_or_default())?);
+                endpoint.map(Some).map_err(|error| format!("[logs] is invalid: {error}").into())
+            }
+            (None, Some(_)) => {
+                Err("[logs] has OTLP headers but no otlp_endpoint: set it, or remove them".into())
+            }
+            (None, None) => Ok(None),
+        }
+    }
 }
 
 /// The `[metrics]` table of the master configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MetricsConfig {
-    /// Compressed size of CloudWatch's metric points beyond which the oldest are evicted. Use the same value on all
-    /// masters. Defaults to half of the default for log events.
+    /// Compressed size of CloudWatch's metric points beyond which the oldest are evicted.
+    /// Defaults to half of the default for log events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     budget_mib: Option<NonZeroU64>,
 }
@@ -47,7 +67,7 @@ pub(super) fn is_default<T: Default + PartialEq>(table: &T) -> bool {
     *table == T::default()
 }
 
-/// Applies the settings of `[logs]` and `[metrics]`.
+/// Applies the settings of `[logs]` and `[metrics]`, and gives the delivery queues their part of the blob store.
 pub(super) fn configure(config: &ServerConfig, operations: &Operations) -> Result<(), Error> {
     let default_mib = default_budget_mib(config)?;
     let budgets = [(config.logs.budget_mib, default_mib), (config.metrics.budget_mib, default_mib / 2)];
@@ -55,19 +75,11 @@ pub(super) fn configure(config: &ServerConfig, operations: &Operations) -> Resul
         let budget_mib = configured.map_or(default_mib.max(1), NonZeroU64::get);
         barque_chunks::set_budget(operations, family, budget_mib.saturating_mul(1 << 20));
     }
-    let LogsConfig { group_mib_per_s, otlp_endpoint, otlp_headers_file, .. } = &config.logs;
-    if let Some(rate) = group_mib_per_s {
-        barque_logs::set_group_rate(operations, rate.get());
-    }
-    let headers = otlp_headers_file.as_ref().map(|path| std::fs::read_to_string(path).map_err(at(path)));
-    match (otlp_endpoint, headers.transpose()?) {
-        (Some(url), headers) => barque_logs::set_export(operations, url, &headers.unwrap_or_default())
-            .map_err(|error| format!("[logs] is invalid: {error}").into()),
-        (None, Some(_)) => {
-            Err("[logs] has otlp_headers_file but no otlp_endpoint: set it, or remove the file".into())
-        }
-        (None, None) => Ok(()),
-    }
+    barque_outbox::set_budget(operations, (default_mib / 2).max(1) << 20);
+
+    barque_logs::set_group_rate(operations, config.logs.group_mib_per_s);
+    barque_logs::set_export(operations, config.logs.export_endpoint()?);
+    Ok(())
 }
 
 fn default_budget_mib(config: &ServerConfig) -> Result<u64, Error> {

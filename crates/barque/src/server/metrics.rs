@@ -3,10 +3,10 @@
 mod workload;
 
 use super::ServerConfig;
-use super::backup::BackupConfig;
 use super::blobs::BlobStores;
 use crate::metrics::{add_certificates, process, route};
 use axum::routing::MethodRouter;
+use barque_backup::Backups;
 use barque_blobs::Usage;
 use barque_consensus::{Role, Status};
 use barque_dispatcher::Dispatcher;
@@ -29,7 +29,6 @@ pub(super) fn start(
 ) -> MethodRouter {
     let (operations, dispatcher, security) = (operations.clone(), dispatcher.clone(), security.clone());
     let (name, zone, data_dir) = (config.name.clone(), config.zone.clone(), config.data_dir.clone());
-    let backup_interval = config.backup.as_ref().and_then(BackupConfig::interval);
     let blobs = blobs.embedded.clone();
     route(install_master(), move || {
         let sample = Sample {
@@ -40,7 +39,7 @@ pub(super) fn start(
             health: Some(operations.health()),
             workload: operations.replica().with_state(Workload::of),
             sessions: dispatcher.session_count(),
-            backup_interval,
+            backup_interval: operations.settings().backups.as_ref().and_then(Backups::interval),
             blobs: blobs.usage(),
             logs: super::logs::Sample::of(&operations),
         };

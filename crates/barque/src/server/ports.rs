@@ -9,7 +9,7 @@ use std::io;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
+use tonic::service::{Interceptor, InterceptorLayer, Routes};
 use tonic::transport::Server;
 
 /// Interval between HTTP/2 pings. They only clean up dead client connections; heartbeats detect a lost agent
@@ -44,13 +44,16 @@ async fn bind(protocol: &str, address: &str) -> Result<TcpListener, Error> {
 }
 
 /// Serves gRPC until `stop` is cancelled. In-flight calls may complete; streams are closed by their handlers.
+/// `observer` sees each call.
 pub(super) async fn serve_grpc(
     authorization: AuthorizationLayer,
+    observer: impl Interceptor + Clone + Send + Sync + 'static,
     routes: Routes,
     incoming: impl Stream<Item = io::Result<Connection>>,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     Server::builder()
+        .layer(InterceptorLayer::new(observer))
         .layer(barque_control::TelemetryLayer)
         .layer(authorization)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))

@@ -4,12 +4,17 @@ use super::ServerConfig;
 use crate::authority;
 use crate::error::Error;
 use axum::http::uri::Authority;
-use barque_identity::{Acceptor, CertificateAuthority, Clients, Security, ServerCertificate, is_loopback};
-use barque_replica::{AlarmKind, Alarms};
+use barque_identity::{
+    Acceptor, Caller, CertificateAuthority, Clients, Peer, Role, Security, ServerCertificate, is_loopback,
+};
+use barque_replica::{AlarmKind, Alarms, Replica};
+use barque_state::clock::SKEW_MS_MAX;
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use tonic::service::Interceptor;
+use tonic::{Request, Status};
 
 /// Interval between reloads of the certificate files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
@@ -17,6 +22,8 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 /// Warning threshold for the AWS endpoint's certificate. Automated renewal normally happens earlier.
 pub(crate) const AWS_CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+/// Warning threshold for an operator's certificate, which lasts a year by default.
+const OPERATOR_CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
 /// Returns the master's transport security and the CA with which it issues certificates.
 ///
@@ -105,8 +112,50 @@ pub(super) async fn reload_files(
     }
 }
 
+/// Returns an interceptor that sends callers to another master while this host's clock differs from the majority's.
+/// Join tokens and certificates are checked and dated with the host's clock.
+pub(super) fn require_synchronized_clock(replica: &Replica) -> impl Interceptor + Clone + use<> {
+    let replica = replica.clone();
+    move |request| {
+        let skew_ms = replica.wall_clock().0.abs_diff(barque_replica::wall_clock().0);
+        if skew_ms > SKEW_MS_MAX {
+            return Err(Status::unavailable(
+                "this master's clock differs from the other masters': synchronize it, or use another master",
+            ));
+        }
+        Ok(request)
+    }
+}
+
+/// Returns an interceptor that raises an alarm when an operator uses a certificate that expires soon. Operators'
+/// certificates are issued offline, so a master learns of one only from its use.
+pub(super) fn watch_operator_certificates(replica: &Replica) -> impl Interceptor + Clone + use<> {
+    let replica = replica.clone();
+    move |request: Request<()>| {
+        if let Some(message) = request.extensions().get().and_then(operator_certificate_alarm) {
+            replica.alarms().record_incident(AlarmKind::OperatorCertificateExpiring, message);
+        }
+        Ok(request)
+    }
+}
+
+fn operator_certificate_alarm(peer: &Peer) -> Option<String> {
+    let Caller::Authenticated(identity) = &peer.caller else { return None };
+    let expires_at = peer.expires_at.filter(|_| identity.role() == Role::Operator)?;
+
+    // A certificate that was issued for a few days is meant to expire.
+    let lifetime = expires_at.duration_since(peer.issued_at?).ok()?;
+    if lifetime < 2 * OPERATOR_CERTIFICATE_EXPIRY_WARNING {
+        return None;
+    }
+
+    let name = identity.name();
+    let alarm = expiry_alarm("the certificate", expires_at, OPERATOR_CERTIFICATE_EXPIRY_WARNING)?;
+    Some(format!("operator {name} needs a new certificate from `barque authority operator {name}`: {alarm}"))
+}
+
 /// Returns an alarm message if less than `threshold` remains until `expires_at`.
-fn expiry_alarm(subject: &str, expires_at: SystemTime, threshold: Duration) -> Option<String> {
+pub(super) fn expiry_alarm(subject: &str, expires_at: SystemTime, threshold: Duration) -> Option<String> {
     let at = jiff::Timestamp::try_from(expires_at).ok()?;
     match expires_at.duration_since(SystemTime::now()) {
         Ok(remaining) => (remaining < threshold).then(|| format!("{subject} expires at {at}")),

@@ -26,7 +26,7 @@ const NOT_GRPC: &str = "this port serves only gRPC: use grpc.health.v1.Health, o
 
 /// The authorization table: gRPC path prefixes and their permitted callers. A caller needs one matching
 /// entry, so paths that are not listed are denied.
-pub const PERMISSIONS: [(&str, Access); 18] = [
+pub const PERMISSIONS: [(&str, Access); 19] = [
     ("/barque.control.v1.", Access::Only(Role::Operator)),
     ("/barque.agent.v1.AgentService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.LogService/", Access::Only(Role::Agent)),
@@ -39,6 +39,7 @@ pub const PERMISSIONS: [(&str, Access); 18] = [
     ("/barque.blobs.v1.BlobService/", Access::Only(Role::Master)),
     ("/barque.dns.v1.ZoneService/", Access::Only(Role::Agent)),
     ("/barque.peer.v1.PeerService/", Access::Only(Role::Master)),
+    ("/barque.peer.v1.SettingsService/", Access::Only(Role::Master)),
     ("/barque.proxy.v1.ProxyReportService/", Access::Only(Role::Master)),
     ("/barque.proxy.v1.ProxyService/", Access::Only(Role::Agent)),
     ("/barque.raft.v1.RaftService/", Access::Only(Role::Master)),

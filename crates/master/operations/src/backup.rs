@@ -5,12 +5,6 @@ use crate::error::{ErrorKind, OperationError};
 use barque_backup::{BackupError, Backups, StoredBackup};
 
 impl Operations {
-    /// Sets the backup service. Backup operations fail without one.
-    #[must_use]
-    pub fn with_backups(self, backups: Option<Backups>) -> Self {
-        Self { backups, ..self }
-    }
-
     /// Creates a backup immediately.
     ///
     /// # Errors
@@ -30,12 +24,11 @@ impl Operations {
         Ok((backups.location().to_owned(), backups.list().await?))
     }
 
-    fn backups(&self) -> Result<&Backups, OperationError> {
-        self.backups.as_ref().ok_or_else(|| {
+    fn backups(&self) -> Result<Backups, OperationError> {
+        self.settings().backups.clone().ok_or_else(|| {
             OperationError::new(
                 ErrorKind::UnsupportedFeature,
-                "Backups are not configured on this master. Set a location in the [backup] section of \
-                 its configuration.",
+                "Backups are not configured on this master. Set backup.to and backup.key_file with `barque config set`.",
             )
         })
     }

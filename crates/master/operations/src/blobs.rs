@@ -45,24 +45,19 @@ impl Operations {
     /// Sets the blob store.
     #[must_use]
     pub fn with_blobs(self, blobs: Arc<dyn ObjectStore>) -> Self {
-        Self { blobs: Some(blobs), ..self }
+        self.update_settings(|settings| settings.blobs = Some(blobs));
+        self
     }
 
-    /// Sets how the blob store was selected.
-    #[must_use]
-    pub fn with_blob_setting(self, blob_setting: BlobSetting) -> Self {
-        Self { blob_setting, ..self }
-    }
-
-    /// Returns the blob store for a write, after recording whether it is a bucket. A master that joins without
+    /// Returns the blob store for a write, after recording whether it is a bucket. A master that has not applied
     /// the bucket's settings then fails instead of storing blobs where the other masters cannot find them.
     ///
     /// # Errors
     ///
     /// Same as [`Operations::blobs`], or an unavailable error if there is no quorum.
-    pub async fn blobs_for_write(&self) -> Result<&Arc<dyn ObjectStore>, OperationError> {
+    pub async fn blobs_for_write(&self) -> Result<Arc<dyn ObjectStore>, OperationError> {
         let is_recorded = self.read(Consistency::Linearizable, |state| Ok(uses_bucket(state))).await?;
-        let write = match (self.blob_setting, is_recorded) {
+        let write = match (self.settings().blob_setting, is_recorded) {
             (BlobSetting::Bucket, false) => {
                 Write::Put { row: Arc::new(Row::new(bucket_marker(), Vec::new())), quota: 1 }
             }
@@ -84,14 +79,15 @@ impl Operations {
     /// # Errors
     ///
     /// Returns an error if this master has none, or lacks the settings of the installation's bucket.
-    pub fn blobs(&self) -> Result<&Arc<dyn ObjectStore>, OperationError> {
-        if self.blob_setting == BlobSetting::Unset && self.replica().with_state(uses_bucket) {
+    pub fn blobs(&self) -> Result<Arc<dyn ObjectStore>, OperationError> {
+        let settings = self.settings();
+        if settings.blob_setting == BlobSetting::Unset && self.replica().with_state(uses_bucket) {
             let message = "The installation stores blobs in an S3 bucket, but this master has no settings for it. \
-                           Copy the [blobs] table of another master's server.toml, and restart this master.";
+                           If this persists, set blobs.bucket or blobs.embedded with `barque config set`.";
             return Err(OperationError::new(ErrorKind::Unavailable, message));
         }
         let missing = || OperationError::new(ErrorKind::UnsupportedFeature, "This master has no blob store.");
-        self.blobs.as_ref().ok_or_else(missing)
+        settings.blobs.clone().ok_or_else(missing)
     }
 
     /// Sets the registry's address.

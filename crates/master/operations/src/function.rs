@@ -62,7 +62,6 @@ pub trait PackageSource: Send + Sync {
 /// The part of [`Operations`] that concerns functions.
 #[derive(Clone, Default)]
 pub(crate) struct Functions {
-    settings: Arc<FunctionSettings>,
     source: Option<Arc<dyn PackageSource>>,
     /// Set only while [`Operations::start_function_task`] runs.
     pub(crate) is_starting: bool,
@@ -94,19 +93,6 @@ pub fn definition_of<'s>(state: &'s State, task: &Task) -> Option<&'s Arc<TaskDe
 }
 
 impl Operations {
-    /// Sets the settings for functions.
-    #[must_use]
-    pub fn with_function_settings(mut self, settings: FunctionSettings) -> Self {
-        self.functions.settings = Arc::new(settings);
-        self
-    }
-
-    /// Returns the settings for functions.
-    #[must_use]
-    pub fn function_settings(&self) -> &FunctionSettings {
-        &self.functions.settings
-    }
-
     /// Sets the source of the packages of functions.
     #[must_use]
     pub fn with_package_source(mut self, source: Arc<dyn PackageSource>) -> Self {
@@ -155,7 +141,7 @@ impl Operations {
         };
         let mut operations = self.clone();
         operations.functions.is_starting = true;
-        operations.run_task(&caller(), Some(&self.function_settings().cluster), request, None).await
+        operations.run_task(&caller(), Some(&self.settings().functions.cluster), request, None).await
     }
 
     /// Returns the ARN of the function that a task runs, if it runs one.

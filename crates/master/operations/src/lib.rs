@@ -54,6 +54,7 @@ pub mod run_task;
 pub mod security_group;
 pub mod service;
 pub mod service_deployment;
+pub mod settings;
 pub mod tag;
 pub mod task;
 pub mod task_definition;
@@ -79,10 +80,8 @@ pub use page::{Page, Paged};
 
 use access::Access;
 use audit::Trail;
-use barque_backup::Backups;
 use barque_identity::Sealer;
 use barque_model::Scope;
-use barque_model::healthy_after::HEALTHY_AFTER_S;
 use barque_replica::Replica;
 use barque_state::State;
 use barque_streams::Streams;
@@ -118,13 +117,8 @@ pub struct Operations {
     access: Arc<Access>,
     trail: Arc<Trail>,
     rates: Arc<RateLimiter>,
-    /// Default for new services: seconds after which a task without a health check counts as healthy.
-    healthy_after_s: Option<u32>,
-    backups: Option<Backups>,
-    blobs: Option<Arc<dyn object_store::ObjectStore>>,
-    blob_setting: blobs::BlobSetting,
+    settings: Arc<parking_lot::Mutex<Arc<settings::Settings>>>,
     registry_address: Arc<str>,
-    load_balancer_domain: Arc<str>,
     removal_guard: Option<Arc<dyn blobs::RemovalGuard>>,
     user_store: Option<Arc<dyn user_store::UserStore>>,
     routing_validator: Option<Arc<dyn routing::RoutingValidator>>,
@@ -138,7 +132,7 @@ pub struct Operations {
     locals: Arc<local::Locals>,
 }
 
-/// The domain of load balancers' DNS names, unless [`Operations::with_load_balancer_domain`] sets another.
+/// The domain of load balancers' DNS names, unless the settings name another.
 pub const DEFAULT_LOAD_BALANCER_DOMAIN: &str = "barque.internal";
 
 impl std::fmt::Debug for Operations {
@@ -159,12 +153,8 @@ impl Operations {
             access: Arc::default(),
             trail: Arc::default(),
             rates: Arc::default(),
-            healthy_after_s: Some(HEALTHY_AFTER_S),
-            backups: None,
-            blobs: None,
-            blob_setting: blobs::BlobSetting::default(),
+            settings: Arc::default(),
             registry_address: blobs::DEFAULT_REGISTRY_ADDRESS.into(),
-            load_balancer_domain: DEFAULT_LOAD_BALANCER_DOMAIN.into(),
             removal_guard: None,
             user_store: None,
             routing_validator: None,
@@ -177,30 +167,10 @@ impl Operations {
         }
     }
 
-    /// Sets the domain in which new load balancers get their DNS names.
-    #[must_use]
-    pub fn with_load_balancer_domain(self, domain: impl Into<String>) -> Self {
-        Self { load_balancer_domain: domain.into().into(), ..self }
-    }
-
-    /// Returns the domain in which new load balancers get their DNS names.
-    #[must_use]
-    pub fn load_balancer_domain(&self) -> &str {
-        &self.load_balancer_domain
-    }
-
     /// Sets the sealer that encrypts secret access keys. Access keys cannot be created without one.
     #[must_use]
     pub fn with_sealer(self, sealer: Sealer) -> Self {
         Self { access: Arc::new(self.access.with_sealer(sealer)), ..self }
-    }
-
-    /// Sets the number of seconds after which a task without a health check counts as healthy, replacing
-    /// ECS's 40. Applies to services created from now on that do not specify a value. 0 means immediately,
-    /// unless a circuit breaker is enabled.
-    #[must_use]
-    pub fn with_healthy_after(self, seconds: u32) -> Self {
-        Self { healthy_after_s: Some(seconds).filter(|seconds| *seconds > 0), ..self }
     }
 
     /// Returns the region and account used in ARNs.

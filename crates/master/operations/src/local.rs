@@ -9,6 +9,13 @@ use std::sync::Arc;
 pub(crate) type Locals = Mutex<Vec<Arc<dyn Any + Send + Sync>>>;
 
 impl Operations {
+    /// Replaces this master's value of type `T`. Holders of the previous value keep it.
+    pub fn set_local<T: Send + Sync + 'static>(&self, value: T) {
+        let mut locals = self.locals.lock();
+        locals.retain(|other| !other.is::<T>());
+        locals.push(Arc::new(value));
+    }
+
     /// Returns this master's value of type `T`, which is created on first use and is neither replicated nor
     /// persisted. `T::default` must not call this method.
     #[must_use]

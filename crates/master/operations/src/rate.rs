@@ -111,19 +111,20 @@ type Key = (Principal, bool, String, usize);
 /// The fill state of all buckets.
 #[derive(Debug, Default)]
 pub(crate) struct RateLimiter {
-    limits: RateLimits,
+    limits: Mutex<RateLimits>,
     /// When each bucket is full again. A bucket without an entry is full.
     full_at: Mutex<BTreeMap<Key, Instant>>,
 }
 
 impl RateLimiter {
     pub(crate) fn new(limits: RateLimits) -> Self {
-        Self { limits, full_at: Mutex::default() }
+        Self { limits: Mutex::new(limits), full_at: Mutex::default() }
     }
 
     /// Takes a token from the action's bucket. Returns false if the bucket is empty.
     fn take(&self, principal: &Principal, action: &str, is_administrator: bool, now: Instant) -> bool {
-        let multiple = if is_administrator { self.limits.administrators } else { self.limits.users };
+        let limits = *self.limits.lock();
+        let multiple = if is_administrator { limits.administrators } else { limits.users };
         if multiple == 0 {
             return true;
         }
@@ -167,7 +168,12 @@ fn bucket_owner(principal: &Principal) -> Principal {
 }
 
 impl Operations {
-    /// Sets the rate limits.
+    /// Changes the rate limits of this value and of all its clones.
+    pub fn set_rate_limits(&self, limits: RateLimits) {
+        *self.rates.limits.lock() = limits;
+    }
+
+    /// Gives this value rate limits of its own.
     #[must_use]
     pub fn with_rate_limits(self, limits: RateLimits) -> Self {
         Self { rates: RateLimiter::new(limits).into(), ..self }

@@ -143,8 +143,8 @@ impl Operations {
         let strategy = request.scheduling_strategy;
         let desired_count = initial_count(&request)?;
         // Task sets reach steady state as soon as their tasks are running.
-        let healthy_after_s =
-            self.healthy_after_s.filter(|_| request.controller == DeploymentController::Ecs);
+        let healthy_after_s = Some(self.settings().healthy_after_s)
+            .filter(|seconds| *seconds > 0 && request.controller == DeploymentController::Ecs);
         let defaults =
             DeploymentConfiguration { healthy_after_s, ..DeploymentConfiguration::default_for(strategy) };
         let configuration = request.deployment_configuration.clone().applied_to(defaults);

@@ -70,7 +70,7 @@ fn log(step: &str, outcome: Result<(), EcrError>) {
 /// Runs the loop whenever this master is the leader.
 pub(crate) async fn run(operations: Operations) -> Infallible {
     let mut leadership = operations.replica().consensus().watch_leader();
-    while operations.blobs().is_ok() && leadership.wait_for(|leader| leader.is_local).await.is_ok() {
+    while leadership.wait_for(|leader| leader.is_local).await.is_ok() {
         tokio::select! {
             never = Maintenance::new(&operations).run() => return never,
             _ = leadership.wait_for(|leader| !leader.is_local) => {}

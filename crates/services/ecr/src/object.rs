@@ -49,7 +49,7 @@ pub(crate) async fn write(
 ) -> Result<(Vec<Chunk>, Digest), EcrError> {
     let parts = Parts { content: content.fuse().boxed(), rest: Bytes::new() };
     let name = format!("{}{:032x}", name_prefix(operations), rand::random::<u128>());
-    let store = operations.blobs_for_write().await?;
+    let store = &operations.blobs_for_write().await?;
     let written = tokio::time::timeout(WRITE_TIMEOUT, write_object(store, name, parts)).await;
     written.map_err(|elapsed| EcrError::Interrupted(elapsed.into()))?
 }
@@ -147,7 +147,7 @@ pub(crate) async fn read(
         pieces.extend((!piece.is_empty()).then(|| (chunk.path(), piece)));
         offset += chunk.size_bytes;
     }
-    let store = Arc::clone(operations.blobs()?);
+    let store = operations.blobs()?;
     let mut opened =
         stream::iter(pieces).then(move |(path, piece)| open(Arc::clone(&store), path, piece)).boxed();
     let first = opened.next().await.transpose()?;

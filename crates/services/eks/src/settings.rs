@@ -2,9 +2,9 @@
 
 use barque_operations::Operations;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-/// Where and how Kubernetes clusters run. All masters must have the same settings.
+/// Where and how Kubernetes clusters run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// The ECS cluster whose instances run new control planes and their nodes.
@@ -46,17 +46,14 @@ impl Default for Settings {
     }
 }
 
-#[derive(Default)]
-struct Configured(OnceLock<Arc<Settings>>);
-
-/// Sets the settings of a master. It has no effect once they have been set or used.
+/// Sets the settings of a master.
 pub fn configure(operations: &Operations, settings: Settings) {
-    operations.local::<Configured>().0.get_or_init(|| Arc::new(settings));
+    operations.set_local(settings);
 }
 
 /// Returns the settings of a master.
 pub(crate) fn of(operations: &Operations) -> Arc<Settings> {
-    Arc::clone(operations.local::<Configured>().0.get_or_init(Arc::default))
+    operations.local()
 }
 
 pub(crate) fn control_plane_image(operations: &Operations, version: &str, program: &str) -> String {

@@ -138,7 +138,7 @@ impl Search {
     }
 
     fn concurrency(&self, function: &Function) -> usize {
-        let default = self.operations.function_settings().concurrency;
+        let default = self.operations.settings().functions.concurrency;
         function.reserved_concurrency.map_or(default, i32::unsigned_abs).try_into().unwrap_or(usize::MAX)
     }
 
@@ -201,7 +201,7 @@ impl Search {
             .await
             .map_err(|error| start_error(operations, error))?;
         let Some(view) = started.tasks.into_iter().next() else {
-            let cluster = &operations.function_settings().cluster;
+            let cluster = &operations.settings().functions.cluster;
             let cause =
                 started.failures.first().map(|failure| format!("{} {}", failure.reason, failure.detail));
             let message = format!(
@@ -256,7 +256,7 @@ fn start_error(operations: &Operations, error: OperationError) -> Error {
     not_ready(&format!(
         "no task can start in the cluster '{}': {} Add an instance to that cluster, or set `cluster` in the \
          [functions] table of the masters' settings.",
-        operations.function_settings().cluster,
+        operations.settings().functions.cluster,
         error.message
     ))
 }

@@ -6,6 +6,7 @@ use barque_service_kit::{Code, Error, read};
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::collections::HashMap;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -85,9 +86,9 @@ impl Rates {
     }
 }
 
-/// Sets the rate at which this master accepts events for one group. It is at least 1 MiB per second.
-pub fn set_group_rate(operations: &Operations, mib_per_s: u32) {
-    operations.local::<Mutex<Rates>>().lock().mib_per_s = mib_per_s.max(1);
+/// Sets the rate at which this master accepts events for one group. `None` selects the default.
+pub fn set_group_rate(operations: &Operations, mib_per_s: Option<NonZeroU32>) {
+    operations.local::<Mutex<Rates>>().lock().mib_per_s = mib_per_s.map_or(GROUP_MIB_PER_S, NonZeroU32::get);
 }
 
 fn size_bytes(inputs: &[Input<'_>]) -> usize {

@@ -7,11 +7,12 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, KeyValue};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::resource::v1::Resource;
+use parking_lot::Mutex;
 use prost::Message as _;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, StatusCode, Url};
 use std::convert::Infallible;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -52,17 +53,25 @@ impl From<reqwest::Error> for ExportError {
 
 #[derive(Default)]
 struct Export {
-    endpoint: OnceLock<(Client, Url)>,
+    endpoint: Mutex<Option<ExportEndpoint>>,
     queue: Queue,
 }
 
-/// Exports the events that this master stores from now on. `headers` has one `NAME: VALUE` per line. Later calls have
-/// no effect.
+/// An OTLP/HTTP endpoint.
+#[derive(Clone)]
+pub struct ExportEndpoint(Client, Url);
+
+/// Sets the endpoint to which this master exports the events that it stores from now on.
+pub fn set_export(operations: &Operations, endpoint: Option<ExportEndpoint>) {
+    *operations.local::<Export>().endpoint.lock() = endpoint;
+}
+
+/// Returns the endpoint at `url`. `headers` has one `NAME: VALUE` per line.
 ///
 /// # Errors
 ///
 /// Returns an error if the URL or a header is malformed.
-pub fn set_export(operations: &Operations, url: &str, headers: &str) -> Result<(), ExportError> {
+pub fn export_endpoint(url: &str, headers: &str) -> Result<ExportEndpoint, ExportError> {
     let url = Url::parse(url)
         .ok()
         .filter(|url| matches!(url.scheme(), "http" | "https"))
@@ -80,8 +89,7 @@ pub fn set_export(operations: &Operations, url: &str, headers: &str) -> Result<(
     let builder = Client::builder().user_agent(concat!("barque/", env!("CARGO_PKG_VERSION")));
     let client =
         builder.default_headers(map).timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none()).build()?;
-    let _ = operations.local::<Export>().endpoint.set((client, url));
-    Ok(())
+    Ok(ExportEndpoint(client, url))
 }
 
 pub(crate) fn offer(operations: &Operations, batch: &Arc<Appended>) {
@@ -89,7 +97,7 @@ pub(crate) fn offer(operations: &Operations, batch: &Arc<Appended>) {
     if export.queue.is_full() {
         let cause = "the OTLP endpoint is unreachable or too slow";
         report(operations, Counter::NotExported, batch.events.len(), &batch.group.name, cause);
-    } else if export.endpoint.get().is_some() {
+    } else if export.endpoint.lock().is_some() {
         export.queue.push(Arc::clone(batch));
     }
 }
@@ -104,8 +112,9 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
             let resource_logs = batches.iter().map(|batch| encode(&master, batch)).collect();
             ExportLogsServiceRequest { resource_logs }.encode_to_vec()
         });
-        let Some((endpoint, body)) = export.endpoint.get().zip(body.await.ok()) else { continue };
-        match send_with_retries(endpoint, body.into()).await {
+        let endpoint = export.endpoint.lock().clone();
+        let Some((endpoint, body)) = endpoint.zip(body.await.ok()) else { continue };
+        match send_with_retries(&endpoint, body.into()).await {
             Ok(rejected) => {
                 count(&operations, Counter::Exported, events.saturating_sub(rejected));
                 report(
@@ -121,7 +130,7 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
     }
 }
 
-async fn send_with_retries(endpoint: &(Client, Url), body: Bytes) -> Result<usize, ExportError> {
+async fn send_with_retries(endpoint: &ExportEndpoint, body: Bytes) -> Result<usize, ExportError> {
     for retry in 0..RETRIES_MAX {
         match send(endpoint, body.clone()).await {
             Err(ExportError::Request(_)) => {}
@@ -135,7 +144,7 @@ async fn send_with_retries(endpoint: &(Client, Url), body: Bytes) -> Result<usiz
 }
 
 /// Returns the number of events that the endpoint rejected.
-async fn send((client, url): &(Client, Url), body: Bytes) -> Result<usize, ExportError> {
+async fn send(ExportEndpoint(client, url): &ExportEndpoint, body: Bytes) -> Result<usize, ExportError> {
     let mut response = client.post(url.clone()).body(body).send().await?;
     if !response.status().is_success() {
         return Err(ExportError::Status(response.status()));

@@ -43,7 +43,7 @@ mod stored {
 }
 
 pub use append::set_group_rate;
-pub use export::{ExportError, set_export};
+pub use export::{ExportEndpoint, ExportError, export_endpoint, set_export};
 pub use ingest::{Batch, Line, ingest};
 pub use pattern::{Pattern, PatternError};
 pub use shipping::LogServer;

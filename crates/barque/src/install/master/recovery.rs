@@ -10,6 +10,7 @@ use crate::install::layout::{self, CONFIG_DIR, failed_to};
 use crate::install::service::{self, Service};
 use crate::install::{report, token};
 use crate::server::ServerConfig;
+use crate::server::settings::startup;
 use barque_cli::context::{Contexts, SYSTEM_FILE};
 use barque_identity::CertificateAuthority;
 use std::fs::File;
@@ -63,6 +64,13 @@ impl MasterService {
         .into())
     }
 
+    /// Adds those settings of a backup that the master needs in its file, unless the file has them.
+    pub(crate) fn inherit(&mut self, settings: &Table) {
+        for (key, value) in startup::select(settings) {
+            self.table.entry(key).or_insert(value);
+        }
+    }
+
     /// Checks the host, stops the service, and creates its user and an empty data directory. Existing data
     /// moves to a subdirectory if `sets_aside`.
     pub(crate) fn prepare(&self, sets_aside: bool) -> Result<(), Error> {
@@ -81,8 +89,11 @@ impl MasterService {
             layout::move_file(&ca, &layout::set_aside(data_dir)?.join("authority.pem"))?;
         }
         // Root has probably just copied these keys to the host.
-        let keys =
-            self.config.authority.iter().chain(self.config.backup.as_ref().map(|backup| &backup.key_file));
+        let keys = self
+            .config
+            .authority
+            .iter()
+            .chain(self.config.backup.as_ref().and_then(|backup| backup.key_file.as_ref()));
         for path in keys.filter(|key| key.starts_with(CONFIG_DIR) && key.exists()).chain([data_dir]) {
             chown(path, Some(user), Some(group)).map_err(failed_to("change the owner of", path))?;
         }
@@ -110,8 +121,11 @@ impl MasterService {
             return Ok(());
         }
         let masters = plan.apply().await?;
-        if plan.config.backup.is_none() {
-            report("Backups are not configured on this master.");
+        if !crate::settings::of_master(&plan.config)
+            .await
+            .is_ok_and(|settings| settings.contains_key("backup"))
+        {
+            report("Backups are not configured.");
         }
         token::print_join_commands(&plan.ca, &masters)
     }

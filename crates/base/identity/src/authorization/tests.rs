@@ -82,10 +82,9 @@ async fn every_rpc_allows_only_its_intended_callers() {
     security.revoke(revoked.into());
     let endpoint = master(&security).await;
     let callers = callers(&ca, &JoinToken::new(&ca, HOUR));
-    let mut channels = Vec::new();
-    for (caller, security) in &callers {
-        channels.push((*caller, security.connect_lazy(&endpoint)));
-    }
+    let channels: Vec<_> =
+        callers.iter().map(|(caller, security)| (*caller, security.connect_lazy(&endpoint))).collect();
+
     let mut table = String::new();
     for service in descriptors().services() {
         let mut permissions: Vec<String> = Vec::new();
@@ -138,6 +137,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.control.v1.Resources: operator
         barque.raft.v1.RaftService: master
         barque.peer.v1.PeerService: master
+        barque.peer.v1.SettingsService: master
         barque.proxy.v1.ProxyService: agent
         barque.proxy.v1.ProxyReportService: master
         barque.dns.v1.ZoneService: agent

@@ -35,8 +35,9 @@ const WRITE_DENIED: &[&str] = &[
     "/var/cache/dnf", "/var/cache/yum", "/var/cache/ldconfig",
 ];
 
-/// Files that identify the data directory of a master and of an agent, wherever it is.
-const DATA_DIRECTORY_MARKERS: [&[&str]; 2] = [&["raft/node.json"], &["checkpoint/conf", "checkpoint/db"]];
+/// Files that identify the data directory of a master, that of an agent, and a backup destination, wherever they are.
+const DATA_DIRECTORY_MARKERS: [&[&str]; 3] =
+    [&["raft/node.json"], &["checkpoint/conf", "checkpoint/db"], &[".barque-backups"]];
 /// Bounds on the search for data directories below a volume, which may be large or remote.
 const SEARCH_DEPTH_MAX: usize = 4;
 const SEARCH_ENTRIES_MAX: usize = 4096;
@@ -89,7 +90,7 @@ fn first_name_below<'a>(path: &'a Path, directory: &Path) -> Option<&'a std::ffi
     path.strip_prefix(directory).ok()?.components().next().map(Component::as_os_str)
 }
 
-/// Returns the master or agent data directory that contains `path`, or else the nearest one inside it.
+/// Returns the data directory or backup destination that contains `path`, or else the nearest one inside it.
 fn data_directory(path: &Path) -> Option<PathBuf> {
     let is_marked = |directory: &Path| {
         DATA_DIRECTORY_MARKERS.iter().any(|files| files.iter().all(|file| directory.join(file).is_file()))

@@ -283,10 +283,10 @@ async fn rejects_invalid_input_with_its_cause() {
 #[tokio::test]
 async fn upload_deletes_old_zip_files_that_no_function_names() {
     use object_store::ObjectStoreExt as _;
-    let mut master = start(&Arc::default()).await;
+    let master = start(&Arc::default()).await;
     let runtimes = [("python3.13".to_owned(), "python:1".to_owned())].into();
     let settings = barque_operations::function::FunctionSettings { runtimes, ..Default::default() };
-    master.operations = master.operations.clone().with_function_settings(settings);
+    master.operations.update_settings(|all| all.functions = settings);
     let (blobs, now_ms) = (master.operations.blobs().unwrap(), master.operations.replica().now().0);
     let paths = [1, now_ms].map(|at_ms| object_store::path::Path::from(format!("lambda/{at_ms}-0")));
     for path in &paths {

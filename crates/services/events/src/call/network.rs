@@ -3,7 +3,7 @@
 //! An address is checked when the connection is made, so a DNS record that changes afterwards gains nothing.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use barque_operations::Operations;
@@ -34,14 +34,14 @@ pub(super) struct Forbidden;
 
 #[derive(Default)]
 struct Network {
-    allowed: OnceLock<Vec<IpNet>>,
+    allowed: Vec<IpNet>,
     /// The clients for HTTP and for HTTPS.
     clients: [OnceCell<Client>; 2],
 }
 
-/// Lets API destinations call any address in `networks`, also without TLS. Only the first call has an effect.
+/// Lets API destinations call any address in `networks`, also without TLS.
 pub fn allow_networks(operations: &Operations, networks: Vec<IpNet>) {
-    operations.local::<Network>().allowed.get_or_init(|| networks);
+    operations.set_local(Network { allowed: networks, ..Network::default() });
 }
 
 /// Parses the URL of an endpoint.
@@ -98,10 +98,7 @@ impl Resolve for Filter {
 /// Returns the client for a URL. It uses no proxy and follows no redirect.
 pub(super) async fn client(operations: &Operations, url: &Url) -> Result<Client, Failure> {
     let network = operations.local::<Network>();
-    let filter = Filter {
-        allowed: network.allowed.get().cloned().unwrap_or_default(),
-        is_tls: url.scheme() == "https",
-    };
+    let filter = Filter { allowed: network.allowed.clone(), is_tls: url.scheme() == "https" };
     // The resolver does not see literal addresses.
     let literal = url.host_str().and_then(|host| host.trim_matches(['[', ']']).parse().ok());
     if literal.is_some_and(|address| !filter.allows(address)) {

@@ -31,11 +31,14 @@ const CODE_PATH: &str = "/var/task";
 pub(crate) struct UnknownRuntime(String);
 
 /// Returns the image in which the zip files of a runtime run.
-pub(crate) fn runtime_image<'a>(
-    operations: &'a Operations,
-    runtime: &str,
-) -> Result<&'a String, UnknownRuntime> {
-    operations.function_settings().runtimes.get(runtime).ok_or_else(|| UnknownRuntime(runtime.to_owned()))
+pub(crate) fn runtime_image(operations: &Operations, runtime: &str) -> Result<String, UnknownRuntime> {
+    operations
+        .settings()
+        .functions
+        .runtimes
+        .get(runtime)
+        .cloned()
+        .ok_or_else(|| UnknownRuntime(runtime.to_owned()))
 }
 
 pub(super) fn family(name: &str) -> String {
@@ -111,11 +114,12 @@ fn container(operations: &Operations, function: &Function) -> Result<ContainerDe
         }),
         ..ContainerDefinition::default()
     };
+    let image;
     let mut repository = code.repository.as_str();
     if !function.is_image() {
-        let image = runtime_image(operations, &function.runtime)
+        image = runtime_image(operations, &function.runtime)
             .map_err(|error| not_ready(&format!("of its runtime. {error}")))?;
-        repository = parse_builtin(operations, image).map_or("", |(repository, _)| repository);
+        repository = parse_builtin(operations, &image).map_or("", |(repository, _)| repository);
         (container.image, container.working_directory) = (image.clone(), CODE_PATH.to_owned());
         if function.runtime.starts_with("provided") {
             container.entry_point = vec![format!("{CODE_PATH}/bootstrap")];
@@ -125,7 +129,7 @@ fn container(operations: &Operations, function: &Function) -> Result<ContainerDe
     container.docker_labels = map([
         (NAME_LABEL, &function.name),
         (REVISION_LABEL, &function.revision),
-        (IDLE_TIMEOUT_LABEL, &operations.function_settings().idle_timeout_s.to_string()),
+        (IDLE_TIMEOUT_LABEL, &operations.settings().functions.idle_timeout_s.to_string()),
         (REPOSITORY_LABEL, repository),
     ]);
     Ok(container)

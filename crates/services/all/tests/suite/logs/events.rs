@@ -110,7 +110,7 @@ async fn invalid_batches_fail_and_untimely_events_are_reported() {
 #[tokio::test]
 async fn flood_is_throttled_and_spares_other_groups() {
     let (master, now_ms) = start().await;
-    set_group_rate(&master.operations, 1);
+    set_group_rate(&master.operations, std::num::NonZeroU32::new(1));
     let (root, message) = (requester(Principal::Root), "x".repeat(1_000_000));
     let flood = (0..12).map(|position| {
         let mut batch = lines("s", now_ms, position..position + 1);

@@ -84,7 +84,7 @@ async fn interrupted_chunk_is_dropped_and_can_be_repeated() {
 async fn full_blob_store_rejects_pushes_and_serves_pulls() {
     let (mut master, client) = start(&["web"]).await;
     client.push_image("web", "1", b"layer").await;
-    let store = Arc::clone(master.operations.blobs().expect("the master has a blob store"));
+    let store = master.operations.blobs().expect("the master has a blob store");
     master.operations = master.operations.with_blobs(Arc::new(Full(store)));
     let (client, before) = (Client::root(&master).await, master.rows());
     for layer in [b"small".to_vec(), large_layer()] {
@@ -101,10 +101,10 @@ async fn full_blob_store_rejects_pushes_and_serves_pulls() {
 #[tokio::test]
 async fn master_without_the_bucket_settings_rejects_pushes() {
     use barque_operations::blobs::BlobSetting::{Bucket, Embedded, Unset};
-    let (mut master, _) = start(&["web"]).await;
+    let (master, _) = start(&["web"]).await;
     let steps = [(Unset, 201), (Bucket, 201), (Unset, 503), (Embedded, 201), (Unset, 201)];
     for (number, (setting, status)) in steps.into_iter().enumerate() {
-        master.operations = master.operations.with_blob_setting(setting);
+        master.operations.update_settings(|settings| settings.blob_setting = setting);
         let layer = format!("layer {number}");
         let path = format!("web/blobs/uploads/?digest={}", digest(layer.as_bytes()));
         let reply = Client::root(&master).await.send("POST", &path, &[], layer).await;
