@@ -39,6 +39,7 @@ mod settings;
 mod shutdown;
 mod support_bundle;
 mod systemd;
+mod trust_store;
 mod unlock;
 
 use authority::Authority;
@@ -56,6 +57,12 @@ fn main() -> ExitCode {
         return barque_runtime_oci::shim_main(arguments);
     }
     let options = Options::from_command_line();
+    if matches!(options.command, Command::Server(_) | Command::Agent(_) | Command::Restore(_))
+        && let Err(error) = trust_store::ensure()
+    {
+        eprintln!("barque: failed to provide CA certificates: {error}; install the package ca-certificates");
+    }
+
     let result = match options.command {
         Command::Install(command) => install::run(command),
         Command::Server(options) => server::run(options).map_err(with_advice),
