@@ -56,6 +56,15 @@ groups:
           summary: "A master of {{ $labels.installation }} is far behind the leader."
           runbook: deploy/docs/runbooks/alerts.md#barquemasterlagging
 
+      - alert: BarqueClockSkew
+        expr: max by (installation) (barque_alarms{kind="clock_skew"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of a master of {{ $labels.installation }} differs from the majority's."
+          runbook: deploy/docs/runbooks/alerts.md#barqueclockskew
+
       - alert: BarqueFrequentElections
         expr: max by (installation) (changes(barque_raft_term[15m])) > 4
         for: 5m
@@ -91,8 +100,17 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A master's disk is nearly full, so {{ $labels.installation }} rejects new work."
+          summary: "The disk of a master of {{ $labels.installation }} is nearly full."
           runbook: deploy/docs/runbooks/alerts.md#barquemasterdiskfull
+
+      - alert: BarqueDiskStalled
+        expr: max by (installation) (barque_alarms{kind="disk_stalled"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of a master of {{ $labels.installation }} does not respond."
+          runbook: deploy/docs/runbooks/alerts.md#barquediskstalled
 
       - alert: BarqueBlobsDegraded
         expr: max by (installation) (barque_alarms{kind="blobs_degraded"}) > 0
@@ -121,6 +139,24 @@ groups:
           summary: "The masters of {{ $labels.installation }} fail to process log events: {{ $labels.outcome }}."
           runbook: deploy/docs/runbooks/alerts.md#barquelogeventsdropped
 
+      - alert: BarqueLogsEvicted
+        expr: max by (installation) (barque_alarms{kind="logs_evicted"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.installation }} evicts log events before they expire."
+          runbook: deploy/docs/runbooks/alerts.md#barquelogsevicted
+
+      - alert: BarqueMetricsEvicted
+        expr: max by (installation) (barque_alarms{kind="metrics_evicted"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.installation }} evicts metric points before they expire."
+          runbook: deploy/docs/runbooks/alerts.md#barquemetricsevicted
+
       - alert: BarqueBackupFailed
         expr: max by (installation) (barque_alarms{kind="backup_failed"}) > 0
         for: 10m
@@ -129,6 +165,15 @@ groups:
         annotations:
           summary: "The latest backup of {{ $labels.installation }} failed."
           runbook: deploy/docs/runbooks/alerts.md#barquebackupfailed
+
+      - alert: BarqueSettingsDiffer
+        expr: max by (installation) (barque_alarms{kind="settings_differ"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A master of {{ $labels.installation }} does not use the installation's settings"
+          runbook: deploy/docs/runbooks/alerts.md#barquesettingsdiffer
 
       - alert: BarqueBackupOverdue
         expr: max by (installation) (barque_alarms{kind="backup_overdue"}) > 0
@@ -159,6 +204,24 @@ groups:
           summary: "ACTIVE instances of {{ $labels.installation }} are disconnected from the masters."
           runbook: deploy/docs/runbooks/alerts.md#barqueagentsdisconnected
 
+      - alert: BarqueReplacementsHeld
+        expr: max by (installation) (barque_alarms{kind="replacements_held"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Services of {{ $labels.installation }} are not replacing lost tasks."
+          runbook: deploy/docs/runbooks/alerts.md#barquereplacementsheld
+
+      - alert: BarqueInstanceDiskFull
+        expr: max by (installation) (barque_alarms{kind="instance_disk_full"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Instances of {{ $labels.installation }} accept no tasks, because their disks are nearly full."
+          runbook: deploy/docs/runbooks/alerts.md#barqueinstancediskfull
+
       - alert: BarqueDuplicateAgent
         expr: max by (installation) (barque_alarms{kind="duplicate_agent"}) > 0
         for: 1m
@@ -167,6 +230,24 @@ groups:
         annotations:
           summary: "Two agents of {{ $labels.installation }} use the same instance ID."
           runbook: deploy/docs/runbooks/alerts.md#barqueduplicateagent
+
+      - alert: BarqueQueueFull
+        expr: max by (installation) (barque_alarms{kind="queue_full"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A delivery queue of {{ $labels.installation }} is full."
+          runbook: deploy/docs/runbooks/alerts.md#barquequeuefull
+
+      - alert: BarqueServiceLacksTasks
+        expr: max by (installation) (barque_alarms{kind="service_lacks_tasks"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A service of {{ $labels.installation }} has fewer tasks than desired"
+          runbook: deploy/docs/runbooks/alerts.md#barqueservicelackstasks
 
       - alert: BarqueTasksUnplaced
         expr: sum by (installation) (rate(barque_placement_attempts_total{scheduler="service",result="unplaced"}[5m])) > 0
@@ -199,6 +280,24 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.installation }} expires within 14 days."
           runbook: deploy/docs/runbooks/alerts.md#barquecertificateexpiring
 
+      - alert: BarqueImportedCertificateExpiring
+        expr: max by (installation) (barque_alarms{kind="imported_certificate_expiring"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An ACM certificate of {{ $labels.installation }} expires within 14 days"
+          runbook: deploy/docs/runbooks/alerts.md#barqueimportedcertificateexpiring
+
+      - alert: BarqueOperatorCertificateExpiring
+        expr: max by (installation) (barque_alarms{kind="operator_certificate_expiring"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An operator's certificate of {{ $labels.installation }} expires within 14 days"
+          runbook: deploy/docs/runbooks/alerts.md#barqueoperatorcertificateexpiring
+
       - alert: BarqueAgentCertificateNotRenewed
         expr: barque_certificate_expiry_timestamp_seconds{certificate="agent"} - time() < 6 * 3600
         for: 10m
@@ -207,6 +306,24 @@ groups:
         annotations:
           summary: "The certificate of the agent at {{ $labels.instance }} expires within 6 hours."
           runbook: deploy/docs/runbooks/alerts.md#barqueagentcertificatenotrenewed
+
+      - alert: BarqueMasterResourcesLow
+        expr: max by (installation) (barque_alarms{kind="master_resources_low"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A master of {{ $labels.installation }} has nearly exhausted a resource"
+          runbook: deploy/docs/runbooks/alerts.md#barquemasterresourceslow
+
+      - alert: BarqueInstanceResourcesLow
+        expr: max by (installation) (barque_alarms{kind="instance_resources_low"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An instance of {{ $labels.installation }} has nearly exhausted a resource"
+          runbook: deploy/docs/runbooks/alerts.md#barqueinstanceresourceslow
 
       - alert: BarqueDiskSpaceLow
         expr: barque_data_disk_free_bytes / barque_data_disk_size_bytes < 0.15

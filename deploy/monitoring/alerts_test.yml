@@ -107,6 +107,23 @@ tests:
           - labels: ALERTS{alertname="BarqueMasterLagging",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
+  - name: BarqueClockSkew
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="clock_skew"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueClockSkew",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueClockSkew",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueClockSkew",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueFrequentElections
     interval: 1m
     input_series:
@@ -177,6 +194,23 @@ tests:
           - labels: ALERTS{alertname="BarqueMasterDiskFull",alertstate="firing",severity="critical",installation="a"}
             value: 1
 
+  - name: BarqueDiskStalled
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="disk_stalled"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueDiskStalled",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueDiskStalled",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueDiskStalled",alertstate="firing",severity="critical",installation="a"}
+            value: 1
+
   - name: BarqueBlobsDegraded
     interval: 1m
     input_series:
@@ -228,6 +262,40 @@ tests:
           - labels: ALERTS{alertname="BarqueLogEventsDropped",alertstate="firing",severity="warning",installation="a",outcome="throttled"}
             value: 1
 
+  - name: BarqueLogsEvicted
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="logs_evicted"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueLogsEvicted",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueLogsEvicted",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueLogsEvicted",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueMetricsEvicted
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="metrics_evicted"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueMetricsEvicted",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueMetricsEvicted",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueMetricsEvicted",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueBackupFailed
     interval: 1m
     input_series:
@@ -243,6 +311,23 @@ tests:
         eval_time: 40m
         exp_samples:
           - labels: ALERTS{alertname="BarqueBackupFailed",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueSettingsDiffer
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="settings_differ"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueSettingsDiffer",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueSettingsDiffer",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueSettingsDiffer",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
   - name: BarqueBackupOverdue
@@ -296,6 +381,40 @@ tests:
           - labels: ALERTS{alertname="BarqueAgentsDisconnected",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
+  - name: BarqueReplacementsHeld
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="replacements_held"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueReplacementsHeld",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueReplacementsHeld",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueReplacementsHeld",alertstate="firing",severity="critical",installation="a"}
+            value: 1
+
+  - name: BarqueInstanceDiskFull
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="instance_disk_full"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueInstanceDiskFull",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueInstanceDiskFull",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueInstanceDiskFull",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueDuplicateAgent
     interval: 1m
     input_series:
@@ -311,6 +430,40 @@ tests:
         eval_time: 31m
         exp_samples:
           - labels: ALERTS{alertname="BarqueDuplicateAgent",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueQueueFull
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="queue_full"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueQueueFull",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueQueueFull",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueQueueFull",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueServiceLacksTasks
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="service_lacks_tasks"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueServiceLacksTasks",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueServiceLacksTasks",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueServiceLacksTasks",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
   - name: BarqueTasksUnplaced
@@ -364,6 +517,40 @@ tests:
           - labels: ALERTS{alertname="BarqueCertificateExpiring",alertstate="firing",severity="warning",installation="a",certificate="ca"}
             value: 1
 
+  - name: BarqueImportedCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="imported_certificate_expiring"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueImportedCertificateExpiring",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueImportedCertificateExpiring",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueImportedCertificateExpiring",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueOperatorCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="operator_certificate_expiring"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueOperatorCertificateExpiring",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueOperatorCertificateExpiring",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueOperatorCertificateExpiring",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueAgentCertificateNotRenewed
     interval: 1m
     input_series:
@@ -377,6 +564,40 @@ tests:
         eval_time: 40m
         exp_samples:
           - labels: ALERTS{alertname="BarqueAgentCertificateNotRenewed",alertstate="firing",severity="warning",job="barque-agent",instance="a1",installation="a",certificate="agent"}
+            value: 1
+
+  - name: BarqueMasterResourcesLow
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="master_resources_low"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueMasterResourcesLow",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueMasterResourcesLow",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueMasterResourcesLow",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
+  - name: BarqueInstanceResourcesLow
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="instance_resources_low"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueInstanceResourcesLow",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueInstanceResourcesLow",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueInstanceResourcesLow",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
   - name: BarqueDiskSpaceLow

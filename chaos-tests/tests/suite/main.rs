@@ -25,6 +25,7 @@ mod distance;
 mod docker_engine;
 mod drills;
 mod endpoints;
+mod expiry;
 mod fleet;
 mod functions;
 mod groups;

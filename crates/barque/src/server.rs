@@ -23,6 +23,7 @@ mod registration;
 mod revocations;
 mod security;
 pub(crate) mod settings;
+mod shortages;
 
 pub(crate) use config::{MasterConfig, OperatorsConfig, ServerConfig, TimingName, bound_address};
 pub(crate) use config_file::OfMaster;
@@ -236,6 +237,7 @@ async fn serve(
         never = monitor_replica(&config, &security, &replica) => match never {},
         never = barque_services::run_workers(&operations) => match never {},
         never = traffic.run() => match never {},
+        never = shortages::run(&config, &operations, &blobs.embedded) => match never {},
         never = blobs.run() => match never {},
         never = settings.run() => match never {},
         never = leading.follow(settings.subscribe(), &operations, &traffic) => match never {},

@@ -15,8 +15,9 @@ mod pem;
 mod shapes;
 
 use barque_routing::elb::{Certificate, DESCRIPTORS};
-use barque_service_kit::{Kind, Service, code as generic};
+use barque_service_kit::{Error, Kind, Service, View, code as generic};
 use shapes::{code, op};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Returns the `acm` service.
 #[must_use]
@@ -35,4 +36,22 @@ pub fn service() -> Service {
         .query::<op::GetCertificate>()
         .query::<op::ListCertificates>()
         .query::<op::ListTagsForCertificate>()
+}
+
+/// Returns the expiry and the ID of the certificate that expires first.
+///
+/// # Errors
+///
+/// Returns an error if a stored certificate cannot be decoded.
+pub fn first_certificate_expiry(view: &View<'_>) -> Result<Option<(SystemTime, String)>, Error> {
+    let mut expiries = Vec::new();
+    for certificate in view.list::<Certificate>("", None) {
+        let certificate = certificate?;
+        for der in pem::certificates("Certificate", certificate.certificate_pem.as_bytes())? {
+            let expiry_s = pem::parse(&der)?.validity().not_after.timestamp().unsigned_abs();
+            expiries.push((UNIX_EPOCH + Duration::from_secs(expiry_s), certificate.uuid.clone()));
+        }
+    }
+
+    Ok(expiries.into_iter().min())
 }

@@ -7,6 +7,7 @@
 //! # Not here
 //! ECS, and the few operations of other services that the gateway implements itself (`barque-gateway`).
 
+pub use barque_acm::first_certificate_expiry;
 pub use barque_cloud_map::ZoneServer;
 pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};
 pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks};

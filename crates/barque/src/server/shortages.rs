@@ -1,0 +1,107 @@
+//! Raises the alarms about resources that run out slowly, and about imported certificates.
+
+use super::security::expiry_alarm;
+use super::{AWS_CERTIFICATE_EXPIRY_WARNING, ServerConfig};
+use crate::resources;
+use barque_blobs::{Blobs, OBJECTS_MAX};
+use barque_model::id::ServiceKey;
+use barque_model::{Service, ServiceStatus};
+use barque_operations::{Consistency, Operations};
+use barque_replica::AlarmKind;
+use barque_state::State;
+use barque_state::store::limits::STORE_BYTES_MAX;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long a service may lack tasks. It covers the launch of a machine.
+const UNPLACED_AFTER: Duration = Duration::from_secs(5 * 60);
+
+pub(super) async fn run(config: &ServerConfig, operations: &Operations, blobs: &Blobs) -> Infallible {
+    let replica = operations.replica();
+    let alarms = replica.alarms();
+    let mut low = Vec::new();
+    let mut unplaced = Unplaced::default();
+
+    loop {
+        tokio::time::sleep(resources::CHECK_INTERVAL).await;
+
+        let usage = blobs.usage();
+        let store_bytes = replica.with_state(|state| state.store().size_bytes());
+        let mut gauges = resources::of_host(&config.data_dir).await;
+        gauges.extend([
+            ("blob-space", Some((usage.used_bytes, usage.used_bytes.saturating_add(usage.available_bytes)))),
+            ("blob-objects", Some((usage.objects, OBJECTS_MAX.into()))),
+            ("resource-store", Some((store_bytes as u64, STORE_BYTES_MAX as u64))),
+        ]);
+
+        low = resources::low(gauges, &low);
+        let message = format!("master {} is running out of: {}", config.name, low.join(" "));
+        alarms.set(AlarmKind::MasterResourcesLow, (!low.is_empty()).then_some(message));
+
+        // The other conditions are the same on all masters, so one reports them.
+        let is_leader = replica.consensus().leader_token().is_some();
+        let services = replica.with_state(|state| unplaced.update(state, Instant::now()));
+        alarms.set(AlarmKind::ServiceLacksTasks, services.filter(|_| is_leader));
+
+        let certificate = if is_leader { expiring_certificate(operations).await } else { None };
+        alarms.set(AlarmKind::ImportedCertificateExpiring, certificate);
+    }
+}
+
+async fn expiring_certificate(operations: &Operations) -> Option<String> {
+    let first =
+        barque_service_kit::read(operations, Consistency::Stale, barque_services::first_certificate_expiry);
+    let (expires_at, id) = first.await.ok()??;
+    expiry_alarm(&format!("the ACM certificate {id}"), expires_at, AWS_CERTIFICATE_EXPIRY_WARNING)
+}
+
+/// Since when each service has had fewer tasks than desired.
+#[derive(Default)]
+struct Unplaced(BTreeMap<ServiceKey, Instant>);
+
+impl Unplaced {
+    /// Returns the message of the alarm, if it is due.
+    fn update(&mut self, state: &State, now: Instant) -> Option<String> {
+        // A service with task sets has no deployment, and runs any share of its desired count.
+        let lacks_tasks = |service: &&Arc<Service>| {
+            service.status == ServiceStatus::Active
+                && service.primary().is_some()
+                && state.live_tasks_of_service(&service.key).count() < service.desired_count as usize
+        };
+
+        let keys = state.services().filter(lacks_tasks).map(|service| &service.key);
+        self.0 = keys.map(|key| (key.clone(), self.0.get(key).copied().unwrap_or(now))).collect();
+
+        let (key, _) = self.0.iter().find(|(_, since)| now.duration_since(**since) >= UNPLACED_AFTER)?;
+        Some(format!(
+            "service {} of cluster {} has fewer tasks than desired; see `barque service show`",
+            key.name, key.cluster
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barque_state::builder::Builder;
+
+    #[test]
+    fn service_is_reported_while_it_has_lacked_tasks_for_long() {
+        let mut cluster = Builder::new("default");
+        let definition = cluster.definition("web", 1, 8, &[]);
+        cluster.service("web", &definition, 1);
+
+        let start = Instant::now();
+        let mut unplaced = Unplaced::default();
+        assert_eq!(unplaced.update(cluster.state(), start), None);
+        assert!(
+            unplaced.update(cluster.state(), start + UNPLACED_AFTER).unwrap().starts_with("service web ")
+        );
+
+        let instance = cluster.instance(1, "a", 1024, 1024);
+        cluster.service_task(1, "web", instance);
+        assert_eq!(unplaced.update(cluster.state(), start + UNPLACED_AFTER), None);
+    }
+}
