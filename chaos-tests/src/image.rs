@@ -70,9 +70,9 @@ pub fn full_archive(dir: &Path) -> PathBuf {
 }
 
 /// A file in an image, or a directory if the path ends with a slash.
-struct Entry {
+struct Entry<'a> {
     path: &'static str,
-    contents: &'static str,
+    contents: &'a str,
     mode: u32,
     owner: u64,
 }
@@ -100,7 +100,24 @@ pub fn archive_with_command(dir: &Path, command: &[&str]) -> PathBuf {
     path
 }
 
-fn build_archive(name: &str, process: &Value, files: &[Entry]) -> Vec<u8> {
+/// Like [`archive`], with a file of random data that compresses to at least `size_bytes`.
+///
+/// # Panics
+///
+/// See [`archive`].
+#[must_use]
+pub fn large_archive(dir: &Path, size_bytes: usize) -> PathBuf {
+    let mut random = vec![0_u8; size_bytes];
+    rand::fill(random.as_mut_slice());
+    let filler = Entry { path: "filler", contents: &hex::encode(random), mode: 0o644, owner: 0 };
+
+    let path = dir.join("large.tar.gz");
+    let archive = build_archive(&name(dir), &json!({ "Entrypoint": [PROGRAM] }), &[filler]);
+    std::fs::write(&path, archive).expect("the file should be writable");
+    path
+}
+
+fn build_archive(name: &str, process: &Value, files: &[Entry<'_>]) -> Vec<u8> {
     let mut layer = Builder::new(Vec::new());
     append(&mut layer, PROGRAM.trim_start_matches('/'), &PROGRAM_BYTES, 0o755, 0);
     for file in files {

@@ -65,13 +65,14 @@ static void answer(int peer, const char *page) {
     }
 }
 
-/* Like `serve`, with a process for each connection. SIGTERM ends all of them at once. */
+/* Like `serve`, with a process for each connection. SIGTERM ends all of them at once, unless the version is
+ * `stubborn`. */
 static int web(int port, const char *version) {
     char name[256] = "", page[512];
     int listener = socket(AF_INET, SOCK_STREAM, 0);
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     if (bind(listener, (void *)&address, sizeof address) || listen(listener, 128)) return 1;
-    signal(SIGTERM, stop);
+    signal(SIGTERM, strcmp(version, "stubborn") ? stop : SIG_IGN);
     signal(SIGCHLD, SIG_IGN);
     gethostname(name, sizeof name - 1);
     snprintf(page, sizeof page, "hello from %s, version %s\n", name, version);

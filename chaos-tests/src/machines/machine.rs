@@ -95,6 +95,22 @@ impl Machine {
         self.power = None;
     }
 
+    /// Shuts the machine down through systemd, and boots it again.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the machine does not shut down or does not boot.
+    pub fn reboot(&mut self) {
+        let root = self.path("/");
+
+        // The shutdown can kill the command before it exits.
+        let request = self.try_run("systemctl start --no-block reboot.target");
+        assert!(wait::blocking(3 * TIMEOUT, || !root.exists()), "{} is still up: {request:?}", self.name);
+
+        self.power_off();
+        self.power_on();
+    }
+
     /// Returns a command that runs `script` as root in Bash, which stops at the first failure.
     ///
     /// # Panics

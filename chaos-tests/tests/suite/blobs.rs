@@ -107,17 +107,20 @@ async fn master_is_removed_only_after_its_blobs_are_copied() {
     transfer(&installation, &second.aws, "pull", "one");
 }
 
+fn backup_settings(installation: &Installation) -> String {
+    let to = installation.scratch_dir().join("backups");
+    let key = installation.scratch_dir().join("key");
+
+    fs::write(&key, "a key that is long enough to skip stretching").unwrap();
+    format!("\n[backup]\nto = {to:?}\nkey_file = {key:?}\nevery_s = 0\n")
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/faults: slow"]
 async fn restore_brings_back_images() {
     require(&[Need::AwsClients]);
 
-    let (installation, mut master) = single_master(|installation| {
-        let (to, key) = (installation.scratch_dir().join("backups"), installation.scratch_dir().join("key"));
-        fs::write(&key, "a key that is long enough to skip stretching").unwrap();
-        format!("\n[backup]\nto = {to:?}\nkey_file = {key:?}\nevery_s = 0\n")
-    })
-    .await;
+    let (installation, mut master) = single_master(backup_settings).await;
     for tag in ["one", "two"] {
         transfer(&installation, &master.aws, "push", tag);
         text(&installation, &["backup", "create"]);
@@ -165,37 +168,79 @@ impl Drop for SeaweedFs {
     }
 }
 
+fn bucket_endpoint(installation: &Installation) -> String {
+    format!("http://127.0.0.1:{}", installation.ports().extra(0))
+}
+
+fn bucket_settings(installation: &Installation) -> String {
+    let DevFile { access_key_id, secret_access_key, .. } = installation.file();
+    format!(
+        "\n[blobs]\nbucket = 's3://images/barque'\nendpoint = '{}'\nregion = 'us-east-1'\n\
+         access_key_id = '{access_key_id}'\nsecret_access_key = '{secret_access_key}'\n",
+        bucket_endpoint(installation)
+    )
+}
+
+/// Runs `aws` against `endpoint`, and returns its output.
+fn aws(installation: &Installation, endpoint: &str, arguments: &[&str]) -> Result<String, String> {
+    let output = python::aws_raw(&installation.file(), endpoint, arguments);
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+async fn start_bucket(installation: &Installation) -> SeaweedFs {
+    let server = SeaweedFs::start(installation);
+    let create = async || aws(installation, &bucket_endpoint(installation), &["s3", "mb", "s3://images"]);
+
+    wait::until("SeaweedFS creates the bucket", TIMEOUT, create).await;
+    server
+}
+
+fn list_bucket(installation: &Installation) -> String {
+    let arguments = ["s3api", "list-objects-v2", "--bucket", "images", "--output", "text"];
+    let query = ["--query", "Contents[].[Size,Key]"];
+    aws(installation, &bucket_endpoint(installation), &[&arguments[..], &query].concat()).unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/faults: slow"]
 async fn stores_images_in_seaweedfs() {
     require(&[Need::AwsClients, Need::Programs(&["weed"])]);
 
-    let endpoint =
-        |installation: &Installation| format!("http://127.0.0.1:{}", installation.ports().extra(0));
-    let (installation, master) = single_master(|installation| {
-        let DevFile { access_key_id, secret_access_key, .. } = installation.file();
-        format!(
-            "\n[blobs]\nbucket = 's3://images/barque'\nendpoint = '{}'\nregion = 'us-east-1'\n\
-             access_key_id = '{access_key_id}'\nsecret_access_key = '{secret_access_key}'\n",
-            endpoint(installation)
-        )
-    })
-    .await;
-    let _server = SeaweedFs::start(&installation);
-    let s3 = |arguments: &[&str]| {
-        let output = python::aws_raw(&installation.file(), &endpoint(&installation), arguments);
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if output.status.success() { Ok(text) } else { Err(text) }
-    };
-    wait::until("SeaweedFS creates the bucket", TIMEOUT, async || s3(&["s3", "mb", "s3://images"])).await;
+    let (installation, master) = single_master(bucket_settings).await;
+    let _server = start_bucket(&installation).await;
 
     transfer(&installation, &master.aws, "push", "one");
     transfer(&installation, &master.aws, "pull", "one");
     for action in ["write", "read"] {
         crate::log_events::script(&installation, &master.aws, &[action]);
     }
-    let listed = s3(&["s3", "ls", "--recursive", "s3://images"]).unwrap();
-    assert!(listed.contains(&format!("{} barque/ecr/", 12 << 20)), "{listed}");
-    assert!(listed.contains(" barque/chunks/logs/"), "{listed}");
+
+    let listed = list_bucket(&installation);
+    assert!(listed.contains(&format!("{}\tbarque/ecr/", 12 << 20)), "{listed}");
+    assert!(listed.contains("\tbarque/chunks/logs/"), "{listed}");
     assert!(files(&installation.master("master-1").data_dir).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/faults: slow"]
+async fn bucket_keeps_what_a_backup_needs() {
+    require(&[Need::AwsClients, Need::Programs(&["weed"])]);
+
+    let (installation, _master) = single_master(|installation| {
+        let runtime = "\n[functions.runtimes]\n'python3.13' = 'python'\n";
+        bucket_settings(installation) + &backup_settings(installation) + runtime
+    })
+    .await;
+    let _server = start_bucket(&installation).await;
+
+    // The code of a function is the one kind of object that is deleted at once.
+    python::script(&installation.file(), "zip_function.py", &[]);
+    let before = list_bucket(&installation);
+    assert!(before.contains("barque/"), "{before}");
+
+    text(&installation, &["backup", "create"]);
+    aws(&installation, &installation.file().aws, &["lambda", "delete-function", "--function-name", "empty"])
+        .unwrap();
+    assert_eq!(list_bucket(&installation), before);
 }

@@ -19,6 +19,7 @@ mod console;
 mod console_pages;
 mod contexts;
 mod cut_agents;
+mod degraded_minority;
 mod disaster;
 mod discovery;
 mod distance;

@@ -1,11 +1,14 @@
 //! Follows the installation guide and the runbooks verbatim, on machines that have their own network, file system
 //! and systemd. `cargo xtask machines` runs these tests.
 
+mod forwarding;
 mod incidents;
 mod lifecycle;
 mod maintenance;
 mod network;
+mod routine;
 mod site;
+mod upkeep;
 
 use chaos_tests::machines::guide::{Guide, docs_dir};
 
@@ -20,6 +23,7 @@ fn every_documented_command_block_has_a_scenario() {
     let sources = concat!(
         include_str!("separate_machines/incidents.rs"),
         include_str!("separate_machines/maintenance.rs"),
+        include_str!("separate_machines/routine.rs"),
         include_str!("separate_machines/site.rs"),
     );
     let sources: String = sources.split_whitespace().collect();
@@ -35,7 +39,8 @@ fn every_documented_command_block_has_a_scenario() {
     assert!(untested.len() > pages.len(), "{untested:?}");
     untested.retain(|(page, heading, number)| {
         let call: String = format!("step({heading:?},{number})").split_whitespace().collect();
-        let has_scenario = incidents::PAGES.contains(page) || maintenance::PAGES.contains(page);
+        let has_scenario =
+            [&incidents::PAGES[..], &maintenance::PAGES, &routine::PAGES].concat().contains(page);
         !(has_scenario && sources.contains(&call))
     });
     assert_eq!(untested, []);

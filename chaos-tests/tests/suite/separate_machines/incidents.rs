@@ -28,11 +28,8 @@ fn installation_survives_a_series_of_incidents() {
 
     guide.step("Create the backup key", 1).run(&site["master-1"]);
     site["master-1"].run(&format!("cp backup.key {KEY_COPY}"));
-    for host in ["master-1", "master-2", "master-3"] {
-        enable_backups(guide, &site[host]);
-    }
-    let output = guide.step("Create and verify a backup", 1).run(&site["master-2"]);
-    assert!(output.contains("The backup is valid"), "{output}");
+    guide.step("Enable backups", 1).run(&site["master-1"]);
+    back_up(guide, &site["master-2"]);
     let backed_up = site.records.clone();
 
     lose_disks(guide, site);
@@ -46,10 +43,10 @@ fn installation_survives_a_series_of_incidents() {
     assert_followed(guide, &PAGES);
 }
 
-fn enable_backups(guide: &Guide, master: &Machine) {
+fn back_up(guide: &Guide, master: &Machine) {
     master.run(&format!("cp {KEY_COPY} backup.key"));
-    guide.step("Enable backups", 1).run(master);
-    master.wait_until("barque status");
+    let output = guide.step("Create and verify a backup", 1).run(master);
+    assert!(output.contains("The backup is valid"), "{output}");
 }
 
 /// Flips a bit in the master's log, and waits until the master reports the damage.
@@ -80,7 +77,7 @@ fn lose_disks(guide: &Guide, site: &mut Site) {
     let output = guide.step("The disk or the host is new", 1).run(&site["master-2"]);
     let join = guide.step("The disk or the host is new", 2).with("NAME", "master-1");
     join.with("MASTER_TOKEN", master_token(&output)).run(&site["master-1"]);
-    enable_backups(guide, &site["master-1"]);
+    site["master-1"].wait_until("barque backup ls");
     site.check("the loss of the first master's host", &masters);
 }
 
@@ -94,7 +91,7 @@ fn replace_masters(guide: &Guide, site: &mut Site) {
     guide.step("Add a master", 2).with("ZONE", ZONES[0]).with("MASTER_TOKEN", token).run(&site["master-4"]);
     let replace = guide.step("Replace a master with another host", 1);
     replace.with("OLD_NAME", "master-1").with("NEW_NAME", "master-4").run(&site["master-2"]);
-    enable_backups(guide, &site["master-4"]);
+    site["master-4"].wait_until("barque backup ls");
     site.check("the replacement of a dead master", &masters);
 
     // The only master that this one was configured to join no longer exists.
@@ -116,7 +113,7 @@ fn replace_masters(guide: &Guide, site: &mut Site) {
     site["master-2"].run("barque master replace --old master-3b master-3c");
     site.check("`barque master replace` on the same host", &masters);
 
-    site["master-2"].run("(barque restore --force 2>&1 || true) | grep 'still has a quorum'");
+    site["master-2"].run("(barque restore --force --key-file backup.key /mnt/shared/barque 2>&1 || true) | grep 'still has a quorum'");
 }
 
 /// Follows "After recovery" with the join command in `output`.
@@ -141,7 +138,7 @@ fn lose_quorum_twice(guide: &Guide, site: &mut Site) {
     site.add("master-2", "10.0.2.10");
     site.machine_mut("master-3").power_on();
     rejoin(guide, site, &output, [("master-2", ZONES[1]), ("master-3", ZONES[2])]);
-    enable_backups(guide, &site["master-2"]);
+    site["master-2"].wait_until("barque backup ls");
     site.check("adding masters to the recovered one", &masters);
 
     // This survivor has never been a member of the first Raft cluster.
@@ -166,10 +163,7 @@ fn lose_all_masters(guide: &Guide, site: &mut Site) {
     site.add("master-6", "10.0.6.10");
     site.add("master-7", "10.0.7.10");
     rejoin(guide, site, &output, [("master-6", ZONES[1]), ("master-7", ZONES[2])]);
-    for host in masters {
-        enable_backups(guide, &site[host]);
-    }
-    guide.step("Create and verify a backup", 1).run(&site["master-6"]);
+    back_up(guide, &site["master-6"]);
     site.check("a restore", &masters);
 
     repair(guide, &site["master-5"]);

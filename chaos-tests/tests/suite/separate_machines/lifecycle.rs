@@ -56,6 +56,7 @@ fn hosts_join_and_leave() {
 
     first.run("barque uninstall");
     second.run("barque uninstall --purge");
+    assert_fails(&third, "uninstall --purge", "the last copy");
     third.run("barque uninstall");
     // The last master resumes the installation, whereas one that has left creates another.
     assert!(third.run(&format!("{BINARY} init; barque service ls")).contains("web"));

@@ -36,9 +36,15 @@ fn installation_is_upgraded_and_maintained() {
     site.package = new;
 
     diagnose_stuck_service(guide, site);
+    site.check_from_outside("master-1", &AGENTS);
+
     let tokens = guide.step("Get new join tokens", 1).run(&site["master-2"]);
     copy_move_and_delete_agent_directory(guide, site, agent_token(&tokens));
+    site.check_from_outside("master-1", &AGENTS);
+
     revoke_credentials(guide, site);
+    site.check_from_outside("master-1", &AGENTS[..2]);
+
     uninstall(guide, site);
     guide.save_transcript("maintenance");
     assert_followed(guide, &PAGES);

@@ -1,5 +1,6 @@
 //! An installation of three masters and three agents that runs a service, and the checks of its health.
 
+use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::machines::guide::Guide;
 use chaos_tests::machines::{self, Machine, Network, SHARED_DIR};
 use chaos_tests::{image, report};
@@ -56,6 +57,65 @@ impl Site {
         self.machines.insert(host.to_owned(), machine);
     }
 
+    /// Adds `master-NUMBER` in the zone with that number. The first one creates the installation.
+    pub(super) fn add_master(&mut self, number: usize) {
+        let host = format!("master-{number}");
+        let zone = ZONES[number - 1];
+        self.add(&host, &format!("10.0.{number}.10"));
+
+        if number == 1 {
+            self[&host].run(&format!("barque init --zone {zone}"));
+        } else {
+            let tokens = self["master-1"].run("barque join-token --master");
+            self[&host].run(&format!("barque join --master --zone {zone} {}", master_token(&tokens)));
+        }
+    }
+
+    /// Adds `agent-NUMBER`. The agents take the zones in turn.
+    pub(super) fn add_agent(&mut self, number: usize) {
+        let host = format!("agent-{number}");
+        let zone = ZONES[(number - 1) % ZONES.len()];
+        self.add(&host, &format!("10.0.{number}.20"));
+
+        let tokens = self["master-1"].run("barque join-token");
+        self[&host].run(&format!("barque join --zone {zone} {}", agent_token(&tokens)));
+    }
+
+    /// Adds a machine without Barque.
+    pub(super) fn add_client(&mut self, host: &str, address: &str) {
+        self.machines.insert(host.to_owned(), self.network.boot(host, address));
+    }
+
+    /// Limits the traffic to a machine to `rate`, such as `4mbit`.
+    pub(super) fn limit_inbound(&self, host: &str, rate: &str) {
+        let port = self[host].address().replacen("10.0", "port", 1);
+        let arguments = format!("qdisc add dev {port} root tbf rate {rate} burst 32kb latency 50ms");
+
+        let output = self.network.command("tc").args(arguments.split(' ')).output_with_timeout().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    /// Loads the test image onto all agents, and returns its name.
+    pub(super) fn load_image(&self) -> String {
+        let dir = self.network.shared_dir();
+        self["master-1"].run(&format!("barque image load {}", shared_path(&image::archive(&dir))));
+        image::name(&dir)
+    }
+
+    /// Pushes the test image with `size_bytes` of filler to the built-in registry, and returns its name.
+    pub(super) fn push_image(&self, size_bytes: usize) -> String {
+        let dir = self.network.shared_dir();
+        let archive = shared_path(&image::large_archive(&dir, size_bytes));
+
+        let push = format!("barque image push {} --archive {archive} --as web:1", image::name(&dir));
+        self["master-1"].run(&push).lines().last().unwrap().to_owned()
+    }
+
+    /// Registers a task definition.
+    pub(super) fn register(&self, definition: &Value) {
+        self["master-1"].run(&format!("echo '{definition}' | barque taskdef register -"));
+    }
+
     pub(super) fn destroy(&mut self, host: &str) {
         self.machines.remove(host);
     }
@@ -70,6 +130,8 @@ impl Site {
             self.add(&format!("master-{number}"), &format!("10.0.{number}.10"));
             self.add(&format!("agent-{number}"), &format!("10.0.{number}.20"));
         }
+        self.add_client("client", "10.0.9.10");
+
         let dir = self.network.shared_dir();
         let archive = shared_path(&image::archive(&dir));
         let container = json!({ "name": "main", "image": image::name(&dir), "memory": 32,
@@ -98,6 +160,26 @@ impl Site {
         report::figure(&format!("a running service, in {count} commands"), started.elapsed());
         guide.step("Check the installation", 1).run(&self["master-3"]);
         self.accept_containers("master-1");
+
+        self["master-1"].run(&format!(
+            "barque user create outside; barque policy attach outside AdministratorAccess
+            barque authority operator outside --authority /etc/barque/authority.pem > {SHARED_DIR}/outside.pem"
+        ));
+        self["client"].run(&format!("dpkg --install {}", self.package));
+    }
+
+    /// Checks from a machine outside the installation that `agents` serve, and that `master` accepts the operator
+    /// who has had the same certificate since the installation.
+    pub(super) fn check_from_outside(&self, master: &str, agents: &[&str]) {
+        let client = &self["client"];
+        for agent in agents {
+            client.wait_until(&format!("curl -sSf http://{}:8080/ | grep hello", self[agent].address()));
+        }
+
+        let endpoint = format!("https://{}:7010", self[master].address());
+        client.wait_until(&format!(
+            "barque service show web --identity {SHARED_DIR}/outside.pem --endpoint {endpoint}"
+        ));
     }
 
     /// Waits until the service responds on every agent, and expects those containers from now on.
@@ -145,6 +227,7 @@ impl Site {
             self[hosts[0]].wait_until(&format!("barque logs {} | grep 'serving on 80'", task["task"]["id"]));
         }
         assert_eq!(self.list_containers(), self.containers, "the containers keep running");
+        self.check_from_outside(hosts[0], &AGENTS);
     }
 
     /// Runs a `barque` command and parses its JSON output.
