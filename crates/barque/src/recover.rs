@@ -4,7 +4,7 @@ use crate::error::{Error, at};
 use crate::install::{HostOptions, MasterService};
 use crate::logging;
 use crate::owner::{self, Owner};
-use crate::server::{OfMaster, ServerConfig, encryption, security_of};
+use crate::server::{OfMaster, ServerConfig, blobs, encryption, security_of};
 use barque_replica::{Contents, Survivor};
 use barque_seal::Sealer;
 use clap::Args;
@@ -22,6 +22,9 @@ pub(crate) struct RecoverOptions {
     /// highest term and entry
     #[arg(long)]
     dry_run: bool,
+    /// Recover even if this master lacks images or other blobs that only the other masters had
+    #[arg(long)]
+    force: bool,
 }
 
 /// Runs the recovery. Starts the master if it is this host's service, and otherwise prints the next steps.
@@ -38,7 +41,7 @@ pub(crate) fn run(options: &RecoverOptions) -> Result<(), Error> {
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
-        match recover(&config, options.dry_run).await? {
+        match recover(&config, options).await? {
             Some(cluster_id) => finish(service, &cluster_id, &config.name).await,
             None => print("Nothing was changed."),
         }
@@ -46,15 +49,16 @@ pub(crate) fn run(options: &RecoverOptions) -> Result<(), Error> {
 }
 
 /// Returns the ID of the new cluster, or `None` after a dry run.
-async fn recover(config: &ServerConfig, is_dry_run: bool) -> Result<Option<String>, Error> {
+async fn recover(config: &ServerConfig, options: &RecoverOptions) -> Result<Option<String>, Error> {
     let (security, _) = security_of(config)?;
     let _owner = owner::of_directory(&config.data_dir).map(Owner::impersonate).transpose()?;
-    let sealer = if is_dry_run && !encryption::has_key(&config.data_dir) {
+    let sealer = if options.dry_run && !encryption::has_key(&config.data_dir) {
         // A dry run must not create a key.
         Sealer::default()
     } else {
         encryption::open(&config.encryption, &config.data_dir, true).await?
     };
+    let blob_dir = blobs::disk(config, sealer.clone()).directory;
     let survivor = Survivor::read(&config.data_dir, sealer).await?;
     let remains = survivor.offline_node();
     let owner = remains.owner();
@@ -86,10 +90,30 @@ async fn recover(config: &ServerConfig, is_dry_run: bool) -> Result<Option<Strin
         "{text}Entries that the other masters accepted after entry {index}, since their last contact with \
          this master, will be lost"
     ))?;
-    if is_dry_run {
+
+    let missing = barque_blobs::missing_objects(survivor.state(), &blob_dir).map_err(at(&blob_dir))?;
+    report_missing(&missing, options)?;
+
+    if options.dry_run {
         return Ok(None);
     }
     Ok(Some(survivor.create_cluster(config.master().node(), &reachable).await?))
+}
+
+/// Prints the blobs that the recovery would lose, and fails if that needs a confirmation.
+fn report_missing(names: &[String], options: &RecoverOptions) -> Result<(), Error> {
+    // Logs and metrics are written all the time, so even a healthy master can lack their newest chunks.
+    let (chunks, others): (Vec<_>, Vec<_>) = names.iter().partition(|name| name.starts_with("chunks/"));
+    if !chunks.is_empty() {
+        print(&format!("This master lacks {} chunks of logs and metrics", chunks.len()))?;
+    }
+
+    let Some(example) = others.first() else { return Ok(()) };
+    let loss = format!("lacks {} blobs of images, functions or events, including {example}", others.len());
+    if options.dry_run || options.force {
+        return print(&format!("This master {loss}"));
+    }
+    Err(format!("this master {loss}: recover another master, restore a backup, or pass --force").into())
 }
 
 /// Summarizes the contents of a state.

@@ -224,3 +224,36 @@ fn docker_scopes_outlast_the_agent_at_a_shutdown() {
 
     site["agent-1"].run("barque uninstall; test ! -e /etc/systemd/system/docker-.scope.d");
 }
+
+#[test]
+#[ignore = "full/machines: slow"]
+fn purge_keeps_the_only_copy_of_a_volume() {
+    let site = &install(1, 1);
+    let container = json!({ "name": "main", "image": site.load_image(), "memory": 32, "command": ["serve"],
+        "mountPoints": [{ "sourceVolume": "orders", "containerPath": "/data" }] });
+    site.register(&json!({ "family": "database", "containerDefinitions": [container], "volumes": [
+        { "name": "orders", "dockerVolumeConfiguration": { "scope": "shared", "autoprovision": true } }] }));
+    site["master-1"].run("barque run database --wait");
+
+    let agent = &site["agent-1"];
+    let refusal = agent.try_run("barque uninstall --purge").unwrap_err();
+    assert!(refusal.contains("these volumes: orders"), "{refusal}");
+
+    agent.run("pgrep --full '^/guest serve'; barque uninstall --purge --force");
+}
+
+#[test]
+#[ignore = "full/machines: slow"]
+fn recovery_names_the_blobs_that_the_survivor_lacks() {
+    let site = &mut install(3, 0);
+    site.push_image(0);
+    site.destroy("master-2");
+    site.destroy("master-3");
+
+    let survivor = &site["master-1"];
+    survivor.run("systemctl stop barque-server; rm -f /var/lib/barque/server/blobs/*");
+    let refusal = survivor.try_run("barque recover").unwrap_err();
+    assert!(refusal.contains("including ecr/"), "{refusal}");
+
+    survivor.run("barque recover --force");
+}

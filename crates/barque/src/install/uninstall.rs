@@ -6,7 +6,7 @@ use super::master::{self, Existing};
 use super::service::{self, Service};
 use super::{agent, credentials, membership, report, warn};
 use crate::agent::AgentFile;
-use crate::error::Error;
+use crate::error::{Error, at};
 use crate::{known_masters, registration};
 use barque_host::cgroup::{self, CgroupLayout};
 use barque_host::network::{self, BridgeConfig, NetworkLock};
@@ -42,6 +42,13 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
         stored.map(|stored| Ok((agent::settings(stored.table)?, stored.is_uninstalled))).transpose()
     });
     let agent = tolerate(agent, options.force)?.flatten();
+
+    if options.purge {
+        let configured = agent.as_ref().map(|(config, _)| config.data_dir.as_path());
+        let data_dir = configured.unwrap_or_else(|| Path::new(Service::Agent.default_data_dir()));
+        tolerate(check_no_volumes(data_dir), options.force)?;
+    }
+
     let has_backups = match &master {
         Some(master) if options.purge => has_backups(master).await,
         Some(_) | None => false,
@@ -86,6 +93,15 @@ pub(super) async fn run(options: &UninstallOptions) -> Result<(), Error> {
         let _ = std::fs::remove_dir(dir);
     }
     Ok(())
+}
+
+/// Fails if an agent's data directory holds shared volumes. Docker's are elsewhere, and outlast a purge.
+fn check_no_volumes(data_dir: &Path) -> Result<(), Error> {
+    let names = barque_runtime_oci::shared_volume_names(&data_dir.join("oci")).map_err(at(data_dir))?;
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(format!("--purge deletes the only copy of these volumes: {}", names.join(", ")).into())
 }
 
 async fn has_backups(master: &Existing) -> bool {

@@ -92,5 +92,6 @@ pub use orphans::orphaned_tasks;
 pub use probe::{ProbeError, Support, probe};
 
 pub use runtime::OciRuntime;
+pub use shared_volumes::shared_volume_names;
 
 pub use shim::shim_main;

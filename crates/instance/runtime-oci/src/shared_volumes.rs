@@ -79,6 +79,16 @@ impl SharedVolumes {
     }
 }
 
+/// Returns the names of the shared volumes in a runtime's root directory, without opening the runtime.
+///
+/// # Errors
+///
+/// Returns an error if the directory exists but cannot be read.
+pub fn shared_volume_names(runtime_root: &Path) -> io::Result<Vec<String>> {
+    let volumes = SharedVolumes::new(runtime_root).list()?;
+    Ok(volumes.into_iter().map(|volume| volume.name).collect())
+}
+
 fn plain(name: &str) -> io::Result<&str> {
     if is_plain_name(name) { Ok(name) } else { Err(io::ErrorKind::InvalidFilename.into()) }
 }

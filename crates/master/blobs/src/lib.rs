@@ -44,7 +44,7 @@ mod tests;
 pub use backup::{Restored, restore};
 pub use catalog::OBJECTS_MAX;
 pub use disk::DiskConfig;
-pub use removal::RemovalError;
+pub use removal::{RemovalError, missing_objects};
 
 use barque_identity::Security;
 use barque_replica::Replica;

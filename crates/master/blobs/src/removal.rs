@@ -1,10 +1,12 @@
 //! Copies a master's files to the remaining masters before it is removed.
 
 use crate::Blobs;
-use crate::catalog::Catalog;
+use crate::catalog::{self, Catalog};
 use crate::master::majority;
+use barque_replica::StateCopy;
 use futures::future::join_all;
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -33,6 +35,21 @@ pub enum RemovalError {
     /// The catalog cannot be read.
     #[error("Failed to check the copies of this master's blobs: {0}")]
     Unavailable(#[from] io::Error),
+}
+
+/// Returns the names of the objects of `state` that have no file in a stopped master's blob `directory`.
+///
+/// # Errors
+///
+/// Returns an error if the catalog cannot be decoded or the directory cannot be read.
+pub fn missing_objects(state: &StateCopy, directory: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for row in state.rows(catalog::KIND) {
+        if !directory.join(catalog::decode(row)?.id).try_exists()? {
+            names.push(row.key.id.clone());
+        }
+    }
+    Ok(names)
 }
 
 impl Blobs {
