@@ -165,6 +165,7 @@ fn task_that_fills_the_disk_of_a_master_is_evicted() {
         serde_json::from_str::<serde_json::Value>(&output).unwrap()["tasks"][0]["task"]["id"].take()
     });
 
+    host.run("fallocate --length 160M /var/lib/barque/unrelated");
     host.run("! cat /dev/zero > /proc/$(pgrep --full '^/guest serve 82')/cwd/filler");
 
     host.wait_until(&format!("barque task show {large} | grep 'filled a disk'"));

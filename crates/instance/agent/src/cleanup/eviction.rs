@@ -16,10 +16,10 @@ impl GarbageCollector {
         let is_at_risk = |disk: &&Disk| disk.free_bytes < limit_bytes(disk) && self.has_master(disk);
         let Some(disk) = disks.iter().find(is_at_risk) else { return };
 
-        // Tasks keep running on a disk that something else has filled.
+        // Tasks keep running if they are too small to have used up the reserve.
         let sizes = self.task_sizes().await;
         let tasks_bytes: u64 = sizes.iter().map(|(size_bytes, _)| size_bytes).sum();
-        let are_the_cause = tasks_bytes > disk.total_bytes.saturating_sub(disk.free_bytes) / 2;
+        let are_the_cause = tasks_bytes >= limit_bytes(disk);
         let Some((size_bytes, task)) = sizes.into_iter().max().filter(|_| are_the_cause) else { return };
 
         tracing::warn!(%task, size_bytes, "evicting a task that has filled the disk of a master");
