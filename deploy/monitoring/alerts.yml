@@ -246,7 +246,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A service of {{ $labels.installation }} has fewer tasks than desired"
+          summary: "A service of {{ $labels.installation }} has fewer healthy tasks than desired"
           runbook: deploy/docs/runbooks/alerts.md#barqueservicelackstasks
 
       - alert: BarqueTasksUnplaced

@@ -5,24 +5,24 @@ use super::{AWS_CERTIFICATE_EXPIRY_WARNING, ServerConfig};
 use crate::resources;
 use barque_blobs::{Blobs, OBJECTS_MAX};
 use barque_model::id::ServiceKey;
-use barque_model::{Service, ServiceStatus};
+use barque_model::{Service, ServiceStatus, TaskStatus, Timestamp};
 use barque_operations::{Consistency, Operations};
 use barque_replica::AlarmKind;
 use barque_state::State;
+use barque_state::health::{self, Health};
 use barque_state::store::limits::STORE_BYTES_MAX;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 /// How long a service may lack tasks. It covers the launch of a machine.
-const UNPLACED_AFTER: Duration = Duration::from_secs(5 * 60);
+const SHORTFALL_MS_MAX: u64 = 5 * 60 * 1000;
 
 pub(super) async fn run(config: &ServerConfig, operations: &Operations, blobs: &Blobs) -> Infallible {
     let replica = operations.replica();
     let alarms = replica.alarms();
     let mut low = Vec::new();
-    let mut unplaced = Unplaced::default();
+    let mut shortfalls = Shortfalls::default();
 
     loop {
         tokio::time::sleep(resources::CHECK_INTERVAL).await;
@@ -42,7 +42,8 @@ pub(super) async fn run(config: &ServerConfig, operations: &Operations, blobs: &
 
         // The other conditions are the same on all masters, so one reports them.
         let is_leader = replica.consensus().leader_token().is_some();
-        let services = replica.with_state(|state| unplaced.update(state, Instant::now()));
+        let now = replica.now();
+        let services = replica.with_state(|state| shortfalls.update(state, now));
         alarms.set(AlarmKind::ServiceLacksTasks, services.filter(|_| is_leader));
 
         let certificate = if is_leader { expiring_certificate(operations).await } else { None };
@@ -57,29 +58,41 @@ async fn expiring_certificate(operations: &Operations) -> Option<String> {
     expiry_alarm(&format!("the ACM certificate {id}"), expires_at, AWS_CERTIFICATE_EXPIRY_WARNING)
 }
 
-/// Since when each service has had fewer tasks than desired.
+/// Since when each service has had fewer healthy tasks than desired.
 #[derive(Default)]
-struct Unplaced(BTreeMap<ServiceKey, Instant>);
+struct Shortfalls(BTreeMap<ServiceKey, Timestamp>);
 
-impl Unplaced {
+impl Shortfalls {
     /// Returns the message of the alarm, if it is due.
-    fn update(&mut self, state: &State, now: Instant) -> Option<String> {
+    fn update(&mut self, state: &State, now: Timestamp) -> Option<String> {
         // A service with task sets has no deployment, and runs any share of its desired count.
         let lacks_tasks = |service: &&Arc<Service>| {
             service.status == ServiceStatus::Active
                 && service.primary().is_some()
-                && state.live_tasks_of_service(&service.key).count() < service.desired_count as usize
+                && healthy_count(state, service, now) < service.desired_count as usize
         };
 
         let keys = state.services().filter(lacks_tasks).map(|service| &service.key);
         self.0 = keys.map(|key| (key.clone(), self.0.get(key).copied().unwrap_or(now))).collect();
 
-        let (key, _) = self.0.iter().find(|(_, since)| now.duration_since(**since) >= UNPLACED_AFTER)?;
+        let (key, _) = self.0.iter().find(|(_, since)| now.since_ms(**since) >= SHORTFALL_MS_MAX)?;
         Some(format!(
-            "service {} of cluster {} has fewer tasks than desired; see `barque service show`",
+            "service {} of cluster {} has fewer healthy tasks than desired; see `barque service show`",
             key.name, key.cluster
         ))
     }
+}
+
+/// Counts the healthy tasks of all of a service's deployments.
+fn healthy_count(state: &State, service: &Service, now: Timestamp) -> usize {
+    let healthy = state.live_tasks_of_service(&service.key).filter(|task| {
+        let definition = state.task_definition(&task.definition).map(AsRef::as_ref);
+
+        task.last_status == TaskStatus::Running
+            && health::instance_counts(state.instance_of(task).map(AsRef::as_ref), service)
+            && health::evaluate(task, definition, service, now) == Health::Healthy
+    });
+    healthy.count()
 }
 
 #[cfg(test)]
@@ -93,15 +106,17 @@ mod tests {
         let definition = cluster.definition("web", 1, 8, &[]);
         cluster.service("web", &definition, 1);
 
-        let start = Instant::now();
-        let mut unplaced = Unplaced::default();
-        assert_eq!(unplaced.update(cluster.state(), start), None);
-        assert!(
-            unplaced.update(cluster.state(), start + UNPLACED_AFTER).unwrap().starts_with("service web ")
-        );
+        let start = cluster.now();
+        let later = start.plus_ms(SHORTFALL_MS_MAX);
+        let mut shortfalls = Shortfalls::default();
+        assert_eq!(shortfalls.update(cluster.state(), start), None);
+        assert!(shortfalls.update(cluster.state(), later).unwrap().starts_with("service web "));
 
         let instance = cluster.instance(1, "a", 1024, 1024);
-        cluster.service_task(1, "web", instance);
-        assert_eq!(unplaced.update(cluster.state(), start + UNPLACED_AFTER), None);
+        let task = cluster.service_task(1, "web", instance);
+        assert!(shortfalls.update(cluster.state(), later).is_some(), "a PENDING task does not serve");
+
+        cluster.report(task, TaskStatus::Running);
+        assert_eq!(shortfalls.update(cluster.state(), later), None);
     }
 }

@@ -61,7 +61,7 @@ pub enum AlarmKind {
     MasterResourcesLow,
     /// An instance has nearly exhausted a resource other than disk space.
     InstanceResourcesLow,
-    /// A service has had fewer tasks than desired for minutes.
+    /// A service has had fewer healthy tasks than desired for minutes.
     ServiceLacksTasks,
     /// A certificate in ACM expires soon or has expired.
     ImportedCertificateExpiring,
