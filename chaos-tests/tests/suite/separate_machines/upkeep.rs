@@ -140,6 +140,49 @@ fn edited_file_does_not_abandon_the_images() {
 
     host.run("cat original > /etc/barque/server.toml; systemctl restart barque-server");
     host.wait_until("barque status");
+
+    host.run("barque config set --force blobs.bucket=s3://new blobs.endpoint=http://127.0.0.1:1");
+    let refusal = host.try_run("barque config set blobs.endpoint=http://127.0.0.1:2").unwrap_err();
+    assert!(refusal.contains("would become unavailable"), "{refusal}");
+}
+
+#[test]
+#[ignore = "full/machines: slow"]
+fn edited_file_does_not_change_existing_arns() {
+    let site = &install(1, 0);
+    let container = json!({ "name": "main", "image": "web", "memory": 32 });
+    site.register(&json!({ "family": "web", "containerDefinitions": [container] }));
+
+    let host = &site["master-1"];
+    host.run("sed -i '1i region = \"eu-west-1\"' /etc/barque/server.toml; systemctl restart barque-server");
+    let settings = host.wait_until("barque config ls");
+    assert!(!settings.contains("eu-west-1"), "{settings}");
+
+    host.wait_until("barque taskdef show web -o json | grep arn:aws:ecs:us-east-1");
+    host.wait_until("barque status | grep 'region is part of every ARN'");
+}
+
+#[test]
+#[ignore = "full/machines: slow"]
+fn reinstalled_master_changes_neither_settings_nor_budgets() {
+    let site = &install(3, 0);
+    site["master-1"].run("barque config set healthy_after_s=7");
+
+    let reinstalled = &site["master-3"];
+    reinstalled.run(
+        "systemctl stop barque-server; rm -r /var/lib/barque/server/*
+        sed -i '1i healthy_after_s = 99\\nblobs.quota_mib = 100' /etc/barque/server.toml
+        systemctl start barque-server",
+    );
+    let settings = reinstalled.wait_until("barque config ls");
+    assert!(settings.contains("healthy_after_s = 7"), "{settings}");
+
+    let budgets = |host: &str| {
+        let url = format!("https://{}:7030/metrics", site[host].address());
+        format!("curl -sSf --cacert /etc/barque/ca.pem {url} | grep ^barque_chunks_budget_bytes")
+    };
+    let expected = site["master-1"].run(&budgets("master-1"));
+    reinstalled.wait_until(&format!("[ \"$({})\" = '{}' ]", budgets("master-3"), expected.trim()));
 }
 
 /// Returns a host with a master and an agent that share a small disk.

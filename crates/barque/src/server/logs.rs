@@ -68,8 +68,13 @@ pub(super) fn is_default<T: Default + PartialEq>(table: &T) -> bool {
 }
 
 /// Applies the settings of `[logs]` and `[metrics]`, and gives the delivery queues their part of the blob store.
-pub(super) fn configure(config: &ServerConfig, operations: &Operations) -> Result<(), Error> {
-    let default_mib = default_budget_mib(config)?;
+/// `embedded_mib` is the default log budget unless the store is a bucket.
+pub(super) fn configure(
+    config: &ServerConfig,
+    embedded_mib: u64,
+    operations: &Operations,
+) -> Result<(), Error> {
+    let default_mib = if config.blobs.embedded_quota_mib().is_some() { embedded_mib } else { 100 << 10 };
     let budgets = [(config.logs.budget_mib, default_mib), (config.metrics.budget_mib, default_mib / 2)];
     for (family, (configured, default_mib)) in FAMILIES.into_iter().zip(budgets) {
         let budget_mib = configured.map_or(default_mib.max(1), NonZeroU64::get);
@@ -82,8 +87,9 @@ pub(super) fn configure(config: &ServerConfig, operations: &Operations) -> Resul
     Ok(())
 }
 
-fn default_budget_mib(config: &ServerConfig) -> Result<u64, Error> {
-    let Some(quota_mib) = config.blobs.embedded_quota_mib() else { return Ok(100 << 10) };
+/// Returns the log budget that suits this master's embedded store.
+pub(super) fn local_budget_mib(config: &ServerConfig) -> Result<u64, Error> {
+    let quota_mib = config.blobs.embedded_quota_mib().unwrap_or(u64::MAX);
     let disk = nix::sys::statvfs::statvfs(&config.data_dir).map_err(std::io::Error::from);
     let disk = disk.map_err(at(&config.data_dir))?;
     let disk_mib = disk.blocks().saturating_mul(disk.fragment_size()) >> 20;

@@ -17,12 +17,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::sleep;
-use toml::Table;
+use toml::{Table, Value};
 
 /// A file in the data directory, with which `barque restore --rehearsal` asks the master to drop [`EXTERNAL_KEYS`].
 pub(crate) const REHEARSAL_MARKER: &str = "rehearsal";
 /// The settings with which a copy of the installation would delete the original's data or terminate its machines.
 const EXTERNAL_KEYS: [&str; 3] = ["backup", "blobs", "machines"];
+
+/// The keys for which [`check_change`] can fail.
+const GUARDED_KEYS: [&str; 3] = ["account", "lost_after_ms", "region"];
+/// The shortest heartbeat timeout. With a shorter one, a leader election would make every instance appear lost.
+const LOST_AFTER_MS_MIN: i64 = 2000;
 
 /// Delay before another attempt to commit the values of the file.
 const IMPORT_BACKOFF: Duration = Duration::from_millis(500);
@@ -54,6 +59,10 @@ pub(crate) enum SettingsError {
          confirm the change with `barque config set --force`"
     )]
     FileStrandsBlobs,
+    #[error("an edit of its server.toml is ignored ({0}): undo the edit and restart it")]
+    RefusedEdit(Box<Self>),
+    #[error("lost_after_ms must be at least {LOST_AFTER_MS_MIN}")]
+    ShortHeartbeatTimeout,
     #[error(
         "{0} is not a setting of the installation: edit a host's settings in its server.toml, or use one of {keys}, \
          lost_after_ms, registry_address, timing",
@@ -102,12 +111,23 @@ fn validate(config: &ServerConfig) -> Result<(), Error> {
     config.backup.iter().try_for_each(|backup| backup.secret().map(drop))
 }
 
+/// Checks that an installation with workloads tolerates a new value.
+fn check_change(key: &str, value: &Value) -> Result<(), SettingsError> {
+    match (key, value) {
+        ("account" | "region", _) => Err(SettingsError::PartOfArns(key.to_owned())),
+        ("lost_after_ms", Value::Integer(..LOST_AFTER_MS_MIN)) => Err(SettingsError::ShortHeartbeatTimeout),
+        _ => Ok(()),
+    }
+}
+
 /// The settings of this master.
 pub(super) struct Settings {
     operations: Operations,
     file: Table,
     /// The values of [`document::STARTUP_KEYS`] that are in effect.
     started_with: Table,
+    /// The log budget that suits this master's disk.
+    log_budget_mib: u64,
     blobs: BlobStores,
     /// The lock also serializes [`Settings::apply`].
     backups: Mutex<BackupService>,
@@ -128,6 +148,7 @@ impl Settings {
             current: watch::Sender::new(file.clone().try_into()?),
             file,
             started_with: startup::values_of(config)?,
+            log_budget_mib: logs::local_budget_mib(config)?,
             blobs: blobs.clone(),
             backups: Mutex::new(backups),
         };
@@ -177,10 +198,15 @@ impl Settings {
         let mut document = self.stored()?;
 
         let mut file = self.file.clone();
-        if self.file_strands_blobs(&document) {
-            file.remove("blobs");
+        for (key, _) in self.refused_edits(&document) {
+            file.remove(key);
         }
-        document.import(&config.name, &file);
+        document.import(&self.file_id(), &file);
+
+        // A master whose edit is refused needs a value to return to, even if that is the default.
+        for (key, value) in self.started_with.iter().filter(|(key, _)| GUARDED_KEYS.contains(&key.as_str())) {
+            document.values.entry(key).or_insert_with(|| value.clone());
+        }
 
         if config.data_dir.join(REHEARSAL_MARKER).exists() {
             document.values.retain(|key, _| !EXTERNAL_KEYS.contains(&key));
@@ -195,15 +221,44 @@ impl Settings {
         before.bucket() != after.bucket() && (before.bucket().is_some() || has_objects())
     }
 
-    fn file_strands_blobs(&self, stored: &Document) -> bool {
+    /// Identifies this master's file. A reinstalled master keeps its name, but its file is not an edit of the old one.
+    fn file_id(&self) -> String {
+        format!("{:x}", self.operations.replica().consensus().directory_id())
+    }
+
+    /// Returns the keys whose edits in the file would harm the installation, each with the reason.
+    fn refused_edits(&self, stored: &Document) -> Vec<(&'static str, SettingsError)> {
         let mut edited = stored.clone();
-        edited.import(&self.current.borrow().name, &self.file);
-        self.strands_blobs(stored, &edited)
+        edited.import(&self.file_id(), &self.file);
+
+        let mut refused = Vec::new();
+        if self.strands_blobs(stored, &edited) {
+            refused.push(("blobs", SettingsError::FileStrandsBlobs));
+        }
+
+        let has_workloads =
+            self.operations.replica().with_state(|state| state.task_definitions(None).next().is_some());
+        for key in GUARDED_KEYS {
+            if has_workloads
+                && let Some((old, new)) = stored.values.get(key).zip(edited.values.get(key))
+                && old != new
+                && let Err(cause) = check_change(key, new)
+            {
+                refused.push((key, SettingsError::RefusedEdit(cause.into())));
+            }
+        }
+        refused
     }
 
     async fn import(&self) -> Result<(), SettingsError> {
         self.operations.ready(Consistency::Linearizable).await?;
-        self.commit(&self.desired()?).await
+        let mut document = self.desired()?;
+
+        let members = self.operations.replica().consensus().status().members;
+        document.log_budgets_mib.retain(|name, _| members.values().any(|node| node.name == *name));
+        document.log_budgets_mib.insert(self.current.borrow().name.clone(), self.log_budget_mib);
+
+        self.commit(&document).await
     }
 
     async fn commit(&self, document: &Document) -> Result<(), SettingsError> {
@@ -234,11 +289,13 @@ impl Settings {
             settings.healthy_after_s = config.healthy_after_s;
         });
 
+        let log_budget_mib = self.stored().ok().and_then(|document| document.log_budget_mib());
+
         // One setting that fails must not hold up the others.
         let results = [
             loaded,
             self.blobs.configure(&config.blobs, operations),
-            logs::configure(&config, operations),
+            logs::configure(&config, log_budget_mib.unwrap_or(self.log_budget_mib), operations),
             backups.configure(config.backup.as_ref(), operations).await,
         ];
         let causes: Vec<String> =
@@ -256,8 +313,8 @@ impl Settings {
         let config: ServerConfig = document.overlay(&self.file).try_into()?;
         self.current.send_replace(config);
 
-        if self.file_strands_blobs(&self.stored()?) {
-            return Err(SettingsError::FileStrandsBlobs);
+        if let Some((_, reason)) = self.refused_edits(&self.stored()?).pop() {
+            return Err(reason);
         }
         self.outdated_key(&document.values)
             .map_or(Ok(()), |key| Err(SettingsError::AwaitsRestart(key.to_owned())))

@@ -5,7 +5,7 @@ use barque_identity::Sealer;
 use barque_state::store::{BASE_LEVEL, Commit, Condition, Key, Row, Selector, Store, Write};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use toml::{Table, Value};
@@ -47,6 +47,12 @@ pub(crate) struct Document {
     pub(crate) values: Table,
     /// By key and master, the digest of the value that was last seen in the master's file.
     imported: BTreeMap<String, BTreeMap<String, String>>,
+    /// The masters whose files have been imported, even if they had none of the keys.
+    #[serde(default)]
+    known: BTreeSet<String>,
+    /// By master, the log budget that suits its disk.
+    #[serde(default)]
+    pub(super) log_budgets_mib: BTreeMap<String, u64>,
     /// When a master last took its turn to restart with new values of [`STARTUP_KEYS`].
     #[serde(default)]
     pub(super) restarted_at_ms: u64,
@@ -90,14 +96,21 @@ impl Document {
         })
     }
 
-    /// Returns the bucket that serves as the blob store, if any.
-    pub(super) fn bucket(&self) -> Option<&Value> {
-        get(&self.values, "blobs", "bucket")
+    /// Returns the bucket that serves as the blob store, if any, with its endpoint.
+    pub(super) fn bucket(&self) -> Option<(&Value, Option<&Value>)> {
+        Some((get(&self.values, "blobs", "bucket")?, get(&self.values, "blobs", "endpoint")))
+    }
+
+    /// Returns the default log budget of the embedded store. As the median, it does not depend on one small disk.
+    pub(super) fn log_budget_mib(&self) -> Option<u64> {
+        let mut budgets: Vec<u64> = self.log_budgets_mib.values().copied().collect();
+        budgets.sort_unstable();
+        budgets.get(budgets.len() / 2).copied()
     }
 
     /// Adopts the values that have been edited in the file of `master`.
     pub(super) fn import(&mut self, master: &str, file: &Table) {
-        let is_known = self.imported.values().any(|seen| seen.contains_key(master));
+        let is_known = !self.known.insert(master.to_owned());
 
         for key in LIVE_KEYS.into_iter().chain(STARTUP_KEYS) {
             let Some(value) = shared_value(file, key) else { continue };

@@ -1,7 +1,7 @@
 //! Serves `SettingsService`, for `barque config`.
 
 use super::document::{self, LIVE_KEYS, STARTUP_KEYS};
-use super::{ServerConfig, Settings, SettingsError, startup, validate};
+use super::{ServerConfig, Settings, SettingsError, check_change, startup, validate};
 use crate::server::security_of;
 use barque_identity::Peer;
 use barque_operations::Consistency;
@@ -11,9 +11,6 @@ use barque_proto::peer::v1::{
 };
 use toml::Table;
 use tonic::{Request, Response, Status};
-
-/// The shortest heartbeat timeout. With a shorter one, a leader election would make every instance appear lost.
-const LOST_AFTER_MS_MIN: u64 = 2000;
 
 impl From<SettingsError> for Status {
     fn from(error: SettingsError) -> Self {
@@ -94,11 +91,6 @@ impl Settings {
         file.extend(startup::select(set));
         let config: ServerConfig = file.try_into()?;
 
-        if set.contains_key("lost_after_ms") && config.lost_after_ms < LOST_AFTER_MS_MIN {
-            return Err(SettingsError::invalid(format!(
-                "lost_after_ms must be at least {LOST_AFTER_MS_MIN}"
-            )));
-        }
         security_of(&config).map(drop).map_err(SettingsError::invalid)
     }
 }
@@ -109,10 +101,8 @@ fn parse_change(text: &str) -> Result<Table, SettingsError> {
         return Err(SettingsError::NotShared("blobs.quota_mib".to_owned()));
     }
 
-    for key in change.keys() {
-        if matches!(key.as_str(), "account" | "region") {
-            return Err(SettingsError::PartOfArns(key.clone()));
-        }
+    for (key, value) in &change {
+        check_change(key, value)?;
         if !LIVE_KEYS.contains(&key.as_str()) && !STARTUP_KEYS.contains(&key.as_str()) {
             return Err(SettingsError::NotShared(key.clone()));
         }
