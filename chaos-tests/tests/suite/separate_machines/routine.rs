@@ -54,6 +54,28 @@ fn agent_pulls_from_the_built_in_registry_without_public_cas() {
     site["client"].wait_until(&request(site, "agent-1"));
 }
 
+#[test]
+#[ignore = "full/machines: slow"]
+fn new_master_copies_the_blobs_from_the_faster_peer() {
+    let site = &mut install(3, 0);
+    site.push_image(IMAGE_BYTES);
+    for host in MASTERS {
+        site[host].wait_until(&find_layer());
+    }
+
+    // Each peer takes a turn, because their order depends on their node IDs.
+    for (slow, fast) in [("master-1", "master-2"), ("master-2", "master-1")] {
+        site[fast].wait_until(&format!("barque master lead {fast}"));
+        site[slow].run("tc qdisc add dev eth0 root tbf rate 3mbit burst 32kb latency 50ms");
+        site.add_master(3);
+
+        let sent = site[slow]
+            .run("tc -s qdisc show dev eth0 | grep -oP 'Sent \\K[0-9]+'; tc qdisc del dev eth0 root");
+        let sent_bytes: usize = sent.trim().parse().unwrap();
+        assert!(sent_bytes < IMAGE_BYTES, "{slow} has sent {sent_bytes} bytes");
+    }
+}
+
 /// Writes `target/transcripts/routine.txt`, with the failed requests and lost objects of each phase.
 #[test]
 #[ignore = "full/machines: slow"]

@@ -7,6 +7,7 @@ use barque_identity::Security;
 use barque_proto::blobs::v1::blob_service_client::BlobServiceClient;
 use barque_proto::blobs::v1::{File, ListFilesRequest, ReadFileRequest, WriteFileRequest};
 use futures::{Stream, StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
@@ -30,6 +31,9 @@ pub(crate) struct Master {
     pub(crate) is_voter: bool,
     /// Whether the master is or can become a voter, and therefore keeps a copy of every file.
     pub(crate) keeps_copies: bool,
+    /// How long the master's last slow block took. It is zero until a read through this value has been slow, and the
+    /// maximum for a master that does not respond.
+    pub(crate) delay: Mutex<Duration>,
     access: Access,
 }
 
@@ -54,6 +58,8 @@ impl Blobs {
     pub(crate) fn masters(&self) -> Vec<Arc<Master>> {
         let (status, health) = (self.replica.consensus().status(), self.replica.consensus().member_health());
         self.pool.prune(|(id, address)| status.members.get(id).is_some_and(|it| it.control_addr == *address));
+
+        let is_reachable = |id| health.get(&id).is_some_and(|member| member.is_reachable);
         let masters = status.members.into_iter().map(|(id, node)| {
             let access = if id == status.node_id {
                 Access::Local(Arc::clone(&self.disk), Arc::clone(&self.repair_requested))
@@ -67,10 +73,11 @@ impl Blobs {
                 })
             };
             let is_voter = status.voters.contains(&id);
-            Arc::new(Master { id, name: node.name, is_voter, keeps_copies: !node.non_voter, access })
+            let responds = id == status.node_id || is_reachable(id);
+            let delay = Mutex::new(if responds { Duration::ZERO } else { Duration::MAX });
+            Arc::new(Master { id, name: node.name, is_voter, keeps_copies: !node.non_voter, delay, access })
         });
         let mut masters: Vec<_> = masters.collect();
-        let is_reachable = |id| health.get(&id).is_some_and(|member| member.is_reachable);
         masters.sort_by_key(|master| (!master.is_local(), !is_reachable(master.id), !master.is_voter));
         masters
     }
