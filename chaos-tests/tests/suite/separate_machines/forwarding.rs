@@ -88,6 +88,9 @@ fn neighbour_reaches_only_published_ports() {
     site.load_image();
     neighbour.wait_until(&fetch("10.0.1.10:8080"));
     neighbour.run(&format!("{} | grep 'timed out'", fetch("192.0.2.2")));
+
+    let output = host.run("ip link add docker0 type bridge; barque uninstall 2>&1");
+    assert!(output.contains("nft delete table ip barque-forward"), "{output}");
 }
 
 #[test]

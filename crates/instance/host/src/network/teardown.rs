@@ -51,11 +51,12 @@ impl NetworkLock {
 
 /// Removes the host's container networking. Call it only when no agent or container runs in this network
 /// namespace. The namespaces of task networks end when the caller unmounts their files in `config.state`.
+/// Returns whether forwarding, which Barque has enabled, stays on for Docker.
 ///
 /// # Errors
 ///
 /// Returns an error if the kernel rejects a request, for example without `CAP_NET_ADMIN`.
-pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
+pub async fn remove_all(config: &BridgeConfig) -> Result<bool, NetworkError> {
     let is_bridge = |name: &str| name == config.name || interface::network_of_bridge(name).is_some();
     let failed = |source| NetworkError::RemoveNetwork(source);
     let interfaces = if_nameindex().map_err(|errno| failed(errno.into()))?;
@@ -98,5 +99,5 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
         let removed = handle.address().del(address).execute().await;
         removed.map_err(NetworkError::netlink(format!("remove address {metadata}")))?;
     }
-    Ok(())
+    Ok(has_docker && forwarding::is_owned(&config.state))
 }

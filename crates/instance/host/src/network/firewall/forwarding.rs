@@ -24,7 +24,8 @@ fn is_enabled() -> io::Result<bool> {
     Ok(fs::read_to_string(IP_FORWARD)?.trim() != "0")
 }
 
-fn is_owned(state: &Path) -> bool {
+/// Returns whether Barque has enabled forwarding.
+pub(in crate::network) fn is_owned(state: &Path) -> bool {
     state.join(MARKER_FILE).exists()
 }
 
