@@ -21,6 +21,7 @@ mod command;
 mod connection;
 mod container;
 pub mod context;
+mod diagnosis;
 mod discovery;
 mod error;
 mod file;

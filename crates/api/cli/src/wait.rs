@@ -15,7 +15,7 @@ pub(crate) enum Progress<T> {
     NotYet(String),
 }
 
-/// Polls until the condition holds, for at most `timeout_s` seconds.
+/// Polls until the condition holds, for at most `timeout_s` seconds. Polling outlasts an election or a master's restart.
 pub(crate) async fn until<T>(
     timeout_s: u64,
     quiet: bool,
@@ -28,12 +28,14 @@ pub(crate) async fn until<T>(
     spinner.enable_steady_tick(Duration::from_millis(100));
     let deadline = tokio::time::Instant::now() + Duration::from_secs(timeout_s);
     loop {
-        let last = match poll().await? {
-            Progress::Reached(reached) => {
+        let last = match poll().await {
+            Ok(Progress::Reached(reached)) => {
                 spinner.finish_and_clear();
                 return Ok(reached);
             }
-            Progress::NotYet(message) => message,
+            Ok(Progress::NotYet(message)) => message,
+            Err(Error::Rpc { status }) if is_transient(&status) => status.message().to_owned(),
+            Err(error) => return Err(error),
         };
         if tokio::time::Instant::now() >= deadline {
             spinner.finish_and_clear();
@@ -42,4 +44,9 @@ pub(crate) async fn until<T>(
         spinner.set_message(last);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+fn is_transient(status: &tonic::Status) -> bool {
+    // Only a status that tonic has made from a broken connection has a source.
+    status.code() == tonic::Code::Unavailable || std::error::Error::source(status).is_some()
 }

@@ -3,13 +3,15 @@
 use super::network::NetworkArgs;
 use super::task;
 use crate::connection::Target;
+use crate::diagnosis::explain;
 use crate::error::Error;
 use crate::output::Output;
 use crate::wait::{self, Progress};
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{
-    RegisterTaskDefinitionRequest, RunTaskRequest, RunTaskResponse, StartTaskRequest, StartTaskResponse,
+    GetTaskDefinitionRequest, RegisterTaskDefinitionRequest, RunTaskRequest, RunTaskResponse,
+    StartTaskRequest, StartTaskResponse, TaskView,
 };
 use barque_proto::types::v1::{ContainerDefinition, PortMapping, TaskDefinitionSpec};
 use clap::Args;
@@ -48,7 +50,7 @@ pub struct Run {
     /// Run on this instance, by ID or host name; may be repeated to run one task on each
     #[arg(long, value_name = "INSTANCE", conflicts_with_all = ["count", "fargate"])]
     on: Vec<String>,
-    /// Wait until the tasks are running
+    /// Wait until the tasks are running, and pass their health checks
     #[arg(long)]
     wait: bool,
     /// Maximum seconds to wait
@@ -79,10 +81,14 @@ impl Run {
             (None, Some(image)) => self.register(channel.clone(), image).await?,
             (None, None) => return Err(Error::Input("specify a task definition or --image".into())),
         };
-        let mut client = TasksClient::new(channel);
+        let has_check =
+            self.wait && self.image.is_none() && has_health_check(&channel, task_definition.clone()).await?;
+
+        let mut client = TasksClient::new(channel.clone());
         let mut response = self.start(&mut client, task_definition).await?;
         if self.wait && response.failures.is_empty() {
-            self.until_running(&mut client, &mut response).await?;
+            let outcome = self.until_ready(&mut client, &mut response.tasks, has_check).await;
+            explain(outcome, &channel, async { Ok(response.tasks.clone()) }).await?;
         }
         self.output.print(&response, |response| task::render_table(&response.tasks))?;
         for failure in &response.failures {
@@ -153,33 +159,50 @@ impl Run {
         Ok(registered.arn)
     }
 
-    async fn until_running(
+    /// Refreshes `views` until all tasks are running and, if they have a health check, healthy.
+    async fn until_ready(
         &self,
         client: &mut TasksClient<Channel>,
-        response: &mut RunTaskResponse,
+        views: &mut [TaskView],
+        has_check: bool,
     ) -> Result<(), Error> {
-        response.tasks = wait::until(self.timeout, self.output.is_json(), async || {
-            let mut views = Vec::new();
-            for view in &response.tasks {
-                let found = task::get(client, &self.cluster, &task::id(Some(view))).await?;
-                views.extend(found.task);
+        wait::until(self.timeout, self.output.is_json(), async || {
+            let mut ready_count = 0;
+
+            for view in views.iter_mut() {
+                *view =
+                    task::get(client, &self.cluster, &task::id(Some(view))).await?.task.unwrap_or_default();
+                let Some(found) = &view.task else { continue };
+
+                let failed = |cause| {
+                    Err(Error::NotReached(format!("a task {cause}:\n{}", task::render_details(view))))
+                };
+                match (found.last_status.as_str(), found.health.as_str()) {
+                    ("STOPPED", _) => return failed("has stopped"),
+                    (_, "UNHEALTHY") => return failed("is unhealthy"),
+                    ("RUNNING", health) if health == "HEALTHY" || !has_check => ready_count += 1,
+                    _ => {}
+                }
             }
-            if let Some(stopped) = views.iter().find(|view| task::last_status(Some(view)) == "STOPPED") {
-                return Err(Error::NotReached(format!(
-                    "a task has stopped:\n{}",
-                    task::render_details(stopped)
-                )));
+
+            if ready_count == views.len() {
+                return Ok(Progress::Reached(()));
             }
-            let running = views.iter().filter(|view| task::last_status(Some(view)) == "RUNNING").count();
-            if running == views.len() {
-                Ok(Progress::Reached(views))
-            } else {
-                Ok(Progress::NotYet(format!("{running} of {} tasks are running", views.len())))
-            }
+            let goal = if has_check { "healthy" } else { "running" };
+            Ok(Progress::NotYet(format!("{ready_count} of {} tasks are {goal}", views.len())))
         })
-        .await?;
-        Ok(())
+        .await
     }
+}
+
+/// Returns whether an essential container has a health check. Only those decide a task's health.
+async fn has_health_check(channel: &Channel, task_definition: String) -> Result<bool, Error> {
+    let request = GetTaskDefinitionRequest { task_definition, stale: false };
+    let response =
+        TaskDefinitionsClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
+
+    let spec = response.task_definition.and_then(|definition| definition.spec).unwrap_or_default();
+    Ok(spec.containers.iter().any(|container| container.essential && container.health_check.is_some()))
 }
 
 /// Derives a family name from an image: `ghcr.io/team/web:1.2` becomes `web`.

@@ -199,6 +199,18 @@ pub(super) async fn list_service_tasks(
     Ok(list(client, request).await?.tasks)
 }
 
+/// Lists the tasks of one deployment of a service, including the stopped ones.
+pub(super) async fn list_deployment_tasks(
+    channel: &Channel,
+    cluster: &str,
+    service: &str,
+    deployment: u64,
+) -> Result<Vec<TaskView>, Error> {
+    let mut tasks = list_service_tasks(&mut TasksClient::new(channel.clone()), cluster, service).await?;
+    tasks.retain(|view| view.task.as_ref().is_some_and(|task| task.deployment == deployment));
+    Ok(tasks)
+}
+
 /// Fetches a task with a linearizable read.
 pub(super) async fn get(
     client: &mut TasksClient<Channel>,

@@ -88,6 +88,7 @@ pub(super) fn status(views: &[TaskView]) -> Status {
         is_ready,
         has_failed: failed.is_some(),
         failed_task_count: 0,
+        deployment: None,
         summary: failed.map_or_else(|| progress.to_owned(), |task| format!("the job {}", stop_reason(task))),
     }
 }

@@ -148,13 +148,13 @@ pub(super) async fn put(
 ) -> Result<Watch, Error> {
     let name = session.names.service(&service.name);
     request["taskDefinition"] = json!(definition.name);
-    let watch = Watch::service(&service.name, definition);
+    let watch = |described: &Value| Watch::service(&service.name, definition, described);
     let Some(current) = current else {
         for existing in describe(session, &[&name]).await? {
             session.require_owned(format!("service {name}"), &existing["tags"])?;
         }
-        session.change(format!("+ service {name}"), "ecs:CreateService", request).await?;
-        return Ok(watch);
+        let created = session.change(format!("+ service {name}"), "ecs:CreateService", request).await?;
+        return Ok(watch(&created["service"]));
     };
     let is_set = |it: &&Value| tag(&current.service["tags"], &text(&it["key"])) == it["value"].as_str();
     let tags: Vec<_> = items(&request["tags"]).filter(|it| !is_set(it)).cloned().collect();
@@ -176,9 +176,11 @@ pub(super) async fn put(
         let must_move = actual["placementConstraints"] != request["placementConstraints"];
         request["forceNewDeployment"] = json!(must_move || has_failed);
         (request["cluster"], request["service"]) = (json!(session.names.cluster), json!(name));
-        session.change(format!("~ service {name}{details}"), "ecs:UpdateService", request).await?;
+        let updated =
+            session.change(format!("~ service {name}{details}"), "ecs:UpdateService", request).await?;
+        return Ok(watch(&updated["service"]));
     }
-    Ok(watch)
+    Ok(watch(&current.service))
 }
 
 /// Deletes services, and waits until their tasks have stopped.

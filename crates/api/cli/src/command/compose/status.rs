@@ -3,7 +3,8 @@
 use super::jobs;
 use super::services::Definition;
 use super::session::Session;
-use crate::command::task::list_service_tasks;
+use crate::command::task::{list_deployment_tasks, list_service_tasks};
+use crate::diagnosis::explain;
 use crate::error::Error;
 use crate::selection;
 use crate::wait::{self, Progress};
@@ -12,6 +13,7 @@ use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{GetServiceRequest, TaskView};
 use barque_proto::types::v1::{Service, Task};
+use serde_json::Value;
 
 /// The number of failures per task after which `up` stops waiting. ECS keeps trying.
 const FAILURES_MAX: usize = 3;
@@ -28,6 +30,8 @@ pub(super) struct Status {
     pub(super) has_failed: bool,
     pub(super) failed_task_count: usize,
     pub(super) summary: String,
+    /// The ID of a service's PRIMARY deployment.
+    pub(super) deployment: Option<u64>,
 }
 
 /// A service or job that `up` has deployed.
@@ -36,18 +40,31 @@ pub(super) struct Watch {
     definition: Definition,
     /// The IDs of a job's tasks; empty for a service.
     job_tasks: Vec<String>,
+    /// The ID of the deployment that must complete; `None` for a job.
+    deployment: Option<u64>,
     /// The last summary that was printed.
     summary: String,
     is_ready: bool,
 }
 
 impl Watch {
-    pub(super) fn service(name: &str, definition: Definition) -> Self {
-        Self::job(name, definition, Vec::new())
+    /// Watches the PRIMARY deployment of `described`, a service in the form of the ECS API.
+    pub(super) fn service(name: &str, definition: Definition, described: &Value) -> Self {
+        let id = described["deployments"][0]["id"].as_str();
+        let deployment = id.and_then(|id| id.strip_prefix("ecs-svc/")?.parse().ok());
+
+        Self { deployment, ..Self::job(name, definition, Vec::new()) }
     }
 
     pub(super) fn job(name: &str, definition: Definition, job_tasks: Vec<String>) -> Self {
-        Self { name: name.to_owned(), definition, job_tasks, summary: String::new(), is_ready: false }
+        Self {
+            name: name.to_owned(),
+            definition,
+            job_tasks,
+            deployment: None,
+            summary: String::new(),
+            is_ready: false,
+        }
     }
 
     /// Waits for a condition, and prints each new state. A job is always awaited until it completes.
@@ -76,6 +93,15 @@ impl Watch {
                     self.name
                 )));
             }
+
+            // A rollback keeps the revision if only the service's settings had changed.
+            if status.deployment != self.deployment {
+                return Err(Error::NotReached(format!(
+                    "{}: the deployment was rolled back or replaced",
+                    self.name
+                )));
+            }
+
             if status.summary != self.summary {
                 eprintln!("  {line}");
             }
@@ -83,8 +109,16 @@ impl Watch {
             let has_started = condition == Condition::Started && !is_job && status.running_count > 0;
             Ok(if status.is_ready || has_started { Progress::Reached(()) } else { Progress::NotYet(line) })
         });
-        reached.await?;
+        explain(reached.await, &session.channel, self.tasks(session)).await?;
+
         if is_job { jobs::record(session, &self.name, &self.definition.digest).await } else { Ok(()) }
+    }
+
+    async fn tasks(&self, session: &Session) -> Result<Vec<TaskView>, Error> {
+        let Some(deployment) = self.deployment else { return jobs::fetch(session, &self.job_tasks).await };
+
+        let service = session.names.service(&self.name);
+        list_deployment_tasks(&session.channel, &session.names.cluster, &service, deployment).await
     }
 }
 
@@ -159,6 +193,7 @@ fn assess(service: &Service, views: &[TaskView], definition: &Definition) -> Sta
         has_failed: is_replaced || primary.rollout_state == "FAILED",
         failed_task_count: failed.count(),
         summary,
+        deployment: Some(primary.id),
     }
 }
 

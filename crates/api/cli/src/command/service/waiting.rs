@@ -1,20 +1,14 @@
 //! `--wait`: follows one deployment of a service, and explains its failure.
 
 use super::ServiceArgs;
+use crate::command::task::list_deployment_tasks;
+use crate::diagnosis::explain;
 use crate::error::Error;
-use crate::output::short;
 use crate::wait::{self, Progress};
 use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
-use barque_proto::control::v1::{GetServiceRequest, ListTasksRequest, LogsRequest, ServiceView};
-use barque_proto::types::v1::{Deployment, Task};
-use std::time::Duration;
+use barque_proto::control::v1::{GetServiceRequest, ServiceView};
+use barque_proto::types::v1::Deployment;
 use tonic::transport::Channel;
-
-/// Number of lines that are shown of each container.
-const LOG_LINES: u32 = 10;
-/// Timeout for reading a task and its log, whose agent may be unreachable.
-const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Waits until the deployment or the deletion that is current in `initial` is complete.
 pub(super) async fn until_complete(
@@ -36,14 +30,11 @@ pub(super) async fn until_complete(
         Ok(pending.map_or(Progress::Reached(view), Progress::NotYet))
     });
 
-    match (outcome.await, deployment) {
-        (Err(Error::NotReached(mut reason)), Some(id)) => {
-            // The reason stands on its own if the caller may not read tasks or logs.
-            let _ = tokio::time::timeout(DIAGNOSIS_TIMEOUT, append_diagnosis(one, id, &mut reason)).await;
-            Err(Error::NotReached(reason))
-        }
-        (outcome, _) => outcome,
-    }
+    let outcome = outcome.await;
+    let Some(id) = deployment.filter(|_| outcome.is_err()) else { return outcome };
+    let Ok(channel) = one.scope.target.connect().await else { return outcome };
+
+    explain(outcome, &channel, list_deployment_tasks(&channel, &one.scope.cluster, &one.service, id)).await
 }
 
 /// Returns the PRIMARY deployment, unless the service is deleted or has an external controller.
@@ -96,46 +87,4 @@ fn summary(view: &ServiceView) -> String {
     let last_event = last_event.map_or("", |event| &event.message);
 
     format!("{} running, {} pending. {last_event}", view.running_count, view.pending_count)
-}
-
-/// Appends the state and the last log lines of the task that best shows why the deployment did not complete.
-async fn append_diagnosis(one: &ServiceArgs, deployment: u64, text: &mut String) -> Result<(), Error> {
-    let mut client = TasksClient::new(one.scope.target.connect().await?);
-    let request = ListTasksRequest {
-        cluster: one.scope.cluster.clone(),
-        service: one.service.clone(),
-        desired_status: "ALL".into(),
-        ..ListTasksRequest::default()
-    };
-
-    let listed = crate::command::task::list(&mut client, request).await?;
-    let tasks =
-        listed.tasks.into_iter().filter_map(|view| view.task).filter(|task| task.deployment == deployment);
-    let Some(task) = tasks.max_by_key(|task| (failure(task).is_some(), task.created_at_ms)) else {
-        return Ok(());
-    };
-    *text +=
-        format!("\nTask {} is {}. {}", short(&task.id), task.last_status, failure(&task).unwrap_or_default())
-            .trim_end();
-
-    let request =
-        LogsRequest { cluster: task.cluster, task: task.id, tail: LOG_LINES, ..LogsRequest::default() };
-    let mut lines = client.logs(request).await?.into_inner();
-    while let Some(response) = lines.message().await? {
-        let line = response.line.unwrap_or_default();
-        *text += &format!("\n  {} | {}", line.container, String::from_utf8_lossy(&line.line));
-    }
-    Ok(())
-}
-
-/// Describes what is wrong with a task. A stop by the scheduler is not a failure.
-fn failure(task: &Task) -> Option<String> {
-    if matches!(task.stop_code.as_str(), "EssentialContainerExited" | "TaskFailedToStart") {
-        return Some(task.stopped_reason.clone());
-    }
-
-    match task.target_health.as_ref().and_then(|health| health.failure.as_ref()) {
-        Some(check) => Some(format!("The health check of port {} fails: {}", check.port, check.reason)),
-        None => (task.health == "UNHEALTHY").then(|| "A container's health check fails.".to_owned()),
-    }
 }
