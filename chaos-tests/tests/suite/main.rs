@@ -63,6 +63,7 @@ mod scenarios;
 mod schedules;
 mod separate_machines;
 mod service_scaling;
+mod settings;
 mod stored_logs;
 mod surroundings;
 mod task_files;

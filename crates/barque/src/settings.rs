@@ -44,7 +44,7 @@ pub(crate) enum Config {
 /// Options of the subcommands that change settings.
 #[derive(Debug, Args)]
 pub(crate) struct Change {
-    /// Change the blob store although its images and logs are not moved
+    /// Change the blob store although its images and logs are not moved, or discard settings that cannot be decrypted
     #[arg(long)]
     force: bool,
     #[command(flatten)]

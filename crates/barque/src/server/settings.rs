@@ -37,7 +37,10 @@ const APPLY_BACKOFF: Duration = Duration::from_secs(5);
 /// The settings cannot be read, changed or applied.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SettingsError {
-    #[error("the settings are encrypted with a key that this master lacks: copy another master's CA file")]
+    #[error(
+        "the settings are encrypted with a key that this master lacks: copy another master's CA file or, if you have \
+         replaced the CA, set them again with `barque config set --force`"
+    )]
     Undecryptable,
     #[error("failed to read {key}_file {path}: {source}")]
     File { key: &'static str, path: String, source: std::io::Error },
@@ -118,6 +121,10 @@ fn check_change(key: &str, value: &Value) -> Result<(), SettingsError> {
         ("lost_after_ms", Value::Integer(..LOST_AFTER_MS_MIN)) => Err(SettingsError::ShortHeartbeatTimeout),
         _ => Ok(()),
     }
+}
+
+fn caller() -> Caller {
+    Caller { principal: "barque:settings".to_owned() }
 }
 
 /// The settings of this master.
@@ -263,8 +270,7 @@ impl Settings {
 
     async fn commit(&self, document: &Document) -> Result<(), SettingsError> {
         if *document != self.stored()? {
-            let caller = Caller { principal: "barque:settings".to_owned() };
-            self.operations.commit(&caller, document.to_commit(self.operations.sealer()?)?).await?;
+            self.operations.commit(&caller(), document.to_commit(self.operations.sealer()?)?).await?;
         }
 
         // Usually the file does not exist.

@@ -65,6 +65,11 @@ fn row_key() -> Key {
     Key::new(KIND, "current")
 }
 
+/// Returns a commit that deletes the document.
+pub(super) fn deletion() -> Commit {
+    Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: vec![Write::Delete(row_key())] }
+}
+
 impl Document {
     /// Reads the document, which is empty if nothing has been set.
     pub(crate) fn read(store: &Store, sealer: &Sealer) -> Result<Self, SettingsError> {

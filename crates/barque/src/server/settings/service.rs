@@ -1,7 +1,7 @@
 //! Serves `SettingsService`, for `barque config`.
 
 use super::document::{self, LIVE_KEYS, STARTUP_KEYS};
-use super::{ServerConfig, Settings, SettingsError, check_change, startup, validate};
+use super::{ServerConfig, Settings, SettingsError, caller, check_change, startup, validate};
 use crate::server::security_of;
 use barque_identity::Peer;
 use barque_operations::Consistency;
@@ -11,6 +11,9 @@ use barque_proto::peer::v1::{
 };
 use toml::Table;
 use tonic::{Request, Response, Status};
+
+/// Number of further attempts to commit a change.
+const RETRIES_MAX: usize = 3;
 
 impl From<SettingsError> for Status {
     fn from(error: SettingsError) -> Self {
@@ -37,7 +40,15 @@ impl SettingsService for Settings {
         request: Request<UpdateSettingsRequest>,
     ) -> Result<Response<UpdateSettingsResponse>, Status> {
         let source = request.extensions().get::<Peer>().and_then(|peer| Some(peer.address?.ip()));
-        self.update(request.into_inner()).await?;
+
+        // A master that starts imports its file at the same time, and only one of the two commits succeeds.
+        let mut outcome = self.update(request.get_ref()).await;
+        for _ in 0..RETRIES_MAX {
+            if matches!(outcome, Err(SettingsError::Operation(_))) {
+                outcome = self.update(request.get_ref()).await;
+            }
+        }
+        outcome?;
 
         let principal = format!("master/{}", self.current.borrow().name);
         self.operations.audit_non_principal_call(&principal, source, "barque:UpdateSettings", "OK");
@@ -48,7 +59,7 @@ impl SettingsService for Settings {
 }
 
 impl Settings {
-    async fn update(&self, request: UpdateSettingsRequest) -> Result<(), SettingsError> {
+    async fn update(&self, request: &UpdateSettingsRequest) -> Result<(), SettingsError> {
         let set = parse_change(&request.set)?;
         let unset = parse_change(&request.unset)?;
         if let Some(key) = startup::select(&unset).keys().next() {
@@ -57,6 +68,10 @@ impl Settings {
         self.check_startup(&set)?;
 
         self.operations.ready(Consistency::Linearizable).await?;
+        if request.force && matches!(self.stored(), Err(SettingsError::Undecryptable)) {
+            self.operations.commit(&caller(), document::deletion()).await?;
+        }
+
         let before = self.desired()?;
         let mut after = before.clone();
         document::unset(&mut after.values, &unset)?;
