@@ -1,6 +1,7 @@
 //! Whether this node can serve writes and linearizable reads.
 
 use crate::core::Core;
+use crate::links::LinkProblem;
 use crate::node::Consensus;
 use crate::state_machine::StateMachine;
 use openraft::Instant as _;
@@ -33,6 +34,9 @@ pub enum Unready {
     /// The leader's probe responses do not show a recent acknowledgement by a quorum.
     #[error("the leader has not confirmed that it has a quorum")]
     LeaderUnconfirmed,
+    /// The node has applied no entry of the current term, and its link to the leader is slow.
+    #[error("it is catching up with a new leader over a slow link")]
+    CatchingUp,
 }
 
 impl<S: StateMachine> Consensus<S> {
@@ -70,11 +74,25 @@ fn check(core: &Core) -> Result<(), Unready> {
     if core.leader_seen_at.lock().is_none_or(|at| at.elapsed() > timeout) {
         return Err(Unready::LeaderSilent);
     }
+
+    let is_current = has_applied_current_term(core);
     let links = core.links.lock();
     let link = links.by_member.get(&leader).filter(|link| link.outage().is_none());
-    let confirmed_at = link.ok_or(Unready::LeaderUnreachable)?.confirmed_at;
-    let is_confirmed = confirmed_at.is_some_and(|at| at.elapsed() <= core.timing.confirmation_timeout());
+    let link = link.ok_or(Unready::LeaderUnreachable)?;
+
+    // A new leader finds the end of a follower's log by bisection, which takes many round trips.
+    if !is_current && link.problem() == Some(LinkProblem::Slow) {
+        return Err(Unready::CatchingUp);
+    }
+
+    let is_confirmed = link.confirmed_at.is_some_and(|at| at.elapsed() <= core.timing.confirmation_timeout());
     if is_confirmed { Ok(()) } else { Err(Unready::LeaderUnconfirmed) }
+}
+
+fn has_applied_current_term(core: &Core) -> bool {
+    let metrics = core.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    metrics.last_applied.is_some_and(|id| id.leader_id.term == metrics.current_term)
 }
 
 /// Returns the age of this leader's newest message that a quorum has acknowledged.
