@@ -215,13 +215,16 @@ impl World {
         self.schedule(0, Event::Flap(target, times));
     }
 
-    /// Skews one clock or all in either direction, usually by up to a minute and occasionally by ten years.
+    /// Skews clocks in either direction: all by ten years, or one, usually by up to a minute.
     fn skew_clock(&mut self, machine: u64) {
         let skew_s = i64::try_from(self.random.below(120)).unwrap_or_default() - 60;
-        let skew_s = if self.random.chance(200) { skew_s.signum() * TEN_YEARS_S } else { skew_s };
+        let is_large = self.random.chance(200);
 
         // A faulty time server moves all clocks, so that the masters cannot outvote the jump.
-        let affected = if self.random.chance(500) { self.machines() } else { vec![machine] };
+        let is_shared = self.random.chance(500);
+        let skew_s = if is_large || is_shared { skew_s.signum() * TEN_YEARS_S } else { skew_s };
+
+        let affected = if is_shared { self.machines() } else { vec![machine] };
         for machine in affected {
             self.trace(format_args!("the clock of machine {machine} is {skew_s} s ahead"));
             system::set_skew(machine, skew_s);
