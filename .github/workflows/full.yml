@@ -24,6 +24,7 @@ jobs:
           - clients
           - load
           - machines
+          - operations
           - kubernetes
           - kubernetes-faults
           - cgroup-v2

@@ -55,7 +55,7 @@ fn agent_pulls_from_the_built_in_registry_without_public_cas() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn new_master_copies_the_blobs_from_the_faster_peer() {
     let site = &mut install(3, 0);
     site.push_image(IMAGE_BYTES);
@@ -78,7 +78,7 @@ fn new_master_copies_the_blobs_from_the_faster_peer() {
 
 /// Writes `target/transcripts/routine.txt`, with the failed requests and lost objects of each phase.
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn site_survives_routine_operations() {
     let mut routine = Routine::start();
 

@@ -73,7 +73,7 @@ fn joining_master_inherits_the_settings() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn one_command_changes_what_masters_read_at_startup() {
     let site = &mut Site::new(binary::path());
     (1..=3).for_each(|number| site.add_master(number));
@@ -104,7 +104,7 @@ fn one_command_changes_what_masters_read_at_startup() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn joining_master_inherits_the_machine_driver() {
     let site = &mut Site::new(binary::path());
     site.add_master(1);
@@ -123,7 +123,7 @@ fn joining_master_inherits_the_machine_driver() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn edited_file_does_not_abandon_the_images() {
     let site = &mut Site::new(binary::path());
     site.add_master(1);
@@ -147,7 +147,7 @@ fn edited_file_does_not_abandon_the_images() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn edited_file_does_not_change_existing_arns() {
     let site = &install(1, 0);
     let container = json!({ "name": "main", "image": "web", "memory": 32 });
@@ -163,7 +163,7 @@ fn edited_file_does_not_change_existing_arns() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn reinstalled_master_changes_neither_settings_nor_budgets() {
     let site = &install(3, 0);
     site["master-1"].run("barque config set healthy_after_s=7");
@@ -197,7 +197,7 @@ fn shared_host() -> Site {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn task_that_fills_the_disk_of_a_master_is_evicted() {
     let site = &shared_host();
     let host = &site["master-1"];
@@ -217,7 +217,7 @@ fn task_that_fills_the_disk_of_a_master_is_evicted() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn exhausted_resource_raises_an_alarm() {
     let site = &shared_host();
     let host = &site["master-1"];
@@ -232,7 +232,7 @@ fn exhausted_resource_raises_an_alarm() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn task_cannot_mount_the_backup_destination() {
     let site = &shared_host();
     let host = &site["master-1"];
@@ -252,7 +252,7 @@ fn task_cannot_mount_the_backup_destination() {
 
 /// The scope stands for a container of a Docker Engine with the `systemd` cgroup driver.
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn docker_scopes_outlast_the_agent_at_a_shutdown() {
     let site = &mut install(1, 1);
     publish(site, &site.push_image(0));
@@ -270,7 +270,7 @@ fn docker_scopes_outlast_the_agent_at_a_shutdown() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn purge_keeps_the_only_copy_of_a_volume() {
     let site = &install(1, 1);
     let container = json!({ "name": "main", "image": site.load_image(), "memory": 32, "command": ["serve"],
@@ -287,7 +287,7 @@ fn purge_keeps_the_only_copy_of_a_volume() {
 }
 
 #[test]
-#[ignore = "full/machines: slow"]
+#[ignore = "full/operations: slow"]
 fn recovery_names_the_blobs_that_the_survivor_lacks() {
     let site = &mut install(3, 0);
     site.push_image(0);

@@ -58,6 +58,7 @@ pub const ALL: &[Shard] = &[
     // Each test of the following shards needs both cores at times.
     tests("load", 1),
     tests("machines", 1),
+    tests("operations", 1),
     tests("kubernetes", 1),
     tests("kubernetes-faults", 1),
     commands("cgroup-v2", &[("cgroup-v2", "cargo xtask cgroup-v2")]),
