@@ -387,7 +387,15 @@ fn new_installation(options: &HostOptions) -> Result<Table, Error> {
 
 /// Makes the configured master the only initial member.
 fn with_initial_member(mut table: Table) -> Result<Table, Error> {
-    let members = Value::try_from([parse(&table)?.master()])?;
+    let config = parse(&table)?;
+
+    // An address that is added after the first start would count as an edit, and could undo `barque config set`.
+    let previous_default = config.masters.first().map(|master| &master.aws_addr);
+    if config.registry_address.as_ref().is_none_or(|address| Some(address) == previous_default) {
+        table.insert("registry_address".into(), config.aws_addr.clone().into());
+    }
+
+    let members = Value::try_from([config.master()])?;
     table.insert("masters".into(), members);
     Ok(table)
 }
