@@ -62,11 +62,13 @@ async fn frozen_disk_raises_an_alarm_and_holds_up_no_agent() {
         let status = ["status", "--endpoint", &endpoint];
         let guard = machines[frozen].disk().freeze();
 
+        // A write deposes a frozen leader, which must then report to a leader whose term it cannot record.
+        let write = ["cluster", "create", &machines[frozen].name, "--endpoint", &endpoint];
+        until_output(installation, &write, 0, &[]).await;
+
         let alarm = format!("the disk of {} does not respond", machines[frozen].name);
         until_output(installation, &status, DEGRADED, &[&alarm, "tolerates 0"]).await;
 
-        let write = ["cluster", "create", &machines[frozen].name, "--endpoint", &endpoint];
-        until_output(installation, &write, 0, &[]).await;
         let run = ["run", "--image", "x", "--count", "3", "--wait", "--endpoint", &endpoint, "--", "x"];
         text(installation, &run);
 

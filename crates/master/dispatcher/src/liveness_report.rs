@@ -51,8 +51,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 /// Sends a follower's liveness report to the leader. Returns whether the leader received it.
 async fn send_report(inner: &Inner) -> bool {
     let status = inner.replica.consensus().status();
-    let others = |id: &u64| *id != inner.config.node_id;
-    let Some(leader) = status.leader.filter(others).and_then(|id| status.members.get(&id)) else {
+    let Some(leader_id) = inner.replica.consensus().remote_leader() else { return false };
+    let Some(leader) = status.members.get(&leader_id) else {
         return false;
     };
     let checkpoint = inner.replica.newest_checkpoint();
@@ -85,7 +85,7 @@ async fn send_report(inner: &Inner) -> bool {
     if response.leader {
         apply_disk_shortages(inner, &response);
         inner.duplicates.relay(&response.duplicate_agent_alarms, reported_at);
-        inner.replica.alarms().record_remote(status.leader.unwrap_or_default(), response.alarms);
+        inner.replica.alarms().record_remote(leader_id, response.alarms);
 
         // A master whose disk has stalled can still report, but its agents would never get another assignment.
         if inner.replica.is_applying() {

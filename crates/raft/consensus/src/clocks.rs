@@ -1,5 +1,6 @@
 //! Collects the members' clocks from the probe responses. Consensus itself never depends on them.
 
+use crate::links::Link;
 use crate::node::Consensus;
 use crate::state_machine::StateMachine;
 use barque_proto::raft::v1::ClockReading;
@@ -44,8 +45,8 @@ impl<S: StateMachine> Consensus<S> {
         let voters = members.iter().filter(|(id, _)| voter_ids.is_some_and(|ids| ids.contains(id)));
         let voters: Vec<_> = voters.map(|(_, reading)| *reading).collect();
 
-        // Only a leader reports the members. A follower may have no link to any other voter.
-        let has_leader = links.by_member.values().any(|link| !link.report.members.is_empty());
+        // A follower may have no link to any other voter.
+        let has_leader = links.by_member.values().any(Link::claims_leadership);
         let is_representative = voters.len() >= majority || has_leader;
         Clocks { members, voters, majority, is_representative }
     }

@@ -101,7 +101,13 @@ fn local_view(core: &Core) -> BTreeMap<u64, MemberHealth> {
 
 /// Returns the members as replication shows them to this node, which must be the leader.
 fn leader_view(core: &Core) -> Vec<MemberProgress> {
-    let local = local_view(core);
+    let mut local = local_view(core);
+
+    // A former leader whose disk has stalled responds to probes, but cannot record this term.
+    for (id, _) in core.links.lock().by_member.iter().filter(|(_, link)| link.claims_leadership()) {
+        local.entry(*id).and_modify(|member| member.is_reachable = false);
+    }
+
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();
     let committed = metrics.local_committed.map_or(0, |id| id.index);

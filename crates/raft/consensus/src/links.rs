@@ -72,6 +72,11 @@ impl Link {
         self.lanes.get(&Lane::Heartbeat) == Some(&None)
     }
 
+    /// Returns whether the member considers itself the leader. Only a leader reports the members.
+    pub(crate) fn claims_leadership(&self) -> bool {
+        !self.report.members.is_empty()
+    }
+
     /// Returns why requests to the member fail, if they do.
     pub(crate) fn outage(&self) -> Option<LinkProblem> {
         let error = self.lanes.values().flatten().next().cloned().map(LinkProblem::Down);

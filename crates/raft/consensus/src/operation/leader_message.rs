@@ -21,13 +21,32 @@ impl<S: StateMachine> Consensus<S> {
         let _ = self.core.message_handler.set(Box::new(handler));
     }
 
+    /// Returns the leader if it is another node. A node whose disk has stalled cannot record a new term, so one that is
+    /// not ready prefers the leader that its probes show.
+    pub fn remote_leader(&self) -> Option<u64> {
+        let core = &self.core;
+        let recorded = self.leader().filter(|leader| *leader != core.node_id);
+        if self.is_ready() {
+            return recorded;
+        }
+
+        let links = core.links.lock();
+        let probed = links.by_member.iter().find(|(_, link)| {
+            link.claims_leadership()
+                && link.confirmed_at.is_some_and(|at| at.elapsed() <= core.timing.confirmation_timeout())
+        });
+        probed.map(|(id, _)| *id).or(recorded)
+    }
+
     /// Sends a message to the leader, which must be another node, and returns its response.
     ///
     /// # Errors
     ///
     /// Returns an error if no other node is known to be the leader, or if the call fails or times out.
     pub async fn send_to_leader(&self, message: Bytes, deadline: Duration) -> Result<Bytes, Status> {
-        let response = tokio::time::timeout(deadline, send(&self.core, message, deadline)).await;
+        let leader =
+            self.remote_leader().ok_or_else(|| Status::unavailable("no other node is the leader"))?;
+        let response = tokio::time::timeout(deadline, send(&self.core, leader, message, deadline)).await;
         response.unwrap_or_else(|_| Err(Status::deadline_exceeded("the leader did not respond in time")))
     }
 
@@ -38,9 +57,7 @@ impl<S: StateMachine> Consensus<S> {
     }
 }
 
-async fn send(core: &Core, message: Bytes, deadline: Duration) -> Result<Bytes, Status> {
-    let leader = core.leadership.borrow().leader.filter(|leader| *leader != core.node_id);
-    let leader = leader.ok_or_else(|| Status::unavailable("no other node is the leader"))?;
+async fn send(core: &Core, leader: u64, message: Bytes, deadline: Duration) -> Result<Bytes, Status> {
     let node =
         core.member(leader).ok_or_else(|| Status::unavailable("the leader is not in the membership"))?;
     let mut client = core.peers.client(leader, &node.raft_addr, Lane::Message)?;
