@@ -29,6 +29,8 @@ pub(crate) struct Master {
     pub(crate) id: u64,
     pub(crate) name: String,
     pub(crate) is_voter: bool,
+    /// Whether the master is this one, or takes part in Raft.
+    pub(crate) responds: bool,
     /// Whether the master is or can become a voter, and therefore keeps a copy of every file.
     pub(crate) keeps_copies: bool,
     /// How long the master's last slow block took. It is zero until a read through this value has been slow, and the
@@ -75,7 +77,15 @@ impl Blobs {
             let is_voter = status.voters.contains(&id);
             let responds = id == status.node_id || is_reachable(id);
             let delay = Mutex::new(if responds { Duration::ZERO } else { Duration::MAX });
-            Arc::new(Master { id, name: node.name, is_voter, keeps_copies: !node.non_voter, delay, access })
+            Arc::new(Master {
+                id,
+                name: node.name,
+                is_voter,
+                responds,
+                keeps_copies: !node.non_voter,
+                delay,
+                access,
+            })
         });
         let mut masters: Vec<_> = masters.collect();
         masters.sort_by_key(|master| (!master.is_local(), !is_reachable(master.id), !master.is_voter));

@@ -42,8 +42,18 @@ impl Write {
     pub(crate) async fn start(blobs: &Blobs) -> io::Result<Self> {
         // Fails early without a quorum, and brings the membership up to date.
         Catalog::current(&blobs.replica).await?;
+
+        let mut voters = blobs.masters();
+        voters.retain(|master| master.is_voter);
+        let required = majority(voters.len());
+
+        // Each write would wait in vain for a voter that has stalled. It gets the file by repair.
+        if voters.iter().filter(|voter| voter.responds).count() >= required {
+            voters.retain(|voter| voter.responds);
+        }
+
         let (mut queues, mut copies) = (Vec::new(), JoinSet::new());
-        for voter in blobs.masters().into_iter().filter(|master| master.is_voter) {
+        for voter in voters {
             let (queue, messages) = mpsc::channel(QUEUED_MESSAGES_MAX);
             queues.push(queue);
             copies.spawn(async move { voter.write(messages).await.map_err(|error| voter.context(&error)) });
@@ -52,7 +62,7 @@ impl Write {
             blobs: blobs.clone(),
             id: format::random_id(),
             size_bytes: 0,
-            required: majority(queues.len()),
+            required,
             queues,
             copies,
             started_at: Instant::now(),

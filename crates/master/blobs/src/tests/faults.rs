@@ -172,3 +172,19 @@ async fn master_counts_only_once_it_has_the_blobs() {
     }
     assert_eq!(cluster.files(3).len(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_leaves_out_a_voter_that_has_stalled() {
+    let cluster = Cluster::of(3).await;
+    cluster.masters.running[&3].shutdown().await;
+
+    let consensus = cluster.masters.running[&1].consensus();
+    wait::until_true("only master 3 is unreachable", async || {
+        consensus.is_ready()
+            && consensus.member_health().iter().all(|(id, member)| member.is_reachable == (*id != 3))
+    })
+    .await;
+
+    cluster.blobs[&1].put(&"a".into(), "content".into()).await.unwrap();
+    assert!(cluster.files(3).is_empty());
+}
