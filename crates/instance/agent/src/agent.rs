@@ -104,7 +104,7 @@ impl Agent {
         let mut fence = Fence::new(identity.generation, identity.recovered_at, generations);
         let (evicted, evicted_rx) = mpsc::channel(EVICTED_CHANNEL_CAPACITY);
         let (commands, commands_rx) = mpsc::channel(COMMAND_CHANNEL_CAPACITY);
-        let supervisor = Supervisor::start(shared.clone(), tasks, config.stopped_tasks_max, evicted).await?;
+        let supervisor = Supervisor::start(shared.clone(), tasks, evicted).await?;
         config.liveness.attach(&commands);
         fence.observe_container_generation(supervisor.newest_generation);
         let cleaner =

@@ -91,6 +91,8 @@ pub(crate) struct Shared {
     /// Held exclusively while a shared volume is deleted, and shared while a container that may mount one is
     /// created.
     pub(crate) shared_volumes: RwLock<()>,
+    /// Maximum number of stopped tasks that keep their containers and logs.
+    pub(crate) stopped_tasks_max: usize,
     /// Credentials by role.
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
     pub(crate) registry_auth: RegistryAuth,
@@ -173,6 +175,7 @@ impl Shared {
             secrets: TaskSecrets::new(config.secrets.clone(), masters),
             secret_files,
             shared_volumes: RwLock::new(()),
+            stopped_tasks_max: config.stopped_tasks_max,
             roles: config.roles.clone(),
             registry_auth: config.registry_auth.clone(),
             aws_logs: config.aws_logs.clone(),

@@ -7,8 +7,7 @@
 //!   in the last second.
 //! - A task whose logs go to the masters is reported as stopped only after they have its last lines, or after
 //!   [`FLUSH_TIMEOUT`]. Its machine may be terminated as soon as it has stopped.
-//! - Task cleanup waits for the last lines, but only for a limited time, so that an unreachable destination
-//!   cannot fill the disk.
+//! - Task cleanup waits for the last lines, unless the disk is nearly full or too many stopped tasks remain.
 
 mod driver;
 mod job;
@@ -34,8 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// Maximum time that cleanup waits for a delivery that makes no progress, in addition to the normal
-/// retention time.
+/// Time that a delivery has to make progress when its task must be removed early.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum time that the report of a stopped task waits for its last lines to reach the masters.

@@ -111,24 +111,40 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             Ok(Fact::HealthChecked { container: container.clone(), is_healthy })
         }
         Action::RemoveSandbox => {
-            drain_logs(shared, id).await;
+            drain_logs(shared, state).await;
             remove_sandbox(shared, &task_key(id)).await?;
             Ok(Fact::SandboxRemoved)
         }
     }
 }
 
-/// Waits for a task's last lines for as long as their delivery advances and the disk has space.
-async fn drain_logs(shared: &Shared, id: TaskId) {
+/// Waits for a task's last lines, unless the instance needs the space that the task takes.
+async fn drain_logs(shared: &Shared, state: &TaskState) {
+    let id = state.task.id;
     let deliveries = &shared.log_deliveries;
+
+    // A log router has stopped with its task, and will accept no more lines.
+    let has_destination = |name: &str| {
+        state.definition.spec.container(name).is_some_and(|container| !container.logs_to_router())
+    };
+
     loop {
         let before = deliveries.positions(id);
-        if tokio::time::timeout(DRAIN_TIMEOUT, deliveries.drain(id, &shared.views, |_| true)).await.is_ok() {
+        if tokio::time::timeout(DRAIN_TIMEOUT, deliveries.drain(id, &shared.views, has_destination))
+            .await
+            .is_ok()
+        {
             return;
         }
 
-        if deliveries.positions(id) == before || shared.full_disk.borrow().is_some() {
-            tracing::warn!(task = %id, "timed out delivering the task's last log lines; they are lost");
+        let is_stalled = deliveries.positions(id) == before;
+        let is_excess = shared.views.stopped_beyond(shared.stopped_tasks_max).contains(&id);
+
+        // After a start has timed out, only the removal makes sure that the task has stopped.
+        let is_stopping = shared.views.get(id).is_none_or(|task| task.stopped_at.is_none());
+
+        if is_stalled && (is_excess || is_stopping) || shared.full_disk.borrow().is_some() {
+            tracing::warn!(task = %id, "removing a task early; its undelivered log lines are lost");
             return;
         }
     }

@@ -54,7 +54,6 @@ pub(crate) struct Supervisor {
     /// Receives the IDs of tasks whose workers have finished.
     evicted: mpsc::Sender<TaskId>,
     events: mpsc::Receiver<RuntimeEvent>,
-    stopped_tasks_max: usize,
     /// Whether a COMPLETE set has been applied, after which any remaining orphan is known to be unassigned.
     has_complete_set: bool,
     /// The highest assignment generation among the containers found at agent startup.
@@ -66,7 +65,6 @@ impl Supervisor {
     pub(crate) async fn start(
         shared: Arc<Shared>,
         restored: BTreeMap<TaskId, TaskState>,
-        stopped_tasks_max: usize,
         evicted: mpsc::Sender<TaskId>,
     ) -> Result<Self, AgentError> {
         // Subscribe before listing so that no event is missed.
@@ -93,7 +91,6 @@ impl Supervisor {
             removals: JoinSet::new(),
             evicted,
             events,
-            stopped_tasks_max,
             has_complete_set: false,
             newest_generation: containers.iter().map(|container| container.generation).max().unwrap_or(0),
         };
@@ -328,7 +325,7 @@ impl Supervisor {
 
     /// Cleans up stopped tasks early if their number exceeds the limit.
     async fn enforce_stopped_limit(&self) {
-        for task in self.shared.views.stopped_beyond(self.stopped_tasks_max) {
+        for task in self.shared.views.stopped_beyond(self.shared.stopped_tasks_max) {
             self.send_to_worker(task, Message::CleanUp).await;
         }
     }

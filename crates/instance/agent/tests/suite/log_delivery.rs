@@ -68,3 +68,29 @@ async fn delivers_log_when_exit_precedes_start_response() {
     let received = tokio::time::timeout(TIMEOUT, receive_last_line(&listener)).await;
     received.expect("the log is delivered");
 }
+
+#[tokio::test]
+async fn stopped_task_keeps_its_log_through_a_long_outage() {
+    let mut fixture = Fixture::new(1);
+    fixture.config.cleanup.task_wait = std::time::Duration::ZERO;
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+
+    let agent = fixture.start();
+    fixture.control.assign(with_containers(TaskId(1), vec![syslog_container(&address)]));
+    fixture.stopped(TaskId(1)).await;
+
+    // Small steps let the agent act on each timer, and exchange its heartbeats.
+    tokio::time::pause();
+    for _ in 0..30_000 {
+        tokio::time::advance(std::time::Duration::from_millis(10)).await;
+    }
+    tokio::time::resume();
+
+    // The restart skips the rest of the delivery's backoff.
+    agent.kill().await;
+    let listener = socket.listen(16).unwrap();
+    let _agent = fixture.start();
+    tokio::time::timeout(TIMEOUT, receive_last_line(&listener)).await.expect("the log is delivered");
+}
