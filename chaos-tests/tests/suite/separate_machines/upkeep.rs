@@ -218,6 +218,37 @@ fn task_that_fills_the_disk_of_a_master_is_evicted() {
 
 #[test]
 #[ignore = "full/operations: slow"]
+fn task_that_fills_the_disk_of_a_master_through_a_volume_is_stopped() {
+    let site = &shared_host();
+    let host = &site["master-1"];
+    let image = site.load_image();
+    for name in ["81", "82"] {
+        let container = json!({ "name": "main", "image": image, "memory": 32, "command": ["serve", name],
+            "mountPoints": [{ "sourceVolume": name, "containerPath": "/data" }] });
+        let volume = json!({ "name": name, "dockerVolumeConfiguration": { "scope": "shared", "autoprovision": true } });
+
+        site.register(
+            &json!({ "family": "writer", "containerDefinitions": [container], "volumes": [volume] }),
+        );
+        host.run("barque run writer --wait");
+    }
+
+    // The first task has far more data, but only the second one's grows.
+    host.run(
+        "read size free <<< $(df --output=size,avail /var/lib/barque | tail -n 1)
+        fallocate --length $((free - size * 9 / 100))K /proc/$(pgrep --full '^/guest serve 81')/cwd/data/database
+        filler=/proc/$(pgrep --full '^/guest serve 82')/cwd/data/filler
+        systemd-run bash -c \"while head -c $((size / 500))K /dev/zero >> $filler; do sleep 1; done\"",
+    );
+    host.wait_until("! pgrep --full '^/guest serve 82'");
+
+    host.run("rm $(find /var/lib/barque -name database | head -n 1)");
+    host.wait_until("barque status");
+    host.run("pgrep --full '^/guest serve 81'");
+}
+
+#[test]
+#[ignore = "full/operations: slow"]
 fn exhausted_resource_raises_an_alarm() {
     let site = &shared_host();
     let host = &site["master-1"];

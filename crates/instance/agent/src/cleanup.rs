@@ -9,6 +9,7 @@ mod disk;
 mod eviction;
 mod images;
 mod settings;
+mod volumes;
 
 pub(crate) use images::full_name;
 pub use settings::Cleanup;
@@ -41,6 +42,7 @@ pub(crate) struct GarbageCollector {
     excluded_images: BTreeSet<String>,
     threshold: DiskThreshold,
     commands: mpsc::Sender<Command>,
+    volume_sizes: volumes::FirstSizes,
 }
 
 impl GarbageCollector {
@@ -49,7 +51,7 @@ impl GarbageCollector {
         settings.images &= shared.pull_behavior != PullBehavior::PreferCached;
         let excluded_images = settings.kept_images.iter().map(|image| full_name(image)).collect();
         let threshold = DiskThreshold { free_percent_min: settings.disk_free_percent_min };
-        Self { shared, settings, excluded_images, threshold, commands }
+        Self { shared, settings, excluded_images, threshold, commands, volume_sizes: Arc::default() }
     }
 
     /// Runs until the agent stops.

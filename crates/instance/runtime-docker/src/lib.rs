@@ -326,6 +326,16 @@ impl Runtime for DockerRuntime {
         Ok(total_bytes)
     }
 
+    async fn writable_mounts(&self, id: &ContainerId) -> Result<Vec<std::path::PathBuf>, RuntimeError> {
+        let container = self.engine.inspect_id(&self.engine.runtime_id(id).await?).await?;
+        let mounts = container.and_then(|container| container.mounts).into_iter().flatten();
+
+        Ok(mounts
+            .filter(|mount| mount.rw == Some(true))
+            .filter_map(|mount| Some(mount.source?.into()))
+            .collect())
+    }
+
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
         self.engine.cache_sandbox(sandbox);
         self.pause_containers.ensure(&self.engine, sandbox).await.map(drop)

@@ -210,6 +210,11 @@ impl Runtime for OciRuntime {
         Ok(size.await.unwrap_or_default())
     }
 
+    async fn writable_mounts(&self, id: &ContainerId) -> Result<Vec<PathBuf>, RuntimeError> {
+        let volumes = self.host.container_record(id).into_iter().flat_map(|record| record.volumes);
+        Ok(volumes.filter(|volume| !volume.read_only).map(|volume| volume.path).collect())
+    }
+
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
         let host = &self.host;
         if !is_plain_name(&sandbox.task.0) {

@@ -91,6 +91,11 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(0)
     }
 
+    /// Returns the host paths of the volumes and bind mounts to which a container can write.
+    async fn writable_mounts(&self, _id: &ContainerId) -> Result<Vec<std::path::PathBuf>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     /// Creates the resources that the containers of a task share: network namespace, directories and parent
     /// cgroup.
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError>;

@@ -7,14 +7,16 @@ use barque_runtime::Disk;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-const EVICTION_REASON: &str = "The task's files have filled a disk that a master uses";
+pub(super) const EVICTION_REASON: &str = "The task's files have filled a disk that a master uses";
 
 impl GarbageCollector {
     /// Stops and removes the task with the largest files, if tasks are why the master's disk is nearly full.
     pub(super) async fn protect_master(&self, disks: &[Disk]) {
         let limit_bytes = |disk: &Disk| self.threshold.limit(disk.total_bytes);
         let is_at_risk = |disk: &&Disk| disk.free_bytes < limit_bytes(disk) && self.has_master(disk);
-        let Some(disk) = disks.iter().find(is_at_risk) else { return };
+        let Some(disk) = disks.iter().find(is_at_risk) else { return self.forget_volume_sizes() };
+
+        self.stop_volume_writer(disk).await;
 
         // Tasks keep running if they are too small to have used up the reserve.
         let sizes = self.task_sizes().await;
