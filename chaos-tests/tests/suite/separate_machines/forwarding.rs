@@ -5,10 +5,11 @@ use chaos_tests::binary;
 use serde_json::json;
 
 /// Prints the network settings that Barque changes.
-const SETTINGS: &str = "cat /proc/sys/net/ipv4/ip_forward; ip -4 -brief address; ls /sys/class/net; ip rule
+const SETTINGS: &str =
+    "grep . /proc/sys/net/ipv4/conf/*/forwarding; ip -4 -brief address; ls /sys/class/net; ip rule
     nft list ruleset; grep -c nsfs /proc/mounts || true";
 /// A new network namespace inherits the setting of the test's host.
-const DISABLE_FORWARDING: &str = "sysctl -w net.ipv4.ip_forward=0";
+const DISABLE_FORWARDING: &str = "echo 0 | tee /proc/sys/net/ipv4/conf/*/forwarding";
 
 #[test]
 #[ignore = "ci: needs root and mmdebstrap"]
@@ -89,8 +90,13 @@ fn neighbour_reaches_only_published_ports() {
     neighbour.wait_until(&fetch("10.0.1.10:8080"));
     neighbour.run(&format!("{} | grep 'timed out'", fetch("192.0.2.2")));
 
-    let output = host.run("ip link add docker0 type bridge; barque uninstall 2>&1");
-    assert!(output.contains("nft delete table ip barque-forward"), "{output}");
+    // A VPN or a hypervisor that starts after the agent enables forwarding like this.
+    let is_forwarded = format!("{} | grep 'connect to server'", fetch("192.0.2.2"));
+    host.run("sysctl -w net.ipv4.ip_forward=1");
+    neighbour.wait_until(&is_forwarded);
+
+    host.run("barque uninstall");
+    neighbour.run(&is_forwarded);
 }
 
 #[test]

@@ -239,14 +239,7 @@ async fn remove_network() -> Result<bool, Error> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 
-    let keeps_forwarding = network::remove_all(&BridgeConfig::default()).await?;
-    if keeps_forwarding {
-        warn(
-            "IP forwarding stays enabled for Docker, and restricted to its containers; to lift the restriction, run \
-             `nft delete table ip barque-forward`",
-        );
-    }
-
+    network::remove_all(&BridgeConfig::default()).await?;
     layout::remove_dir(&BridgeConfig::default().state)?;
     Ok(true)
 }

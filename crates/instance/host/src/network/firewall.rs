@@ -43,7 +43,7 @@ pub(crate) enum RuleGroup {
     Masquerade { bridge: String, subnet: Ipv4Net },
     /// Drops what other hosts route to a bridge, unless it comes from `sources`.
     Inbound { bridge: String, sources: Vec<Ipv4Net> },
-    /// The `net.ipv4.ip_forward` parameter. `state` is the state directory, or `None` in the router of a VPC.
+    /// IP forwarding. `state` is the state directory, or `None` in the router of a VPC.
     IpForward { state: Option<PathBuf> },
     /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those
     /// on `bridge`. The network [`TRANSIT`] stands for all VPCs other than the default one.
@@ -101,7 +101,7 @@ impl fmt::Display for RuleGroup {
             Self::Accept { bridge } => write!(f, "the forwarding rules of {bridge}"),
             Self::Masquerade { bridge, .. } => write!(f, "the masquerade rule of {bridge}"),
             Self::Inbound { bridge, .. } => write!(f, "the inbound filter of {bridge}"),
-            Self::IpForward { .. } => f.write_str("net.ipv4.ip_forward=1 with its filter"),
+            Self::IpForward { .. } => f.write_str("IP forwarding with its filter"),
             Self::VxlanPeers { network, .. } if *network == TRANSIT => {
                 f.write_str("the VXLAN sender filter of the VPCs")
             }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use barque_runtime::METADATA_ADDR;
 use futures::TryStreamExt;
-use nix::net::if_::{if_nameindex, if_nametoindex};
+use nix::net::if_::if_nameindex;
 
 use super::firewall::forwarding;
 use super::namespace::THREAD_NETNS;
@@ -51,12 +51,11 @@ impl NetworkLock {
 
 /// Removes the host's container networking. Call it only when no agent or container runs in this network
 /// namespace. The namespaces of task networks end when the caller unmounts their files in `config.state`.
-/// Returns whether forwarding, which Barque has enabled, stays on for Docker.
 ///
 /// # Errors
 ///
 /// Returns an error if the kernel rejects a request, for example without `CAP_NET_ADMIN`.
-pub async fn remove_all(config: &BridgeConfig) -> Result<bool, NetworkError> {
+pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
     let is_bridge = |name: &str| name == config.name || interface::network_of_bridge(name).is_some();
     let failed = |source| NetworkError::RemoveNetwork(source);
     let interfaces = if_nameindex().map_err(|errno| failed(errno.into()))?;
@@ -67,11 +66,7 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<bool, NetworkError> {
         .collect();
     drop(interfaces);
 
-    // A Docker Engine that has started since relies on forwarding, and on the table that restricts it.
-    let has_docker = if_nametoindex("docker0").is_ok();
-    if !has_docker {
-        forwarding::restore(&config.state).map_err(failed)?;
-    }
+    forwarding::restore(&config.state).map_err(failed)?;
 
     // The rules go first, because a repeated call finds them by the names of the interfaces.
     let names: Vec<String> = bridges.iter().map(|(_, name)| name.clone()).collect();
@@ -79,7 +74,7 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<bool, NetworkError> {
     // A bridge's tables are named `BRIDGE` or `BRIDGE-PURPOSE`.
     let is_ours = |table: &str| {
         table == redirect::TABLE
-            || table == forwarding::TABLE && !has_docker
+            || table == forwarding::TABLE
             || is_bridge(table)
             || table.rsplit_once('-').is_some_and(|(bridge, _)| is_bridge(bridge))
     };
@@ -99,5 +94,5 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<bool, NetworkError> {
         let removed = handle.address().del(address).execute().await;
         removed.map_err(NetworkError::netlink(format!("remove address {metadata}")))?;
     }
-    Ok(has_docker && forwarding::is_owned(&config.state))
+    Ok(())
 }

@@ -958,7 +958,7 @@ async fn outbound_traffic_is_masqueraded() {
     let rules = std::process::Command::new("nft").args(["list", "table", "ip", "barque0"]).output().unwrap();
     let rules = String::from_utf8_lossy(&rules.stdout).into_owned();
     assert!(rules.contains("ip saddr 10.177.0.0/16 oifname != \"barque0\" masquerade"), "{rules}");
-    assert_eq!(std::fs::read_to_string("/proc/sys/net/ipv4/ip_forward").unwrap(), "1\n");
+    assert_eq!(std::fs::read_to_string("/proc/sys/net/ipv4/conf/barque0/forwarding").unwrap(), "1\n");
 }
 
 async fn task_cpu_weight_is_sum_of_containers() {

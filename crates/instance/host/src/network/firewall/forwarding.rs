@@ -1,9 +1,10 @@
 //! Enables IP forwarding for containers without making the host a router.
 //!
-//! A file in the state directory records that Barque has enabled forwarding. Only then is other forwarded traffic
-//! dropped, and only then is forwarding disabled again. Like the setting itself, the file ends with a reboot.
+//! Barque enables forwarding on each interface, and drops the traffic that belongs to no container. It leaves
+//! `net.ipv4.ip_forward` off, so that this setting shows whether another program needs forwarding, even one that starts
+//! later, such as a VPN. Barque then stops dropping.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use ipnet::Ipv4Net;
@@ -11,31 +12,58 @@ use ipnet::Ipv4Net;
 use super::{RuleGroup, change, expected};
 use crate::NetworkError;
 use crate::network::BridgeConfig;
-use crate::network::filter::Transaction;
+use crate::network::filter::{Transaction, remove_tables};
 
 pub(in crate::network) const TABLE: &str = "barque-forward";
 const IP_FORWARD: &str = "/proc/sys/net/ipv4/ip_forward";
+const INTERFACE_SETTINGS: &str = "/proc/sys/net/ipv4/conf";
+/// Exists while Barque has enabled forwarding, and lists the interfaces that had it before. Like the settings, the file
+/// ends with a reboot.
 const MARKER_FILE: &str = "enabled-forwarding";
 /// Lists [`BridgeConfig::routed_sources`], so that all agents of a host and `barque doctor` expect the same rules.
 /// Its first line names the agent that has configured them.
 const SOURCES_FILE: &str = "routed-sources";
 
-fn is_enabled() -> io::Result<bool> {
-    Ok(fs::read_to_string(IP_FORWARD)?.trim() != "0")
+fn is_enabled(setting: impl AsRef<Path>) -> bool {
+    fs::read_to_string(setting).is_ok_and(|value| value.trim() != "0")
 }
 
-/// Returns whether Barque has enabled forwarding.
-pub(in crate::network) fn is_owned(state: &Path) -> bool {
-    state.join(MARKER_FILE).exists()
+fn setting_of(interface: &str) -> PathBuf {
+    Path::new(INTERFACE_SETTINGS).join(interface).join("forwarding")
 }
 
-fn host_rules() -> Transaction {
+/// Returns the names of the interfaces, and `default`, from which new interfaces inherit.
+fn interfaces() -> io::Result<impl Iterator<Item = String>> {
+    let names = fs::read_dir(INTERFACE_SETTINGS)?.flatten().flat_map(|entry| entry.file_name().into_string());
+    Ok(names.filter(|name| name != "all"))
+}
+
+/// Sets forwarding on all interfaces but `except`.
+fn set_interfaces(value: &str, except: &[String]) -> io::Result<()> {
+    // The default comes first, so that an interface that appears meanwhile is not missed.
+    for name in
+        std::iter::once("default".to_owned()).chain(interfaces()?).filter(|name| !except.contains(name))
+    {
+        match fs::write(setting_of(&name), value) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            written => written?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns the interfaces that forwarded before Barque enabled the others, or `None` if it has not.
+fn routing_interfaces(state: &Path) -> Option<Vec<String>> {
+    Some(fs::read_to_string(state.join(MARKER_FILE)).ok()?.lines().map(str::to_owned).collect())
+}
+
+fn host_rules(routing: &[String]) -> Transaction {
     let interfaces = fs::read_dir("/sys/class/net").into_iter().flatten().flatten();
     let bridges = interfaces.filter(|interface| interface.path().join("bridge").exists());
     let bridges: Vec<String> = bridges.flat_map(|bridge| bridge.file_name().into_string()).collect();
 
     let mut rules = Transaction::new(TABLE);
-    rules.close_host(&bridges);
+    rules.close_host(&bridges, routing);
     rules
 }
 
@@ -46,26 +74,46 @@ pub(super) fn bridge_rules(bridge: &str, sources: &[Ipv4Net]) -> Transaction {
 }
 
 pub(super) fn is_installed(state: Option<&Path>) -> io::Result<bool> {
-    Ok(is_enabled()? && (!state.is_some_and(is_owned) || host_rules().is_applied()?))
+    let Some(routing) = state.and_then(routing_interfaces) else { return Ok(is_enabled(IP_FORWARD)) };
+
+    // The interfaces of tasks come and go while the list is read.
+    let forwards = |name: String| is_enabled(setting_of(&name)) || !setting_of(&name).exists();
+    Ok(!is_enabled(IP_FORWARD) && interfaces()?.all(forwards) && host_rules(&routing).is_applied()?)
 }
 
 pub(super) fn install(state: Option<&Path>) -> io::Result<()> {
-    if let Some(state) = state {
-        if !is_enabled()? {
-            fs::create_dir_all(state)?;
-            fs::write(state.join(MARKER_FILE), "")?;
+    // The router of a VPC has its network namespace to itself.
+    let Some(state) = state else { return fs::write(IP_FORWARD, "1") };
+    let marker = state.join(MARKER_FILE);
+
+    if is_enabled(IP_FORWARD) {
+        if marker.exists() {
+            remove_tables(|table| table == TABLE)?;
+            // Another agent of the host may have been faster. After any other failure, the monitor tries again.
+            let _ = fs::remove_file(marker);
         }
-        if is_owned(state) {
-            host_rules().commit()?;
-        }
+        return Ok(());
     }
 
-    fs::write(IP_FORWARD, "1")
+    // The settings are read first, because another agent changes them as soon as it has written the file.
+    let enabled: Vec<String> = interfaces()?.filter(|name| is_enabled(setting_of(name))).collect();
+    if !marker.exists() {
+        // If the table exists, the settings are Barque's own, made with a state directory that is gone.
+        let routing = if host_rules(&[]).is_applied()? { Vec::new() } else { enabled };
+        fs::create_dir_all(state)?;
+        fs::write(marker, routing.join("\n"))?;
+    }
+
+    host_rules(&routing_interfaces(state).unwrap_or_default()).commit()?;
+    set_interfaces("1", &[])
 }
 
-/// Disables forwarding if Barque has enabled it.
+/// Disables forwarding where Barque has enabled it, unless another program needs it by now.
 pub(in crate::network) fn restore(state: &Path) -> io::Result<()> {
-    if is_owned(state) { fs::write(IP_FORWARD, "0") } else { Ok(()) }
+    match routing_interfaces(state) {
+        Some(routing) if !is_enabled(IP_FORWARD) => set_interfaces("0", &routing),
+        _ => Ok(()),
+    }
 }
 
 pub(super) fn load_sources(state: &Path) -> Vec<Ipv4Net> {

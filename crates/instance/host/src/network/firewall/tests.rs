@@ -93,7 +93,7 @@ impl Host {
         create_link(hosts[0].netns.pid(), hosts[1].netns.pid()).await;
         for (host, address) in hosts.iter().zip([HOST, PEER]) {
             // A new namespace inherits the setting of the test's host.
-            host.shell("echo 0 >/proc/sys/net/ipv4/ip_forward").await;
+            host.shell("echo 0 | tee /proc/sys/net/ipv4/conf/*/forwarding").await;
             host.shell(&format!(
                 "ip address add {address}/24 dev wire; ip link set wire up; ip link set lo up"
             ))

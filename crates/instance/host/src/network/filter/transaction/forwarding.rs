@@ -16,8 +16,6 @@ const REPLY_STATES: u32 = 2 | 4;
 const OWN_INTERFACES: [&str; 2] = ["barque", "bq"];
 /// The bridge of the `docker` runtime's containers.
 const DOCKER_BRIDGE: &str = "docker0";
-/// Prefix of the bridges of Docker's user-defined networks.
-const DOCKER_NETWORKS: &str = "br-";
 
 impl Transaction {
     /// Replaces the table with one that drops what is forwarded to the interfaces whose names start with `bridge`,
@@ -36,9 +34,13 @@ impl Transaction {
     }
 
     /// Replaces the table with one that drops the routed traffic that belongs to no container. `bridges` are the
-    /// names of the host's bridges.
-    pub(crate) fn close_host(&mut self, bridges: &[String]) {
+    /// names of the host's bridges, and `routing` those of the interfaces whose traffic the operator wants forwarded.
+    pub(crate) fn close_host(&mut self, bridges: &[String], routing: &[String]) {
         self.begin_forwarding();
+
+        for interface in routing {
+            self.accept_interface(MetaKeys::Iifname, &format!("{interface}\0"));
+        }
 
         // The tables of `close_bridge` decide about these.
         for prefix in OWN_INTERFACES {
@@ -53,9 +55,6 @@ impl Transaction {
                 verdict(differs(meta(rule, MetaKeys::Oifname, REGISTER), name.as_bytes()), VerdictCode::Drop)
             });
         }
-
-        // A Docker Engine that starts later finds forwarding enabled, and expects it to work.
-        self.accept_interface(MetaKeys::Iifname, DOCKER_NETWORKS);
 
         // With `br_netfilter`, frames that only cross a bridge, such as those of virtual machines, come here too.
         self.rule(INET4, CHAIN, |rule| {
@@ -87,9 +86,6 @@ impl Transaction {
     }
 }
 
-/// Returns whether a bridge is Barque's or Docker's, which names it after 12 digits of the network's ID.
 fn has_containers(bridge: &str) -> bool {
-    bridge == DOCKER_BRIDGE
-        || OWN_INTERFACES.iter().any(|prefix| bridge.starts_with(prefix))
-        || bridge.strip_prefix(DOCKER_NETWORKS).is_some_and(|id| id.len() == 12)
+    bridge == DOCKER_BRIDGE || OWN_INTERFACES.iter().any(|prefix| bridge.starts_with(prefix))
 }

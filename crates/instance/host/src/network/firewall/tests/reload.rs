@@ -75,7 +75,7 @@ async fn restores_rules_after_each_kind_of_change() {
         "nft flush chain ip barque-door answered; nft flush set ip bqn0abe000016-vxlan peers",
         "nft 'flush chain ip barque0 postrouting; delete chain ip barque0 postrouting'",
         "nft 'add table ip barque0 { flags dormant; }; add element ip bqn0abe000016-vxlan peers { 192.0.2.9 }'",
-        "iptables -P FORWARD DROP; echo 0 >/proc/sys/net/ipv4/ip_forward",
+        "iptables -P FORWARD DROP; echo 0 | tee /proc/sys/net/ipv4/conf/*/forwarding",
         // Without a jump to it, rules in Docker's chain would have no effect.
         "iptables -P FORWARD DROP; iptables -N DOCKER-USER",
     ];
@@ -97,7 +97,7 @@ async fn restarted_agent_restores_rules_without_task_or_master() {
     fixture.host.config.name = "barque7".to_owned();
     fixture.host.shell("nft flush ruleset").await;
     let missing = [
-        "net.ipv4.ip_forward=1 with its filter",
+        "IP forwarding with its filter",
         "the VXLAN sender filter of 10.190.0.0/16",
         "the VXLAN sender filter of the VPCs",
         "the inbound filter of barque7",
