@@ -53,7 +53,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct AgentOptions {
     /// Configuration file (TOML); see deploy/agent.toml
     #[arg(long, value_name = "FILE", env = "BARQUE_AGENT_CONFIG")]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     /// File with ECS agent variables, read if it exists
     #[arg(long, value_name = "FILE", env = ECS_CONFIG_VARIABLE, default_value = ECS_CONFIG_FILE)]
     ecs_config: PathBuf,

@@ -30,6 +30,7 @@ mod owner;
 mod proxy;
 mod recover;
 mod registration;
+mod remedy;
 mod resources;
 mod restore;
 mod secret;
@@ -65,8 +66,14 @@ fn main() -> ExitCode {
 
     let result = match options.command {
         Command::Install(command) => install::run(command),
-        Command::Server(options) => server::run(options).map_err(with_advice),
-        Command::Agent(options) => agent::run(options).map_err(with_advice),
+        Command::Server(options) => {
+            let config = options.config.clone();
+            server::run(options).map_err(|error| remedy::append(&error, "server", Some(&config)))
+        }
+        Command::Agent(options) => {
+            let config = options.config.clone();
+            agent::run(options).map_err(|error| remedy::append(&error, "agent", config.as_deref()))
+        }
         Command::Proxy(options) => proxy::run(&options),
         Command::Dev(options) => dev::run(options),
         Command::Authority(Authority::Lost(command)) => {
@@ -94,13 +101,4 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Makes sure that the error of a master or an agent names a command.
-fn with_advice(error: error::Error) -> error::Error {
-    if error.to_string().contains("`barque ") {
-        return error;
-    }
-    format!("{error}\nRun `barque doctor` on this host to check its ports, permissions, disk and runtime.")
-        .into()
 }

@@ -69,7 +69,7 @@ use tonic::service::interceptor::InterceptedService;
 pub(crate) struct ServerOptions {
     /// Configuration file (TOML); see deploy/server.toml
     #[arg(long, value_name = "FILE", env = "BARQUE_SERVER_CONFIG")]
-    config: PathBuf,
+    pub(crate) config: PathBuf,
     /// Stop when standard input is closed (for supervisors)
     #[arg(long, hide = true)]
     stop_with_stdin: bool,

@@ -262,3 +262,36 @@ fn refuses_dropped_formats_and_changes_nothing() {
         assert_eq!(tree(dir.path()), before, "{arguments}");
     }
 }
+
+#[test]
+fn process_that_cannot_start_names_the_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("server.toml").display().to_string();
+    let assert_remedy = |expected: &str| {
+        let text = output_text(&barque(&["server", "--config", &file]));
+        assert!(text.contains(expected), "{expected}: {text}");
+    };
+    assert_remedy("`barque init`");
+
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let common = format!(
+        "name = 'm'\nzone = 'z'\nraft_addr = '{}'\ncontrol_addr = '127.0.0.1:0'\naws_addr = '127.0.0.1:0'\n\
+         data_dir = '{}'\naccess_key_id = 'AKIAAAAAAAAAAAAAAAAA'\nsecret_access_key = '{}'\n",
+        listener.local_addr().unwrap(),
+        dir.path().join("data").display(),
+        "s".repeat(40)
+    );
+
+    for (setting, expected) in [
+        ("", "`systemctl stop barque-server`"),
+        ("zoen = 'z'", "Correct it with `sudoedit "),
+        ("authority = '/missing.pem'", "`scp MASTER:/missing.pem /missing.pem`"),
+        (
+            "backup = { to = '/backups', key_file = '/missing' }",
+            "Restore /missing, or change `key_file` with `sudoedit ",
+        ),
+    ] {
+        fs::write(&file, format!("{common}{setting}")).unwrap();
+        assert_remedy(expected);
+    }
+}
