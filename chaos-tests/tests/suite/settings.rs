@@ -20,6 +20,9 @@ async fn settings_are_set_again_after_their_key_is_replaced() {
     let _master = Master::restart(installation, "master-1");
 
     until_output(installation, &["status"], DEGRADED, &["a key that this master lacks"]).await;
+
+    // A forced change that is invalid must leave the settings in place, because their key may still be found.
+    failure(installation, &["config", "set", "stopped_tasks_max=many", "--force", "--config", set[4]]);
     failure(installation, &set);
 
     text(installation, &[&set[..], &["--force"]].concat());

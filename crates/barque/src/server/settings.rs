@@ -201,8 +201,11 @@ impl Settings {
 
     /// Returns the document as it will be once this master's file has been imported.
     fn desired(&self) -> Result<Document, SettingsError> {
+        Ok(self.with_file(self.stored()?))
+    }
+
+    fn with_file(&self, mut document: Document) -> Document {
         let config = self.current.borrow().clone();
-        let mut document = self.stored()?;
 
         let mut file = self.file.clone();
         for (key, _) in self.refused_edits(&document) {
@@ -219,7 +222,7 @@ impl Settings {
             document.values.retain(|key, _| !EXTERNAL_KEYS.contains(&key));
         }
 
-        Ok(document)
+        document
     }
 
     /// Returns whether the change from `before` to `after` selects another blob store while the old one may have data.
@@ -269,7 +272,7 @@ impl Settings {
     }
 
     async fn commit(&self, document: &Document) -> Result<(), SettingsError> {
-        if *document != self.stored()? {
+        if !self.stored().is_ok_and(|stored| stored == *document) {
             self.operations.commit(&caller(), document.to_commit(self.operations.sealer()?)?).await?;
         }
 

@@ -65,16 +65,16 @@ fn row_key() -> Key {
     Key::new(KIND, "current")
 }
 
-/// Returns a commit that deletes the document.
-pub(super) fn deletion() -> Commit {
-    Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: vec![Write::Delete(row_key())] }
-}
-
 impl Document {
     /// Reads the document, which is empty if nothing has been set.
     pub(crate) fn read(store: &Store, sealer: &Sealer) -> Result<Self, SettingsError> {
         let Some(found) = store.get(&row_key()) else { return Ok(Self::default()) };
         Ok(Self { version: found.version, ..Self::open(&found.row, sealer)? })
+    }
+
+    /// Returns an empty document whose commit replaces the stored one.
+    pub(super) fn replacing(store: &Store) -> Self {
+        Self { version: store.get(&row_key()).map_or(0, |found| found.version), ..Self::default() }
     }
 
     /// Decrypts the document in a row of [`KIND`].

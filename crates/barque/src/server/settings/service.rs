@@ -1,7 +1,7 @@
 //! Serves `SettingsService`, for `barque config`.
 
-use super::document::{self, LIVE_KEYS, STARTUP_KEYS};
-use super::{ServerConfig, Settings, SettingsError, caller, check_change, startup, validate};
+use super::document::{self, Document, LIVE_KEYS, STARTUP_KEYS};
+use super::{ServerConfig, Settings, SettingsError, check_change, startup, validate};
 use crate::server::security_of;
 use barque_identity::Peer;
 use barque_operations::Consistency;
@@ -9,6 +9,8 @@ use barque_proto::peer::v1::settings_service_server::SettingsService;
 use barque_proto::peer::v1::{
     GetSettingsRequest, GetSettingsResponse, UpdateSettingsRequest, UpdateSettingsResponse,
 };
+use barque_state::Rejection;
+use barque_state::store::StoreRejection;
 use toml::Table;
 use tonic::{Request, Response, Status};
 
@@ -44,7 +46,9 @@ impl SettingsService for Settings {
         // A master that starts imports its file at the same time, and only one of the two commits succeeds.
         let mut outcome = self.update(request.get_ref()).await;
         for _ in 0..RETRIES_MAX {
-            if matches!(outcome, Err(SettingsError::Operation(_))) {
+            if let Err(SettingsError::Operation(error)) = &outcome
+                && error.rejection == Some(Rejection::Store(StoreRejection::Conflict))
+            {
                 outcome = self.update(request.get_ref()).await;
             }
         }
@@ -68,11 +72,13 @@ impl Settings {
         self.check_startup(&set)?;
 
         self.operations.ready(Consistency::Linearizable).await?;
-        if request.force && matches!(self.stored(), Err(SettingsError::Undecryptable)) {
-            self.operations.commit(&caller(), document::deletion()).await?;
-        }
+        let store = self.operations.replica().with_state(|state| state.store().clone());
+        let stored = match Document::read(&store, self.operations.sealer()?) {
+            Err(SettingsError::Undecryptable) if request.force => Document::replacing(&store),
+            stored => stored?,
+        };
 
-        let before = self.desired()?;
+        let before = self.with_file(stored);
         let mut after = before.clone();
         document::unset(&mut after.values, &unset)?;
         document::set(&mut after.values, set);
