@@ -166,7 +166,8 @@ impl Api {
     ///
     /// Returns the status of a failed RPC.
     pub async fn list_instances(&self) -> Result<Vec<InstanceView>, Status> {
-        let (mut instances, mut request) = (Vec::new(), ListInstancesRequest::default());
+        let mut instances = Vec::new();
+        let mut request = ListInstancesRequest::default();
         loop {
             let page = self.instances().list_instances(request).await?.into_inner();
             instances.extend(page.instances);

@@ -117,7 +117,8 @@ async fn run_all(harness: &Arc<Harness>, cases: Vec<Case>) -> Totals {
     let permits = Arc::new(Semaphore::new(CASE_CONCURRENCY));
     let mut runs = JoinSet::new();
     for case in cases {
-        let (harness, permits) = (Arc::clone(harness), Arc::clone(&permits));
+        let harness = Arc::clone(harness);
+        let permits = Arc::clone(&permits);
         runs.spawn(async move {
             let _permit = permits.acquire().await;
             let outcome = run_case(&harness, &case).await;

@@ -50,7 +50,8 @@ impl Load {
     ///
     /// Panics if `wrk` does not start or receives no responses.
     pub async fn start(dir: &Path, port: u16) -> Self {
-        let (script, log) = (dir.join("load.lua"), dir.join(format!("load-{}.log", now_ms())));
+        let script = dir.join("load.lua");
+        let log = dir.join(format!("load-{}.log", now_ms()));
         fs::write(&script, include_str!("load/record.lua")).expect("the file should be writable");
         let mut command = Command::new("wrk");
         command.args([
@@ -77,7 +78,8 @@ impl Load {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let parse = |line: &str| {
             let mut words = line.strip_prefix("response ")?.strip_suffix('\n')?.splitn(3, ' ');
-            let (at_ms, status) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let at_ms = words.next()?.parse().ok()?;
+            let status = words.next()?.parse().ok()?;
             Some(Response { at_ms, status, body: words.next()?.to_owned() })
         };
         text.split_inclusive('\n').filter_map(parse).collect()
@@ -136,13 +138,16 @@ impl Outcome {
     /// Panics if any request failed.
     #[track_caller]
     pub fn assert_no_failures(&self, scenario: &str) {
-        let (failures, errors) = (self.failures(), self.socket_errors);
-        let (count, first) = (failures.len(), failures.first());
+        let failures = self.failures();
+        let errors = self.socket_errors;
+        let count = failures.len();
+        let first = failures.first();
         assert!(
             count == 0 && errors == 0,
             "{scenario}: {errors} socket errors and {count} responses like {first:?}"
         );
-        let (total, latency_ms) = (self.responses.len(), self.latency_max_ms);
+        let total = self.responses.len();
+        let latency_ms = self.latency_max_ms;
         crate::report::print(&format!(
             "{scenario}: 0 of {total} requests failed; the slowest took {latency_ms} ms"
         ));

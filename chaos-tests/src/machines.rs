@@ -59,7 +59,8 @@ impl Network {
 
         let dir = tempfile::Builder::new().prefix("barque-machines-").tempdir();
         let dir = dir.expect("the temporary directory should be writable").keep();
-        let (script, shared) = (dir.join("machine.sh"), dir.join("shared"));
+        let script = dir.join("machine.sh");
+        let shared = dir.join("shared");
         fs::write(&script, include_str!("machines/machine.sh")).expect("the directory should be writable");
         fs::create_dir(&shared).expect("the directory should be writable");
         fs::set_permissions(&shared, Permissions::from_mode(0o1777)).expect("the directory should exist");

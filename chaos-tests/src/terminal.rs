@@ -39,8 +39,8 @@ impl Terminal {
         session.stdin(side()).stdout(side()).stderr(side());
         let program = session.spawn().expect("setsid (util-linux) should be installed");
         let output: Arc<Mutex<String>> = Arc::default();
-        let (mut reader, output_sink) =
-            (pty_master.try_clone().expect("the descriptor should be cloned"), Arc::clone(&output));
+        let mut reader = pty_master.try_clone().expect("the descriptor should be cloned");
+        let output_sink = Arc::clone(&output);
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(count @ 1..) = reader.read(&mut bytes) {

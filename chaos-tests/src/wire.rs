@@ -126,7 +126,8 @@ impl Wire {
 
     /// Returns the Signature Version 4 `Authorization` value for a POST to `/`.
     fn sign(&self, timestamp: &str, target: &str, body: &[u8]) -> String {
-        let (day, region) = (&timestamp[..8], &self.region);
+        let day = &timestamp[..8];
+        let region = &self.region;
         let canonical = format!(
             "POST\n/\n\ncontent-type:application/x-amz-json-1.1\nhost:{}\nx-amz-date:{timestamp}\nx-amz-target:{target}\n\n\
              content-type;host;x-amz-date;x-amz-target\n{}",

@@ -46,7 +46,8 @@ pub(super) struct Harness {
 
 impl Harness {
     pub(super) fn new(installation: &Installation) -> Self {
-        let (file, dir) = (installation.file(), installation.scratch_dir());
+        let file = installation.file();
+        let dir = installation.scratch_dir();
         Self {
             wire: Wire::new(&file, &file.aws),
             api: Api::first(installation),

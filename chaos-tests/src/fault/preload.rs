@@ -45,7 +45,8 @@ impl Faults {
     /// Panics if `dir` is not writable.
     #[must_use]
     pub fn new(dir: &Path, name: &str, target_dir: &Path) -> Self {
-        let (file, library) = (dir.join(format!("{name}.faults")), dir.join("faults.so"));
+        let file = dir.join(format!("{name}.faults"));
+        let library = dir.join("faults.so");
         if !library.exists() {
             std::fs::write(&library, &*LIBRARY).expect("the file should be writable");
         }

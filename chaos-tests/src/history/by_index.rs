@@ -106,7 +106,8 @@ fn check_real_time_order(mut calls: Vec<(&Operation, PointRange)>) -> Result<(),
         calls.iter().filter_map(|(call, points)| Some((call.ended?, points.0, *call))).collect();
     ended.sort_by_key(|(time, ..)| *time);
     calls.sort_by_key(|(call, _)| call.began);
-    let (mut ended, mut latest) = (ended.into_iter().peekable(), None);
+    let mut ended = ended.into_iter().peekable();
+    let mut latest = None;
     for (call, (_, upper_bound)) in calls {
         while let Some((_, point, predecessor)) = ended.next_if(|(time, ..)| *time < call.began) {
             if latest.is_none_or(|(latest, _)| point > latest) {

@@ -136,10 +136,12 @@ async fn read(master: &Api, recorder: &Recorder, register: String) {
         page_size: 1,
         ..ListTaskDefinitionsRequest::default()
     };
-    let (began, mut definitions) = (recorder.began.elapsed(), master.task_definitions());
+    let began = recorder.began.elapsed();
+    let mut definitions = master.task_definitions();
     // A read without a response constrains nothing.
     let Some(response) = with_timeout(definitions.list_task_definitions(request)).await else { return };
-    let (ended, index) = (Some(recorder.began.elapsed()), index_of(&response));
+    let ended = Some(recorder.began.elapsed());
+    let index = index_of(&response);
     let newest = response.into_inner().task_definitions.into_iter().next();
     let call = Call::Read(newest.and_then(|definition| super::log::number(&definition)));
     recorder.operations().push(Operation { register, call, began, ended, index });

@@ -62,7 +62,8 @@ pub async fn read(masters: &[Api], after_index: u64) -> Vec<Entry> {
 async fn read_from(master: &Api, after_index: u64, sentinel: &str) -> anyhow::Result<Option<Vec<Entry>>> {
     let request = WatchRequest { after_index, ..WatchRequest::default() };
     let watch = master.watches().watch(request).await?;
-    let (mut watch, mut entries) = (watch.into_inner(), Vec::new());
+    let mut watch = watch.into_inner();
+    let mut entries = Vec::new();
     loop {
         match watch.message().await {
             Ok(Some(response)) => {

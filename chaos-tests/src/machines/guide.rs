@@ -166,7 +166,9 @@ impl Step<'_> {
 }
 
 fn parse(page: &str, text: &str) -> Vec<Block> {
-    let (mut blocks, mut heading, mut number) = (Vec::new(), "", 0);
+    let mut blocks = Vec::new();
+    let mut heading = "";
+    let mut number = 0;
     let mut lines = text.lines();
     while let Some(line) = lines.next() {
         if line.starts_with('#') {
@@ -177,7 +179,9 @@ fn parse(page: &str, text: &str) -> Vec<Block> {
         let commands: Vec<&str> = body.map(|line| line.strip_prefix(indent).unwrap_or(line)).collect();
         if !DATA_LANGUAGES.contains(&language) {
             number += 1;
-            let (page, heading, commands) = (page.to_owned(), heading.to_owned(), commands.join("\n"));
+            let page = page.to_owned();
+            let heading = heading.to_owned();
+            let commands = commands.join("\n");
             blocks.push(Block { page, heading, number, commands, has_run: Cell::new(false) });
         }
     }

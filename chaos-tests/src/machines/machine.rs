@@ -44,7 +44,8 @@ impl Machine {
     pub(super) fn boot(network: Network, name: &str, address: &str) -> Self {
         let disk = tempfile::Builder::new().prefix(&format!("{name}-")).tempdir_in(&network.0.dir);
         let disk = disk.expect("the network's directory should be writable").keep();
-        let (name, address) = (name.to_owned(), address.to_owned());
+        let name = name.to_owned();
+        let address = address.to_owned();
         let mut machine = Self { name, address, power: None, disk, network };
         machine.power_on();
         machine

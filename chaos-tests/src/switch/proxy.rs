@@ -32,7 +32,8 @@ impl Proxy {
     /// Accepts connections until the switch is dropped.
     pub(super) async fn serve(self, listener: std::net::TcpListener) {
         let listener = listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener));
-        let (listener, proxy) = (listener.expect("the listener should register with tokio"), Arc::new(self));
+        let listener = listener.expect("the listener should register with tokio");
+        let proxy = Arc::new(self);
         loop {
             // Out of descriptors: retry until other connections close.
             let Ok((inbound, address)) = listener.accept().await else { continue };
@@ -80,8 +81,8 @@ async fn relay_both(
 ) -> io::Result<()> {
     inbound.set_nodelay(true)?;
     outbound.set_nodelay(true)?;
-    let ((inbound_reader, inbound_writer), (outbound_reader, outbound_writer)) =
-        (inbound.split(), outbound.split());
+    let (inbound_reader, inbound_writer) = inbound.split();
+    let (outbound_reader, outbound_writer) = outbound.split();
     let mut initiator = forward.clone();
     let result = tokio::select! {
         result = async { tokio::try_join!(relay(inbound_reader, outbound_writer, forward), relay(outbound_reader, inbound_writer, reverse)) } => result,
@@ -133,7 +134,8 @@ async fn relay(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, mut direction: Dir
                 segment.truncate(count);
                 segment
             });
-            let (line, bytes) = (send_direction.link(), read.as_ref().map_or(0, Vec::len));
+            let line = send_direction.link();
+            let bytes = read.as_ref().map_or(0, Vec::len);
             // Preserve order: a segment never arrives before its predecessor.
             arrival = arrival.max(Instant::now() + line.latency()) + line.transmission_time(bytes);
             if sender.send((arrival, read)).await.is_err() || bytes == 0 {

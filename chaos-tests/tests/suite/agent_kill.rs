@@ -44,7 +44,8 @@ async fn assert_containers_are_adopted(runtime: Runtime) {
     let installation = Installation::start(Options::new(runtime)).await;
     let api = Api::first(&installation);
     let tasks = start_service(&installation, &api).await;
-    let (before, containers) = (start_times(&tasks), installation.containers());
+    let before = start_times(&tasks);
+    let containers = installation.containers();
     assert_eq!(containers.len(), TASKS as usize, "{containers:?}");
     // A container is running slightly before its program listens.
     for port in tasks.iter().filter_map(workload::host_port) {

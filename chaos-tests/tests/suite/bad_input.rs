@@ -126,7 +126,8 @@ impl Fixture {
     /// complete.
     async fn log_index(&self) -> u64 {
         let api = Api::first(&self.installation);
-        let (mut index, mut since) = (0, Instant::now());
+        let mut index = 0;
+        let mut since = Instant::now();
         wait::until("the log index is stable", TIMEOUT, async || {
             let current = api.status().await.map_err(|status| status.to_string())?.last_log_index;
             if current != index {

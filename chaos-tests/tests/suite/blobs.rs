@@ -80,8 +80,8 @@ async fn push_survives_loss_of_its_master_and_is_repaired() {
     let fourth = Master::join_with_token(installation, "master-4", "us-east-1a", 0);
     let fourth_dir = installation.scratch_dir().join("master-4/data");
     wait::until("the new master votes, and all masters have every file", TIMEOUT, async || {
-        let (status, copies) =
-            (json(installation, &["status"]), [files(&third.data_dir), files(&fourth_dir)]);
+        let status = json(installation, &["status"]);
+        let copies = [files(&third.data_dir), files(&fourth_dir)];
         let is_repaired = status["failure_tolerance"] == 1 && copies.iter().all(|files| *files == pushed);
         if is_repaired { Ok(()) } else { Err(format!("{copies:?} {status}")) }
     })
@@ -144,7 +144,8 @@ struct SeaweedFs(Child);
 impl SeaweedFs {
     /// Starts the server with S3 on the installation's first extra port.
     fn start(installation: &Installation) -> Self {
-        let (dir, file) = (installation.scratch_dir().join("seaweedfs"), installation.file());
+        let dir = installation.scratch_dir().join("seaweedfs");
+        let file = installation.file();
         fs::create_dir(&dir).unwrap();
         let mut command = Command::new("weed");
         command.args(["server", "-s3", "-ip=127.0.0.1", "-s3.port.iceberg=0", "-master.telemetry=false"]);

@@ -29,7 +29,8 @@ async fn leader_kill_causes_no_transition() {
     require(&[Need::AwsClients]);
 
     let installation = Installation::start(Options::without_agents()).await;
-    let (file, leader) = (installation.file(), installation.master(&api::leader(&installation).await));
+    let file = installation.file();
+    let leader = installation.master(&api::leader(&installation).await);
     let aws = file.masters.iter().find(|master| master.name != leader.name).unwrap().aws.clone();
     python::script(&DevFile { aws, ..file }, "alarm_failover.py", &[&leader.pid.to_string()]);
 }

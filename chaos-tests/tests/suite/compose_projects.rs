@@ -73,7 +73,8 @@ fn connects(project: &Project<'_>, service: &str, address: &str) -> bool {
     let tasks = command_line::json(project.installation, &["task", "ls", "--service", &name]);
     let mut tasks = tasks["tasks"].as_array().unwrap().iter();
     let task = tasks.find(|view| view["task"]["last_status"] == "RUNNING").unwrap();
-    let (id, agent) = (task["task"]["id"].as_str().unwrap(), task["instance_name"].as_str().unwrap());
+    let id = task["task"]["id"].as_str().unwrap();
+    let agent = task["instance_name"].as_str().unwrap();
     let containers = processes::oci_containers(&project.installation.agent(agent).data_dir);
     let pid = containers.iter().find(|(name, _)| name.contains(id)).unwrap().1.pid.to_string();
     let script = format!("exec 3<>/dev/tcp/{}", address.replace(':', "/"));

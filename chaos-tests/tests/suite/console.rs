@@ -15,7 +15,8 @@ async fn sessions_are_single_use_restricted_and_revocable() {
         output.split_whitespace().find(|word| word.contains("/ui/sign-in#")).map(str::to_owned).ok_or(output)
     })
     .await;
-    let (binary, file) = (binary::path().to_string_lossy(), installation.file_path());
+    let binary = binary::path().to_string_lossy();
+    let file = installation.file_path();
     python::script(&installation.file(), "console_sessions.py", &[&binary, &file.to_string_lossy(), &link]);
 }
 

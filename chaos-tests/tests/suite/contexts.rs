@@ -35,8 +35,10 @@ async fn imported_context_fails_over_to_a_master_with_quorum() {
 
     let installation = Installation::start(Options::without_agents().with_tls().with_switch()).await;
     api::leader(&installation).await;
-    let (file, dir) = (installation.file(), installation.scratch_dir());
-    let (on_master, on_laptop) = (dir.join("master.toml"), dir.join("laptop.toml"));
+    let file = installation.file();
+    let dir = installation.scratch_dir();
+    let on_master = dir.join("master.toml");
+    let on_laptop = dir.join("laptop.toml");
     let context = format!(
         "current = 'local'\n[contexts.local]\nendpoints = [{:?}]\nidentity = {:?}\n[contexts.local.aws]\n\
          endpoint = {:?}\nregion = {:?}\nca_bundle = {:?}\naccess_key_id = {:?}\nsecret_access_key = {:?}\n",

@@ -156,7 +156,8 @@ async fn restores_old_backup_under_running_agents() {
     let mut operator = Operator::new(inst);
     operator.follow("Create the backup key");
     operator.start_server();
-    let (kept, ended) = (run(inst), run(inst));
+    let kept = run(inst);
+    let ended = run(inst);
     let ssm = |arguments: &[&str]| {
         let file = inst.file();
         output_text(&aws_raw(&file, &file.aws, &[&["ssm"], arguments, &["--name", "password"]].concat()))

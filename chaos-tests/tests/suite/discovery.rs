@@ -65,7 +65,8 @@ impl World {
 
     /// Creates a service of the family with the same name, and returns its tasks' IDs.
     async fn create(&self, name: &str, desired_count: u32, routing: Option<Routing>) -> Vec<String> {
-        let (name, task_definition) = (name.to_owned(), name.to_owned());
+        let task_definition = name.to_owned();
+        let name = name.to_owned();
         let request =
             CreateServiceRequest { name, task_definition, desired_count, routing, ..Default::default() };
         self.api.services().create_service(request.clone()).await.unwrap();
@@ -145,7 +146,8 @@ async fn cloud_map_name_survives_scale_in_and_loss_of_masters() {
     require(&[Need::Programs(&["dig", "nsenter"])]);
 
     let world = World::start("awsvpc").await;
-    let (installation, routing) = (&world.installation, world.registry(&world.default_vpc().await).await);
+    let installation = &world.installation;
+    let routing = world.registry(&world.default_vpc().await).await;
     let other = workload::invoke(&world.api, "ec2:CreateVpc", json!({"CidrBlock": "10.0.0.0/16"})).await;
     let hidden = world.registry(&other["Vpc"]).await.registries.remove(0).registry_arn;
     let input =

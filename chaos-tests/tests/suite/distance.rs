@@ -119,7 +119,8 @@ async fn badly_connected_leader_is_replaced_and_reports_unready() {
             until_health(&installation, master, ServingStatus::Serving).await;
         }
         let leader = api::leader(&installation).await;
-        let (leader, started) = ([leader.as_str()], Instant::now());
+        let leader = [leader.as_str()];
+        let started = Instant::now();
         let others: Vec<&str> = MASTERS.into_iter().filter(|name| *name != leader[0]).collect();
         let (from, to) = if is_inbound { (&others[..], &leader[..]) } else { (&leader[..], &others[..]) };
         installation.switch().set_links(from, to, link);
@@ -148,7 +149,8 @@ async fn agent_joins_and_stays_connected_at_600_ms_round_trip() {
     let installation = Installation::start(options.with_tls().with_switch()).await;
     installation.switch().set_links(&["agent-far"], &MASTERS, delay(300));
     installation.switch().set_links(&MASTERS, &["agent-far"], delay(300));
-    let (api, _agent) = (Api::first(&installation), Agent::join(&installation, "agent-far"));
+    let api = Api::first(&installation);
+    let _agent = Agent::join(&installation, "agent-far");
     let since = until_connected(&api, "agent-far").await;
     // Longer than the heartbeat timeout.
     hold_for(Duration::from_secs(10)).await;

@@ -115,7 +115,8 @@ async fn assert_documented_fields(runtime: Runtime) {
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 
-    let (service_task, host_task) = (&tasks[1], &tasks[2]);
+    let service_task = &tasks[1];
+    let host_task = &tasks[2];
     check_task_protection(&installation, &api, service_task).await;
     check_host_network_isolation(&installation, host_task, service_task);
 }
@@ -132,7 +133,8 @@ async fn check_task(installation: &Installation, api: &Api, task: &str, facts: &
     let environment: BTreeMap<_, _> = environment.lines().filter_map(|line| line.split_once('=')).collect();
     let (base, id) = environment["ECS_CONTAINER_METADATA_URI_V4"].split_once("/v4/").unwrap();
     check_environment(&environment, (base, id), facts.contains(&"fargate"));
-    let (arn, neighbour) = (metadata["TaskARN"].as_str().unwrap(), &metadata["Containers"][1]);
+    let arn = metadata["TaskARN"].as_str().unwrap();
+    let neighbour = &metadata["Containers"][1];
     let table = Table::read(&[
         ("{id}", id),
         ("{arn}", arn),

@@ -71,7 +71,8 @@ async fn fleet_stays_connected_through_leader_change() {
 async fn restarted_masters_survive_reconnect_storm() {
     let installation = Installation::start(Options::without_agents()).await;
     let fleet = join(&installation).await;
-    let (api, masters) = (Api::first(&installation), installation.file().masters);
+    let api = Api::first(&installation);
+    let masters = installation.file().masters;
     let connected = api.connected_since().await.unwrap();
     let ports: BTreeSet<u16> = masters.iter().map(|master| processes::port_of(&master.grpc)).collect();
     let before = processes::connections(fleet.pid());

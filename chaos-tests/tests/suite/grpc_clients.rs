@@ -149,7 +149,8 @@ async fn grpcurl_uses_reflection() {
         Installation::start(Options { masters: 1, ..Options::without_agents().with_tls() }).await;
     api::leader(&installation).await;
     let leader = Api::first(&installation).status().await.unwrap().leader;
-    let (file, readme) = (installation.file(), fs::read_to_string(format!("{EXAMPLES}/README.md")).unwrap());
+    let file = installation.file();
+    let readme = fs::read_to_string(format!("{EXAMPLES}/README.md")).unwrap();
     let block =
         readme.split("```").find(|block| block.starts_with("sh\n") && block.contains("grpcurl")).unwrap();
     let mut shell = Command::new("bash");

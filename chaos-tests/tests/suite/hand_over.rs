@@ -17,7 +17,9 @@ async fn stop(installation: &Installation, leader: &MasterEntry, round: usize) -
     let masters = installation.file().masters;
     let others = masters.iter().filter(|master| master.name != leader.name);
     let others: Vec<Api> = others.map(|master| Api::new(&master.grpc)).collect();
-    let (mut attempt, mut first_attempt, mut longest) = (0, None, Duration::ZERO);
+    let mut attempt = 0;
+    let mut first_attempt = None;
+    let mut longest = Duration::ZERO;
     Process::find(i32::try_from(leader.pid).unwrap()).unwrap().signal(Signal::SIGTERM);
     wait::until("another master is leader and accepts writes", FAILOVER_TIMEOUT, async || {
         attempt += 1;

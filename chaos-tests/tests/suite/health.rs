@@ -117,7 +117,8 @@ async fn failed_masters_are_visible_at_every_master() {
 async fn agent_readiness_and_logs_follow_its_session() {
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim).no_restart() };
     let installation = &Installation::start(options).await;
-    let (master, agent) = (installation.master("master-1"), installation.agent("agent-1"));
+    let master = installation.master("master-1");
+    let agent = installation.agent("agent-1");
     processes::kill_now(master.pid);
     until_http(&agent.monitoring, "GET /readyz", 503).await;
     until_http(&agent.monitoring, "GET /livez", 200).await;
@@ -180,7 +181,8 @@ async fn minority_is_not_ready_in_any_partition() {
 #[ignore = "full/faults: slow"]
 async fn failed_backup_raises_an_alarm_at_every_master() {
     let installation = &Installation::start(Options::without_agents().with_tls().no_restart()).await;
-    let (store, key) = (installation.scratch_dir().join("backups"), installation.scratch_dir().join("key"));
+    let store = installation.scratch_dir().join("backups");
+    let key = installation.scratch_dir().join("key");
     fs::write(&key, "a passphrase for this test").unwrap();
     let masters = installation.file().masters;
     let restart = |master: &MasterEntry| {

@@ -41,7 +41,8 @@ fn list_tree(root: &Path) -> Vec<String> {
     let mut lines = Vec::new();
     for entry in fs::read_dir(root).unwrap() {
         let entry = entry.unwrap();
-        let (name, metadata) = (entry.file_name().into_string().unwrap(), entry.metadata().unwrap());
+        let name = entry.file_name().into_string().unwrap();
+        let metadata = entry.metadata().unwrap();
         let mode = metadata.permissions().mode() & 0o777;
         if metadata.is_dir() {
             lines.push(format!("{name} {mode:o}"));
@@ -89,7 +90,8 @@ fn files(installation: &Installation, task: &str) {
 }
 
 fn large_files(installation: &Installation, task: &str) {
-    let (large, back) = (installation.scratch_dir().join("large"), installation.scratch_dir().join("back"));
+    let large = installation.scratch_dir().join("large");
+    let back = installation.scratch_dir().join("back");
     let bytes: Vec<u8> = (0..LARGE_BYTES).map(|number| (number * number % 251) as u8).collect();
     fs::write(&large, &bytes).unwrap();
     let started = Instant::now();

@@ -36,7 +36,8 @@ async fn kill_leader(installation: &Installation, number: usize) -> (Duration, O
         .filter(|master| master.name != leader.name)
         .map(|master| Api::new(&master.grpc))
         .collect();
-    let (before, dead_port) = (sessions(installation), processes::port_of(&leader.grpc));
+    let before = sessions(installation);
+    let dead_port = processes::port_of(&leader.grpc);
     let started_at = Instant::now();
     processes::kill_now(leader.pid);
     let write_latency = async {
@@ -98,7 +99,8 @@ pub(crate) async fn wait_for_recovery(installation: &Installation, killed: u32) 
     })
     .await;
     api::leader(installation).await;
-    let (api, agents) = (Api::first(installation), installation.file().agents.len());
+    let api = Api::first(installation);
+    let agents = installation.file().agents.len();
     wait::until("every agent has a session", TIMEOUT, async || {
         let sessions = sessions(installation);
         let status = api.status().await.map_err(|status| status.to_string())?;
@@ -124,7 +126,8 @@ async fn assert_containers_unaffected(runtime: Runtime, kills: usize) {
         *by_zone.entry(task.zone.clone()).or_insert(0) += 1;
     }
     assert_eq!(by_zone.values().copied().collect::<Vec<u32>>(), [2, 2, 2], "{by_zone:?}");
-    let (containers, connected) = (installation.containers(), api.connected_since().await.unwrap());
+    let containers = installation.containers();
+    let connected = api.connected_since().await.unwrap();
     let started = |tasks: &[barque_proto::control::v1::TaskView]| -> BTreeMap<String, (u64, String)> {
         let identity = |task: &barque_proto::types::v1::Task| {
             (task.started_at_ms, task.containers[0].runtime_id.clone())
@@ -138,7 +141,8 @@ async fn assert_containers_unaffected(runtime: Runtime, kills: usize) {
     assert!(!installation.runtime().is_real() || containers.len() == 6, "{containers:?}");
     assert!(connected.values().all(|(connected, _)| *connected), "{connected:?}");
 
-    let (mut write_latency, mut reconnect_latency) = (Vec::new(), Vec::new());
+    let mut write_latency = Vec::new();
+    let mut reconnect_latency = Vec::new();
     for number in 0..kills {
         let leader = installation.master(&api::leader(&installation).await);
         let latencies = kill_leader(&installation, number).await;

@@ -38,7 +38,8 @@ async fn restore_brings_back_events_or_forgets_them() {
     require(&[Need::AwsClients]);
 
     let (installation, mut master) = single_master(|installation| {
-        let (to, key) = (installation.scratch_dir().join("backups"), installation.scratch_dir().join("key"));
+        let to = installation.scratch_dir().join("backups");
+        let key = installation.scratch_dir().join("key");
         fs::write(&key, "a key that is long enough to skip stretching").unwrap();
         format!("\n[backup]\nto = {to:?}\nkey_file = {key:?}\nevery_s = 0\n")
     })

@@ -25,7 +25,9 @@ async fn membership_grows_and_shrinks_under_load() {
     let first = Api::first(&installation);
     let status = first.status().await.unwrap();
     let mut clients = Clients::start(std::slice::from_ref(&first));
-    let (mut urls, mut masters, mut times) = (installation.file().grpc, Vec::new(), Vec::new());
+    let mut urls = installation.file().grpc;
+    let mut masters = Vec::new();
+    let mut times = Vec::new();
     for number in 0..4 {
         let name = format!("master-{}", number + 2);
         let master = Master::start(&installation, &status.cluster_id, &name, number);

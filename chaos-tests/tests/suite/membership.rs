@@ -264,7 +264,8 @@ async fn emptied_master_does_not_vote_and_rejoins() {
     let third = Master::restart(&installation, &behind.name);
     std::fs::remove_dir_all(&emptied.data_dir).unwrap();
     let second = Master::restart(&installation, &emptied.name);
-    let (second_api, behind_api) = (Api::new(&emptied.grpc), Api::new(&behind.grpc));
+    let second_api = Api::new(&emptied.grpc);
+    let behind_api = Api::new(&behind.grpc);
     // The warning is logged several election timeouts after startup.
     wait::until("the emptied master logs why it is waiting", TIMEOUT, async || {
         if second.full_log().contains("the cluster already exists") { Ok(()) } else { Err(second.log_tail()) }
@@ -313,10 +314,8 @@ async fn master_keeps_data_across_address_change() {
     let [leader, moved, other] = roles(&installation).await.map(|name| installation.master(&name));
     processes::kill_now(moved.pid);
     // Changes the master's own address and its entry in `[[masters]]`.
-    let (file, raft) = (
-        Master::config_of(&installation, &moved.name),
-        format!("127.0.0.1:{}", installation.ports().extra(0)),
-    );
+    let file = Master::config_of(&installation, &moved.name);
+    let raft = format!("127.0.0.1:{}", installation.ports().extra(0));
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace(&moved.raft, &raft)).unwrap();
     let _moved = Master::restart(&installation, &moved.name);
     wait_until_voter_at(&Api::new(&leader.grpc), &moved.name, &raft).await;

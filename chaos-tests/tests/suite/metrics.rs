@@ -32,10 +32,8 @@ pub(crate) fn curl(arguments: &[&str]) -> String {
 
 /// Sends a signed ECS request and returns its request ID.
 pub(crate) fn aws(file: &DevFile, endpoint: &str, operation: &str, body: &str, extra: &[&str]) -> String {
-    let (scope, user) = (
-        format!("aws:amz:{}:ecs", file.region),
-        format!("{}:{}", file.access_key_id, file.secret_access_key),
-    );
+    let scope = format!("aws:amz:{}:ecs", file.region);
+    let user = format!("{}:{}", file.access_key_id, file.secret_access_key);
     let target = format!("x-amz-target: AmazonEC2ContainerServiceV20141113.{operation}");
     let headers = ["-H", &target, "-H", "content-type: application/x-amz-json-1.1"];
     let url = format!("{}/", endpoint.trim_end_matches('/'));
@@ -51,7 +49,8 @@ fn promtool(arguments: &[&str], input: Option<File>) {
         command.stdin(input);
     }
     let output = command.args(arguments).current_dir(shipped("")).output().unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "promtool {arguments:?}:\n{stdout}{stderr}");
 }
 
@@ -68,7 +67,8 @@ struct Prometheus {
 impl Prometheus {
     /// Changes only the targets and the intervals of the example configuration.
     fn start(installation: &Installation) -> Self {
-        let (file, dir) = (installation.file(), installation.scratch_dir());
+        let file = installation.file();
+        let dir = installation.scratch_dir();
         let masters: Vec<&str> = file.masters.iter().map(|master| address(&master.aws)).collect();
         let config = fs::read_to_string(shipped("prometheus.yml")).unwrap();
         let config = config
@@ -172,8 +172,9 @@ async fn prometheus_scrapes_all_roles_and_alerts_on_stopped_master() {
 
     let options = Options { agents: 1, ..Options::new(Runtime::Sim) };
     let installation = Installation::start(options.with_tls().no_restart()).await;
-    let (file, prometheus, api) =
-        (installation.file(), Prometheus::start(&installation), Api::first(&installation));
+    let file = installation.file();
+    let prometheus = Prometheus::start(&installation);
+    let api = Api::first(&installation);
     workload::register_web(&installation, "web", "1").await;
     workload::create_service(&api, "web", "web", 2).await;
     workload::steady(&api, "web", 2).await;
@@ -217,7 +218,8 @@ async fn client_input_does_not_become_label_values() {
 
     let installation = Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
     let file = installation.file();
-    let (endpoint, grpc) = (&file.masters[0].aws, address(&file.masters[0].grpc));
+    let endpoint = &file.masters[0].aws;
+    let grpc = address(&file.masters[0].grpc);
     aws(&file, endpoint, "DescribeServices", r#"{"cluster":"evil","services":["evil"]}"#, &[]);
     aws(&file, endpoint, "Evil", "{}", &[]);
     curl(&["-H", "x-amz-target: Evil.Evil", "--data", "{}", &format!("{endpoint}/evil")]);

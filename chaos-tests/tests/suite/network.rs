@@ -14,7 +14,8 @@ fn address(target: &TaskView) -> String {
 /// Fetches one task's page from another task. Retries, because a container is running slightly before its
 /// program listens.
 async fn page(installation: &Installation, from: &TaskView, target: &TaskView) -> String {
-    let (id, page) = (workload::id(from), format!("http://{}:{}/", address(target), workload::PORT));
+    let id = workload::id(from);
+    let page = format!("http://{}:{}/", address(target), workload::PORT);
     wait::until("the task responds", TIMEOUT, async || {
         let output = command_line::run(installation, &["exec", &id, "--", image::PROGRAM, "ask", &page]);
         let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -92,7 +93,8 @@ async fn check_security_group(installation: &Installation, api: &Api, others: [&
     };
     let launched = api.tasks().run_task(run).await.unwrap().into_inner();
     let task = workload::wait_for_status(api, &workload::id(&launched.tasks[0]), "RUNNING").await;
-    let (address, port) = (address(&task), workload::PORT.to_string());
+    let address = address(&task);
+    let port = workload::PORT.to_string();
     let wait_for_probe_result = async |expected: &str| {
         wait::until(&format!("every connection attempt reports: {expected}"), TIMEOUT, async || {
             let probe = |from: &TaskView| {

@@ -105,7 +105,8 @@ async fn updates_agents_in_waves_without_stopping_tasks() {
     workload::register_web(inst, "web", "1").await;
     workload::create_service(&api, "web", "web", TASKS).await;
     workload::steady(&api, "web", TASKS).await;
-    let (containers, agents) = (inst.containers(), inst.file().agents);
+    let containers = inst.containers();
+    let agents = inst.file().agents;
     let update = |binary: &Path, wave: &str| {
         let binary = binary.to_str().unwrap().to_owned();
         run(inst, &["instance", "update-agent", "--binary", &binary, "--wave", wave])

@@ -75,8 +75,8 @@ async fn create_limited_user(api: &Api) -> CreateAccessKeyResponse {
 }
 
 async fn clusters(api: &Api) -> BTreeSet<String> {
-    let (mut names, mut request) =
-        (BTreeSet::new(), ListClustersRequest { page_size: 1000, ..Default::default() });
+    let mut names = BTreeSet::new();
+    let mut request = ListClustersRequest { page_size: 1000, ..Default::default() };
     loop {
         let page = api.clusters().list_clusters(request.clone()).await.unwrap().into_inner();
         names.extend(page.clusters.into_iter().filter_map(|view| view.cluster).map(|cluster| cluster.name));

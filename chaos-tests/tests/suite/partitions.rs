@@ -54,7 +54,8 @@ fn names(masters: &[MasterEntry]) -> Vec<&str> {
 
 /// Returns the time until a write through one of `masters` is acknowledged.
 async fn time_to_write(masters: &[MasterEntry], name: &str) -> Duration {
-    let (started, mut attempt) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut attempt = 0;
     let masters: Vec<Api> = masters.iter().map(|master| Api::new(&master.grpc)).collect();
     wait::until("a write is acknowledged", TIMEOUT, async || {
         attempt += 1;
@@ -192,9 +193,11 @@ async fn stays_linearizable_on_degraded_links() {
     ];
     for (label, link) in links {
         fixture.installation.switch().set_links(&all, &all, link);
-        let (started, before) = (Instant::now(), fixture.clients.completed());
+        let started = Instant::now();
+        let before = fixture.clients.completed();
         fixture.clients.wait_for_progress(100).await;
-        let (after, seconds) = (fixture.clients.completed(), started.elapsed().as_secs_f64());
+        let after = fixture.clients.completed();
+        let seconds = started.elapsed().as_secs_f64();
         let rate = |after: usize, before: usize| (after - before) as f64 / seconds;
         report::print(&format!(
             "figure: {label} links: {:.0} writes and {:.0} reads per second",

@@ -87,7 +87,8 @@ async fn resumed_agent_stops_replaced_tasks() {
         let instances = api.list_instances().await.map_err(|status| status.to_string())?;
         let all_connected =
             instances.iter().filter_map(|view| view.instance.as_ref()).all(|instance| instance.connected);
-        let (tasks, containers) = (api.tasks_of("web", "RUNNING").await.unwrap(), installation.containers());
+        let tasks = api.tasks_of("web", "RUNNING").await.unwrap();
+        let containers = installation.containers();
         let is_converged = tasks.len() == TASKS as usize && containers.len() == TASKS as usize;
         if all_connected && is_converged {
             Ok(())

@@ -53,11 +53,14 @@ pub(crate) fn start_writers(
     round: usize,
     acknowledged: &Acknowledged,
 ) -> Writers {
-    let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let count = Arc::new(AtomicUsize::new(0));
     let mut tasks = JoinSet::new();
     for writer in 0..WRITERS {
         let masters = Api::all(installation);
-        let (stop, count, acknowledged) = (stop.clone(), count.clone(), acknowledged.clone());
+        let stop = stop.clone();
+        let count = count.clone();
+        let acknowledged = acknowledged.clone();
         tasks.spawn(async move {
             let mut number = round * 1_000_000;
             let mut unknown = 0;

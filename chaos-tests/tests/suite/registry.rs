@@ -8,7 +8,8 @@ async fn push_and_pull(options: Options) {
     require(&[Need::AwsClients, Need::Docker, Need::Programs(&["crane", "skopeo", "docker-registry"])]);
 
     let installation = Installation::start(options).await;
-    let (file, barque) = (installation.file(), command_line::command(&installation));
+    let file = installation.file();
+    let barque = command_line::command(&installation);
     let output = python::command(&file, &file.aws)
         .envs(barque.get_envs().filter_map(|(name, value)| Some((name, value?))))
         .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/python/registry.py"))

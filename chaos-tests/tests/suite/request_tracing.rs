@@ -64,7 +64,8 @@ async fn request_id_reaches_agent_log_from_every_master() {
     }
 
     let mut services = Api::first(&installation).services();
-    let (name, task_definition) = ("web".to_owned(), "web".to_owned());
+    let name = "web".to_owned();
+    let task_definition = "web".to_owned();
     let create = CreateServiceRequest { name, task_definition, desired_count: 3, ..Default::default() };
     let create = request_id(&services.create_service(create).await.unwrap());
     wait_for_log(&installation, "agent-1", &[&create, "a task is running"], 3).await;

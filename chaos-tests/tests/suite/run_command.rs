@@ -13,7 +13,8 @@ async fn boto3_runs_cancels_and_rate_controls_commands() {
     require(&[Need::AwsClients]);
 
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
-    let (file, dir) = (installation.file(), installation.scratch_dir().display().to_string());
+    let file = installation.file();
+    let dir = installation.scratch_dir().display().to_string();
     let endpoints = file.masters.iter().map(|master| master.aws.as_str());
     script(&file, "run_command.py", &[dir.as_str()].into_iter().chain(endpoints).collect::<Vec<_>>());
 }
@@ -48,7 +49,8 @@ async fn wait_for_status(ssm: &Wire, id: &Value, instance: &str, status: &str) -
 #[ignore = "full/services: slow"]
 async fn scripts_run_once_although_leader_and_agent_are_killed() {
     let installation = Installation::start(Options::new(Runtime::Sim)).await;
-    let (file, dir) = (installation.file(), installation.scratch_dir());
+    let file = installation.file();
+    let dir = installation.scratch_dir();
     let leader = installation.master(&api::leader(&installation).await);
     let follower = file.masters.iter().find(|master| master.name != leader.name).unwrap();
     let ssm = Wire::new(&file, &follower.aws).with_service("ssm", "AmazonSSM");

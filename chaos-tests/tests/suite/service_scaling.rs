@@ -19,7 +19,8 @@ const HIGH_RATE: u32 = 19;
 /// Sends requests at the given rate, whether or not earlier ones have finished.
 async fn send_requests(port: u16, mut rate: watch::Receiver<u32>) {
     let interval = |rate: &u32| tokio::time::interval(Duration::from_secs(1) / *rate);
-    let (mut ticks, mut requests) = (interval(&rate.borrow()), tokio::task::JoinSet::new());
+    let mut ticks = interval(&rate.borrow());
+    let mut requests = tokio::task::JoinSet::new();
     loop {
         if rate.has_changed().unwrap() {
             ticks = interval(&rate.borrow_and_update());
@@ -67,7 +68,8 @@ async fn create_service(installation: &Installation, api: &Api, port: u16) {
     workload::invoke(api, "ecs:UpdateService", json!({"service": "web", "monitoring": monitoring})).await;
 
     let target = json!({"ServiceNamespace": "ecs", "ScalableDimension": "ecs:service:DesiredCount", "ResourceId": "service/default/web"});
-    let (mut bounds, mut policy) = (target.clone(), target);
+    let mut bounds = target.clone();
+    let mut policy = target;
     (bounds["MinCapacity"], bounds["MaxCapacity"]) = (4.into(), 10.into());
     policy["PolicyName"] = "cpu".into();
     policy["TargetTrackingScalingPolicyConfiguration"] = json!({
@@ -86,7 +88,8 @@ async fn load_step_adds_tasks() {
 
     let installation =
         Installation::start(Options { masters: 3, agents: 2, ..Options::new(Runtime::Oci) }).await;
-    let (api, port) = (Api::first(&installation), installation.ports().extra(0));
+    let api = Api::first(&installation);
+    let port = installation.ports().extra(0);
     create_service(&installation, &api, port).await;
     let rate = watch::Sender::new(LOW_RATE);
     let client = tokio::spawn(send_requests(port, rate.subscribe()));
@@ -94,9 +97,11 @@ async fn load_step_adds_tasks() {
     let dimensions =
         json!([{"Name": "ClusterName", "Value": "default"}, {"Name": "ServiceName", "Value": "web"}]);
     let cpu = json!({"Namespace": "AWS/ECS", "MetricName": "CPUUtilization", "Dimensions": dimensions});
-    let (started, mut rows) = (Instant::now(), std::collections::BTreeMap::new());
+    let started = Instant::now();
+    let mut rows = std::collections::BTreeMap::new();
     let mut observe = async || {
-        let (view, percents) = (api.service("web").await?, recent(&api, &cpu, "Average", 20).await);
+        let view = api.service("web").await?;
+        let percents = recent(&api, &cpu, "Average", 20).await;
         let desired = view.service.unwrap_or_default().desired_count;
         let percent = percents.last().map(|percent| format!("{percent:.1}")).unwrap_or_default();
         rows.insert(

@@ -29,7 +29,8 @@ async fn output(
 
 /// Checks that a task that the masters do not know is found by the name of its stream.
 async fn assert_finds_forgotten_task(installation: &Installation) {
-    let (api, task) = (Api::first(installation), "f".repeat(32));
+    let api = Api::first(installation);
+    let task = "f".repeat(32);
     let mut input = json!({"logGroupName": "old"});
     workload::invoke(&api, "logs:CreateLogGroup", input.clone()).await;
     input["logStreamName"] = json!(format!("ecs/main/{task}"));
@@ -54,7 +55,8 @@ async fn assert_logs_outlive_machines(runtime: Runtime) {
 
     assert_finds_forgotten_task(&installation).await;
 
-    let (agent, leader) = (installation.agent("agent-1"), api::leader(&installation).await);
+    let agent = installation.agent("agent-1");
+    let leader = api::leader(&installation).await;
     let survivor = installation.file().masters.into_iter().find(|master| master.name != leader).unwrap();
     let leader = installation.master(&leader);
     processes::power_off(agent.pid, &agent.data_dir);
@@ -89,7 +91,8 @@ async fn stores_each_line_once_across_agent_and_master_kills() {
     require(&[Need::Oci]);
 
     let installation = Installation::start(Options { agents: 1, ..Options::new(Runtime::Oci) }).await;
-    let (api, file) = (Api::first(&installation), installation.data_dir().join("agents/agent-1.toml"));
+    let api = Api::first(&installation);
+    let file = installation.data_dir().join("agents/agent-1.toml");
     let settings = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, settings.replace("[awslogs]\n", "[awslogs]\nagent_log = true\n")).unwrap();
     workload::load_image(&installation);
@@ -109,7 +112,8 @@ async fn stores_each_line_once_across_agent_and_master_kills() {
     workload::create_service(&api, "talker", "talker", 1).await;
     let task = workload::id(&workload::steady(&api, "talker", 1).await[0]);
 
-    let (stored, mut count) = (["logs", &task, "--stored"], 0);
+    let stored = ["logs", &task, "--stored"];
+    let mut count = 0;
     for victim in ["agent-1", "master-1", "agent-1", "master-2", "master-3"] {
         count =
             output(&installation, &stored, |text| text.lines().count() > count + 30).await.lines().count();

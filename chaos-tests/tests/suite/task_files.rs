@@ -50,8 +50,8 @@ fn has_files(task: &str) -> bool {
 
 async fn assert_file_and_volume(options: Options) {
     let installation = &Installation::start(Options { masters: 1, agents: 1, ..options }).await;
-    let (api, volume) =
-        (Api::first(installation), format!("data-{}-{}", std::process::id(), installation.runtime() as u8));
+    let api = Api::first(installation);
+    let volume = format!("data-{}-{}", std::process::id(), installation.runtime() as u8);
     let task = start_task(installation, &api, &volume).await;
     processes::kill_now(installation.agent("agent-1").pid);
     let read = wait::until("the restarted agent runs a command", TIMEOUT, async || {

@@ -32,7 +32,8 @@ fn terraform(installation: &Installation, arguments: &[&str]) -> String {
         .env("CHECKPOINT_DISABLE", "1")
         .output_within(COMMAND_TIMEOUT)
         .unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "terraform {arguments:?}: {}\n{stdout}{stderr}", output.status);
     stdout.into_owned()
 }

@@ -116,7 +116,8 @@ async fn check_administrator_key_is_not_logged(installation: &Installation) {
     let printed =
         text(installation, &["key", "create", "admin", "--endpoint", &format!("https://{}", master.grpc)]);
     let mut values = printed.lines().filter_map(|line| Some(line.split_once('=')?.1.to_owned()));
-    let (access_key_id, secret_access_key) = (values.next().unwrap(), values.next().unwrap());
+    let access_key_id = values.next().unwrap();
+    let secret_access_key = values.next().unwrap();
     let aws = format!("https://{}", master.aws);
     let file = DevFile { aws, access_key_id, secret_access_key, ..installation.file() };
     // The administrator has all permissions.

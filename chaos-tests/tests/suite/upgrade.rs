@@ -29,9 +29,11 @@ struct Writer {
 
 impl Writer {
     fn start(installation: &Installation) -> Self {
-        let (stop, acknowledged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
-        let (masters, stop_flag, counter) =
-            (Api::all(installation), Arc::clone(&stop), Arc::clone(&acknowledged));
+        let stop = Arc::new(AtomicBool::new(false));
+        let acknowledged = Arc::new(AtomicU32::new(0));
+        let masters = Api::all(installation);
+        let stop_flag = Arc::clone(&stop);
+        let counter = Arc::clone(&acknowledged);
         let task = tokio::spawn(async move {
             let mut written = Vec::new();
             // Paced like a normal user. This is not a load test.
@@ -94,7 +96,8 @@ async fn rolling_upgrade(old: &Path) {
     let Release { version: from, levels } = binary::release(old);
     let to = env!("CARGO_PKG_VERSION");
     let installation = Installation::start_with_binary(old.to_owned(), Options::new(Runtime::Oci)).await;
-    let (inst, old) = (&installation, old.display().to_string());
+    let inst = &installation;
+    let old = old.display().to_string();
     let new_dir = tempfile::tempdir().unwrap();
     let new_binary = new_dir.path().join("barque");
     fs::rename(binary::relabeled(new_dir.path(), to, levels.end() + 1), &new_binary).unwrap();

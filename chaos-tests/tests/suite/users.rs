@@ -91,7 +91,8 @@ async fn aws_cli_manages_users_groups_and_keys() {
         let output = aws_raw(&ann, &other.aws, &["iam", operation]);
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
-    let (own, denied) = (as_ann("get-user"), as_ann("list-users"));
+    let own = as_ann("get-user");
+    let denied = as_ann("list-users");
     assert!(own.contains("UserId") && own.contains(":user/staff/ann"), "{own}");
     assert!(denied.contains("(AccessDenied)"), "{denied}");
     assert!(text(&installation, &["user", "ls"]).contains("readers (group)"));

@@ -93,9 +93,10 @@ async fn check(runtime: Runtime) {
     let installation = Installation::start(Options::new(runtime)).await;
     workload::load_image(&installation);
     let world = World { api: Api::first(&installation), installation };
-    let (red, blue) = (world.create_vpc().await, world.create_vpc().await);
-    let (red_server, blue_server) =
-        (world.run(&red, "red", false).await, world.run(&blue, "blue", false).await);
+    let red = world.create_vpc().await;
+    let blue = world.create_vpc().await;
+    let red_server = world.run(&red, "red", false).await;
+    let blue_server = world.run(&blue, "blue", false).await;
     assert_eq!([&red_server.1, &blue_server.1], ["10.0.1.4"; 2]);
     let (public, _) = world.run(&red, "public", true).await;
     let (blue_client, _) = world.run(&blue, "client", false).await;

@@ -222,7 +222,8 @@ async fn serve(
     let proxy =
         crate::proxy::supervisor(config, agent.proxy.clone().unwrap_or_default(), Arc::clone(&driver));
     let agent = AgentConfig { image_loader, security: security.clone(), ..agent };
-    let (welcomed, liveness) = (agent.welcomed.clone(), agent.liveness.clone());
+    let welcomed = agent.welcomed.clone();
+    let liveness = agent.liveness.clone();
     let discovered_masters = agent.discovered_masters.subscribe();
     let shortages = shortages::run(&config.data_dir, &security, agent.low_resources.clone());
     let run_stop = CancellationToken::new();

@@ -138,7 +138,8 @@ fn provision(file: &Path, token_file: &Path, operator_file: &Path) -> Result<Str
 
 /// Performs the next step of a CA rotation and returns instructions for the operator.
 fn rotate(file: &Path, now: bool) -> Result<String, Error> {
-    let (authority, name) = (read(file)?, file.display());
+    let authority = read(file)?;
+    let name = file.display();
     let step = authority.rotate()?;
     let changed_at = fs::metadata(file)?.modified()?;
     let age = SystemTime::now().duration_since(changed_at).unwrap_or_default();

@@ -135,8 +135,10 @@ async fn plan_join(options: &JoinOptions) -> Result<(Option<MasterPlan>, Option<
     let mut token = options.token.read(if options.master { Role::Master } else { Role::Agent })?;
     master::check_same_installation(&token)?;
     agent::check_same_installation(&token)?;
-    let (mut checks, mut host) = (Preflight::default(), options.host.clone());
-    let (mut master, mut agent) = (None, None);
+    let mut checks = Preflight::default();
+    let mut host = options.host.clone();
+    let mut master = None;
+    let mut agent = None;
     if options.master {
         let plan = MasterPlan::joining(&host, &token, &mut checks).await?;
         (host, token) = (plan.host(), plan.agent_token());

@@ -26,8 +26,8 @@ pub(crate) fn read(data_dir: &Path, configured: &[String]) -> Vec<String> {
 /// Records the addresses, unless there are none. A failure is only logged, because the host must keep
 /// running on a full disk.
 pub(crate) async fn write(data_dir: &Path, masters: &[String]) {
-    let (path, text) =
-        (file(data_dir), masters.iter().map(|address| format!("{address}\n")).collect::<String>());
+    let path = file(data_dir);
+    let text = masters.iter().map(|address| format!("{address}\n")).collect::<String>();
     let written = tokio::task::spawn_blocking(move || {
         if text.is_empty() || fs::read_to_string(&path).is_ok_and(|current| current == text) {
             return Ok(());

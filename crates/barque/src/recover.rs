@@ -36,7 +36,8 @@ pub(crate) fn run(options: &RecoverOptions) -> Result<(), Error> {
     let requested = options.data_dir.as_ref().unwrap_or(&config.data_dir);
     let data_dir = requested.canonicalize().map_err(at(requested))?;
     if config.data_dir.canonicalize().ok().as_ref() != Some(&data_dir) {
-        let (file, dir) = (options.of.file.display(), config.data_dir.display());
+        let file = options.of.file.display();
+        let dir = config.data_dir.display();
         return Err(format!("{file} configures a master with a different data directory, {dir}").into());
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

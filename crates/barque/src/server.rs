@@ -343,7 +343,8 @@ async fn start(
     security: &Security,
     key: Sealer,
 ) -> Result<Replica, Error> {
-    let (master, data_dir) = (config.master(), config.data_dir.clone());
+    let master = config.master();
+    let data_dir = config.data_dir.clone();
     let consensus = ConsensusConfig {
         timing: config.timing.into(),
         read_mode: if config.lease_reads { ReadMode::Lease } else { ReadMode::ReadIndex },

@@ -12,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 /// Returns an error if the signal handlers cannot be installed.
 pub(crate) fn on_signals() -> std::io::Result<CancellationToken> {
     let token = CancellationToken::new();
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     let stop = token.clone();
     // Detached, because it must still receive the second signal during shutdown.
     tokio::spawn(async move {

@@ -111,7 +111,8 @@ fn configuration(options: &SupportBundleOptions, redactor: &mut Redactor) -> (Ve
     for text in client_files.into_iter().flatten().filter_map(|path| fs::read_to_string(path).ok()) {
         redactor.toml(&text);
     }
-    let (mut files, mut addresses) = (Vec::new(), BTreeSet::new());
+    let mut files = Vec::new();
+    let mut addresses = BTreeSet::new();
     for path in &options.config {
         let contents = match fs::read(path) {
             Ok(bytes) => {

@@ -113,7 +113,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn hung_probe_stops_keep_alive_messages() {
         let interval = Duration::from_secs(10);
-        let (sent, is_hung) = (Cell::new(0), Cell::new(false));
+        let sent = Cell::new(0);
+        let is_hung = Cell::new(false);
         let sent_during = async |intervals: u32| {
             sent.set(0);
             // The clock is paused, so this takes no real time.

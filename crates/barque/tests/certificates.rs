@@ -125,14 +125,16 @@ fn external_certificate() -> (CertificateDer<'static>, String) {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate().unwrap();
     let root = params.self_signed(&key).unwrap().der().clone();
-    let (issuer, key) = (Issuer::from_ca_cert_der(&root, key).unwrap(), KeyPair::generate().unwrap());
+    let issuer = Issuer::from_ca_cert_der(&root, key).unwrap();
+    let key = KeyPair::generate().unwrap();
     let leaf = CertificateParams::new(vec![HOST.to_owned()]).unwrap().signed_by(&key, &issuer).unwrap();
     (root, leaf.pem() + &key.serialize_pem())
 }
 
 #[tokio::test]
 async fn master_reloads_certificate_files() {
-    let ((first, file), (second, renewed)) = (external_certificate(), external_certificate());
+    let (first, file) = external_certificate();
+    let (second, renewed) = external_certificate();
     let master = Master::start(&file);
     wait::until_true("AWS clients get a response", async || master.status_line(&first).is_ok()).await;
     assert!(master.status_line(&first).unwrap().starts_with("HTTP/1.1 200"));

@@ -12,7 +12,9 @@ fn nested(depth: usize) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_malformed_bodies_for_every_operation() {
     let fixture = Fixture::start().await;
-    let (wire, state, index) = (fixture.wire(), fixture.state().await, fixture.log_index().await);
+    let wire = fixture.wire();
+    let state = fixture.state().await;
+    let index = fixture.log_index().await;
     let bodies: [&[u8]; 12] = [
         b"{",
         b"[]",

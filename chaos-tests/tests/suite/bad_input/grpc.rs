@@ -166,7 +166,8 @@ pub(super) async fn methods(api: &Api) -> Vec<Method> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_grpc_method_rejects_malformed_messages() {
     let fixture = Fixture::start().await;
-    let (api, state) = (Api::first(&fixture.installation), fixture.state().await);
+    let api = Api::first(&fixture.installation);
+    let state = fixture.state().await;
     let long = "ä\u{0}\u{202e}/../".repeat(1000);
     for Method { path, input } in methods(&api).await {
         // Invalid protobuf, an incorrect length, and an unterminated group.

@@ -84,7 +84,8 @@ impl Shapes {
         let fault = |input: Value, error: &'static str| Fault { input, error, member: member.to_owned() };
         let kind = shape["type"].as_str().unwrap();
         let mut faults = vec![fault(if kind == "string" { 5.into() } else { "text".into() }, MALFORMED)];
-        let (min, max) = (shape["min"].as_i64(), shape["max"].as_i64());
+        let min = shape["min"].as_i64();
+        let max = shape["max"].as_i64();
         let to_length = |length: i64| usize::try_from(length).unwrap();
         match kind {
             "structure" => faults.extend(self.faults_in(name)),
@@ -203,12 +204,14 @@ impl Shapes {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn validates_every_member_of_every_operation() {
     let fixture = Fixture::populated().await;
-    let (shapes, state) = (Shapes::read(), fixture.state().await);
+    let shapes = Shapes::read();
+    let state = fixture.state().await;
     let mut faults = Vec::new();
     for operation in operations::all() {
         let name = operation.name;
         if operation.is_unsupported {
-            let (input, error) = (json!({}), shapes.unsupported_error(name));
+            let input = json!({});
+            let error = shapes.unsupported_error(name);
             faults.push((name, Fault { input, error, member: name.to_owned() }));
         } else {
             let nested = shapes.faults_in(shapes.input_of(name)).into_iter();

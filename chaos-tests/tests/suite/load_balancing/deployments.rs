@@ -91,7 +91,8 @@ async fn maintenance_fails_no_request() {
     site.run(&["instance", "activate", "agent-1"]);
     load.finish().await.assert_no_failures("an instance drain");
 
-    let (load, before) = (site.load().await, site.proxies("agent-1"));
+    let load = site.load().await;
+    let before = site.proxies("agent-1");
     assert_eq!(before.len(), 1);
     site.run(&["instance", "update-agent", "--binary", &binary::path().display().to_string()]);
     wait::until("a new proxy has replaced the old one", TIMEOUT, async || {
@@ -101,7 +102,8 @@ async fn maintenance_fails_no_request() {
     .await;
     load.finish().await.assert_no_failures("an upgrade of all agents");
 
-    let (load, leader) = (site.load().await, api::leader(&site.installation).await);
+    let load = site.load().await;
+    let leader = api::leader(&site.installation).await;
     site.deploy("2", &[]).await;
     processes::kill_now(site.installation.master(&leader).pid);
     site.wait_for_versions(&load, &["2"]).await;

@@ -14,7 +14,8 @@ async fn serves_while_all_masters_are_down() {
     require(&[Need::Root, site::CLIENTS]);
 
     let site = Site::start(Options::new(Runtime::Oci).no_restart(), "awsvpc", &["--count", "3"]).await;
-    let (load, proxies) = (site.load().await, site.proxies("agent-1"));
+    let load = site.load().await;
+    let proxies = site.proxies("agent-1");
     site.installation.file().masters.iter().for_each(|master| processes::kill_now(master.pid));
     load.flows().await;
     processes::kill_now(site.installation.agent("agent-1").pid);
@@ -50,7 +51,8 @@ async fn lose_machine(scenario: &str, signal: Signal) {
     require(&[Need::Root, site::CLIENTS]);
 
     let site = Site::start(Options::new(Runtime::Oci).no_restart(), "awsvpc", &["--count", "3"]).await;
-    let (load, agent) = (site.load().await, site.installation.agent("agent-2"));
+    let load = site.load().await;
+    let agent = site.installation.agent("agent-2");
     let containers = processes::oci_containers(&agent.data_dir);
     assert_eq!(containers.len(), 1);
     let children = |pid: i32| std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap();
@@ -84,7 +86,9 @@ async fn lose_machine(scenario: &str, signal: Signal) {
 }
 
 fn report_failures(scenario: &str, outcome: &Outcome, lost_at_ms: u64) {
-    let (failures, total, latency_ms) = (outcome.failures(), outcome.responses.len(), outcome.latency_max_ms);
+    let failures = outcome.failures();
+    let total = outcome.responses.len();
+    let latency_ms = outcome.latency_max_ms;
     let last_ms = failures.last().map_or(0, |last| last.at_ms.saturating_sub(lost_at_ms));
     report::print(&format!(
         "{scenario}: {} of {total} requests failed, the last after {last_ms} ms; the slowest took {latency_ms} ms",

@@ -17,7 +17,8 @@ async fn every_listener_protocol_serves_real_clients() {
     // The script uses `cryptography`, which moto depends on.
     let installation =
         Installation::start(Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci) }).await;
-    let (scratch, first_port) = (installation.scratch_dir().display(), installation.ports().extra(0));
+    let scratch = installation.scratch_dir().display();
+    let first_port = installation.ports().extra(0);
     python::script(&installation.file(), "listeners.py", &[&scratch.to_string(), &first_port.to_string()]);
     let logs = installation.agent("agent-1").data_dir.join("proxy/access-logs");
     let log = fs::read_dir(logs).unwrap().next().unwrap().unwrap().path();

@@ -16,7 +16,8 @@ async fn stopped_task_finishes_its_request_before_sigterm() {
     require(&[Need::Root, site::CLIENTS]);
 
     let site = Site::start(one_machine(), "bridge", &[]).await;
-    let (task, url) = (workload::id(&site.steady().await[0]), format!("{}sleep/8", site.url));
+    let task = workload::id(&site.steady().await[0]);
+    let url = format!("{}sleep/8", site.url);
     let request = std::thread::spawn(move || fetch(&url));
     let has_arrived =
         async || site.run(&["logs", &task]).contains("sleeping").then_some(()).ok_or("not logged");
@@ -38,8 +39,10 @@ async fn reused_host_port_receives_no_request_of_its_previous_service() {
     require(&[Need::Root, site::CLIENTS]);
 
     let site = Site::start(one_machine(), "bridge", &["--count", "2"]).await;
-    let (task, load) = (site.steady().await.remove(0), site.load().await);
-    let (port, mut other) = (workload::host_port(&task).unwrap(), site.definition("other", "other"));
+    let task = site.steady().await.remove(0);
+    let load = site.load().await;
+    let port = workload::host_port(&task).unwrap();
+    let mut other = site.definition("other", "other");
     other.containers[0].port_mappings[0].host_port = port.into();
     site.register(other).await;
     workload::create_service(&site.api, "other", "other", 1).await;

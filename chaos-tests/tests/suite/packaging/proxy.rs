@@ -46,7 +46,8 @@ fn agent_works_through_proxy() {
 
     let network = Network::start();
     package("deb", &network.shared_dir());
-    let (master, agent) = (boot(&network, "master-1", "10.0.1.10"), boot(&network, "agent-1", "10.0.1.20"));
+    let master = boot(&network, "master-1", "10.0.1.10");
+    let agent = boot(&network, "agent-1", "10.0.1.20");
     network.partition(&[&master], &[&agent]);
     let proxy = Tinyproxy::start(&network);
     agent.wait_until("curl --silent --output /dev/null 10.0.0.1:3128");

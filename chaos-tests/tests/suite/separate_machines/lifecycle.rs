@@ -27,7 +27,8 @@ fn hosts_join_and_leave() {
         "{BINARY} init & while kill -0 $! && [ ! -e /etc/barque/authority.pem ]; do sleep 0.02; done; kill -9 $! || true; wait"
     ));
     let output = first.run(&format!("{BINARY} init"));
-    let (for_masters, for_agents) = (master_token(&output), agent_token(&output));
+    let for_masters = master_token(&output);
+    let for_agents = agent_token(&output);
     check_rejections(&network, &first, &worker, (for_masters, for_agents));
 
     // The agent joins while there is one master. Two of the masters share a zone.

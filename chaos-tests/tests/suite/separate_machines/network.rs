@@ -10,7 +10,8 @@ fn hosts_and_bridge_tasks_reach_remote_tasks() {
     let mut site = Site::new(binary::path());
     site.add("near", "10.0.1.10");
     site.add("far", "10.0.2.10");
-    let (near, far) = (&site["near"], &site["far"]);
+    let near = &site["near"];
+    let far = &site["far"];
     let token = agent_token(&near.run("barque init")).to_owned();
     near.run(&format!("barque join --zone near {token}"));
     far.run(&format!("barque join --zone far {token}"));
@@ -34,7 +35,8 @@ fn hosts_and_bridge_tasks_reach_remote_tasks() {
         ));
         site.json("near", &format!("task ls --service {mode}"))["tasks"][0]["task"].take()
     };
-    let (server, client) = (run("awsvpc", "far", "--security-group web"), run("bridge", "near", ""));
+    let server = run("awsvpc", "far", "--security-group web");
+    let client = run("bridge", "near", "");
     let address = server["interface"]["address"].as_str().unwrap();
     let from_host = format!("curl -sSf --max-time 2 http://{address}/ | grep hello");
     let from_task = format!("barque exec {} -- {} reach {address} 80", client["id"], image::PROGRAM);
@@ -55,7 +57,8 @@ fn load_balancer_has_a_node_on_each_machine() {
     let mut site = Site::new(binary::path());
     site.add("near", "10.0.1.10");
     site.add("far", "10.0.2.10");
-    let (near, far) = (&site["near"], &site["far"]);
+    let near = &site["near"];
+    let far = &site["far"];
     let token = agent_token(&near.run("barque init")).to_owned();
     near.run(&format!("barque join --zone near {token}"));
     far.run(&format!("barque join --zone far {token}"));

@@ -141,7 +141,8 @@ impl Site {
 
         let started = Instant::now();
         let output = guide.step("Create the installation", 1).run(&self["master-1"]);
-        let (master_token, agent_token) = (master_token(&output), agent_token(&output));
+        let master_token = master_token(&output);
+        let agent_token = agent_token(&output);
         guide.step("Add masters", 1).with("MASTER_TOKEN", master_token).run(&self["master-2"]);
         guide.step("Add masters", 2).with("MASTER_TOKEN", master_token).run(&self["master-3"]);
         for (agent, zone) in AGENTS.into_iter().zip(ZONES) {

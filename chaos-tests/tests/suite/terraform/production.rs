@@ -20,7 +20,8 @@ async fn stack_serves_logs_scales_and_runs_its_schedule() {
     };
 
     run(&["apply", "-auto-approve", "-target=aws_ecr_repository.web"]);
-    let (image, port) = (push_image(&installation), installation.ports().extra(0));
+    let image = push_image(&installation);
+    let port = installation.ports().extra(0);
     let variables = format!("image = \"{image}\"\nlistener_port = {port}\n");
     std::fs::write(installation.scratch_dir().join("terraform.tfvars"), variables).unwrap();
     run(&["apply", "-auto-approve"]);

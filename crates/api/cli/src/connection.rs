@@ -137,7 +137,8 @@ enum Probe {
 /// [`ATTEMPT_DELAY`] instead of a connection timeout.
 async fn probe_all(endpoints: &[Endpoint], security: &Security) -> Probe {
     let mut best = Probe::Unreachable("no address was given".into());
-    let (mut remaining, mut attempts) = (endpoints.iter(), FuturesUnordered::new());
+    let mut remaining = endpoints.iter();
+    let mut attempts = FuturesUnordered::new();
     loop {
         attempts.extend(remaining.next().map(|endpoint| probe(endpoint, security, endpoints.len() > 1)));
         match tokio::time::timeout(ATTEMPT_DELAY, attempts.next()).await {

@@ -14,8 +14,8 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Appends the addresses (`host:port`) that the context does not list. Returns whether there were any.
 pub(crate) fn add_endpoints<'a>(context: &mut Context, masters: impl IntoIterator<Item = &'a str>) -> bool {
-    let (scheme, count) =
-        (if context.identity.is_some() { "https" } else { "http" }, context.endpoints.len());
+    let scheme = if context.identity.is_some() { "https" } else { "http" };
+    let count = context.endpoints.len();
     for master in masters.into_iter().filter(|master| !master.is_empty()) {
         if !context.endpoints.iter().any(|address| host(address) == master) {
             context.endpoints.push(format!("{scheme}://{master}"));

@@ -81,7 +81,8 @@ pub(crate) async fn clusters_with_instances(channel: Channel) -> Result<Vec<Stri
 /// Lists all instances of a cluster that match the filter.
 pub(crate) async fn all(channel: Channel, cluster: &str, filter: &str) -> Result<Vec<InstanceView>, Error> {
     let mut client = InstancesClient::new(channel);
-    let (mut found, mut page_token) = (Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut page_token = String::new();
     loop {
         let request = ListInstancesRequest {
             cluster: cluster.to_owned(),

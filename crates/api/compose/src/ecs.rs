@@ -95,7 +95,8 @@ impl Project {
     /// Returns the input of `CreateService` or, for a job, of `RunTask`. It names the family without a revision.
     #[must_use]
     pub fn request(&self, service: &Service, resolved: &Resolved) -> Value {
-        let (mut request, name) = (service.settings.clone(), self.names.service(&service.name));
+        let mut request = service.settings.clone();
+        let name = self.names.service(&service.name);
         request["cluster"] = json!(self.names.cluster);
         request["taskDefinition"] = json!(name);
         request["tags"] = self.tags(service);

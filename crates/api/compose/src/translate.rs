@@ -62,7 +62,8 @@ pub(crate) fn project(document: Document, options: &Options, report: &mut Report
     let graph = translator.graph(&mut nodes);
     // A service translates alike whichever others are selected, so all are translated, but only the problems of the
     // selected ones count.
-    let (mut services, mut unreported) = (Vec::new(), Report::default());
+    let mut services = Vec::new();
+    let mut unreported = Report::default();
     for (name, node) in nodes {
         let is_selected = graph.order.contains(&name);
         if !is_selected {

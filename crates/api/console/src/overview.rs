@@ -121,7 +121,8 @@ async fn deployments(
     let clusters =
         clusters.as_ref().map_err(Clone::clone)?.iter().filter(|view| view.active_service_count > 0);
     let mut clusters = clusters.filter_map(|view| Some(&view.cluster.as_ref()?.name));
-    let (mut rows, mut errors) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut errors = Vec::new();
     for cluster in clusters.by_ref().take(CLUSTERS_MAX) {
         match services(context, cluster).await {
             Ok(services) => {
@@ -141,7 +142,8 @@ async fn deployments(
 }
 
 async fn services(context: &Context, cluster: &str) -> Result<Vec<ServiceSummary>, ApiError> {
-    let (mut services, mut page_token) = (Vec::new(), String::new());
+    let mut services = Vec::new();
+    let mut page_token = String::new();
     for _ in 0..SERVICE_PAGES_MAX {
         let request =
             ListServiceSummariesRequest { cluster: cluster.into(), page_token, stale: context.stale };
@@ -163,7 +165,8 @@ fn deployment_row(cluster: &str, service: &ServiceSummary) -> Option<[Html; 4]> 
         _ if service.running_count < service.desired_count => Badge::new(Tone::Warning, "Below desired"),
         _ => return None,
     };
-    let (running, desired) = (service.primary_running_count, service.desired_count);
+    let running = service.primary_running_count;
+    let desired = service.desired_count;
     let failures =
         (primary.failed_tasks > 0).then(|| format!(" · {} failed", format::count(primary.failed_tasks)));
     let detail = format!("{}:{}{}", primary.family, primary.revision, failures.unwrap_or_default());

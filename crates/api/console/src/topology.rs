@@ -96,9 +96,11 @@ fn status(instance: &InstanceSummary) -> &str {
 
 /// Returns the instances that match the filter, sorted by name with `node-9` before `node-10`.
 async fn instances(context: &Context, cluster: &str) -> Result<Vec<InstanceSummary>, ApiError> {
-    let (mut instances, mut page_token) = (Vec::new(), String::new());
+    let mut instances = Vec::new();
+    let mut page_token = String::new();
     for _ in 0..INSTANCE_PAGES_MAX {
-        let (cluster, service) = (cluster.to_owned(), context.query("service").to_owned());
+        let cluster = cluster.to_owned();
+        let service = context.query("service").to_owned();
         let request = ListInstanceSummariesRequest { cluster, service, page_token, stale: context.stale };
         let page = context.api.summaries().list_instance_summaries(request).await?.into_inner();
         instances.extend(page.instances);
@@ -107,7 +109,8 @@ async fn instances(context: &Context, cluster: &str) -> Result<Vec<InstanceSumma
             break;
         }
     }
-    let (text, selected) = (context.query("q").trim().to_lowercase(), context.query("status"));
+    let text = context.query("q").trim().to_lowercase();
+    let selected = context.query("status");
     instances.retain(|instance| {
         let fields = [&instance.name, &instance.zone];
         (selected.is_empty() || status(instance).eq_ignore_ascii_case(selected))
@@ -150,7 +153,8 @@ async fn zones(context: &Context, cluster: &str, scale: Scale, instances: &[Inst
         let sum = |field: fn(&InstanceSummary) -> Option<Resources>| -> u64 {
             zone.iter().map(|instance| scale.of(field(instance))).sum()
         };
-        let (reserved, capacity) = (sum(|instance| instance.reserved), sum(|instance| instance.registered));
+        let reserved = sum(|instance| instance.reserved);
+        let capacity = sum(|instance| instance.registered);
         let label = format!("{} of {}", scale.format(reserved), scale.format(capacity));
         let running: u64 = zone.iter().map(|instance| u64::from(instance.running_task_count)).sum();
         Html::render(&Zone {

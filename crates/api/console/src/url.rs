@@ -51,7 +51,8 @@ impl Url {
 
     /// Returns a copy with the parameter replaced. An empty value removes it.
     pub(crate) fn with(&self, name: &str, value: impl fmt::Display) -> Self {
-        let (mut url, value) = (self.clone(), value.to_string());
+        let mut url = self.clone();
+        let value = value.to_string();
         url.query.0.retain(|(own, _)| own != name);
         url.query.0.extend((!value.is_empty()).then(|| (name.to_owned(), value)));
         url
@@ -62,7 +63,8 @@ impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.path)?;
         for (index, (name, value)) in self.query.0.iter().enumerate() {
-            let (name, value) = (utf8_percent_encode(name, RESERVED), utf8_percent_encode(value, RESERVED));
+            let name = utf8_percent_encode(name, RESERVED);
+            let value = utf8_percent_encode(value, RESERVED);
             write!(f, "{}{name}={value}", if index == 0 { '?' } else { '&' })?;
         }
         Ok(())

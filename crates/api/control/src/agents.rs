@@ -36,8 +36,8 @@ impl TaskService for Api {
         &self,
         request: Request<GetFunctionPackageRequest>,
     ) -> Result<Response<Self::GetFunctionPackageStream>, Status> {
-        let (extensions, GetFunctionPackageRequest { instance, task }) =
-            (request.extensions(), request.get_ref());
+        let extensions = request.extensions();
+        let GetFunctionPackageRequest { instance, task } = request.get_ref();
         let task = self.live_task(extensions, "barque:GetFunctionPackage", instance, task).await?;
         self.admit_delivery(&task)?;
         let Package { environment, code } = self.operations.function_package(&task).await.map_err(status)?;
@@ -56,7 +56,8 @@ impl TaskService for Api {
         let ProtectTaskRequest { instance, task, desired: protection } = request.into_inner();
         self.change(async {
             let cluster = self.task_on(&instance, &task).await?.cluster.to_string();
-            let (cluster, tasks) = (Some(cluster.as_str()), [task]);
+            let cluster = Some(cluster.as_str());
+            let tasks = [task];
             let described = match protection {
                 None => self.operations.describe_protection(cluster, &tasks).await,
                 Some(protection) => {
@@ -100,8 +101,8 @@ impl TaskService for Api {
         &self,
         request: Request<GetTaskSecretsRequest>,
     ) -> Result<Response<GetTaskSecretsResponse>, Status> {
-        let (extensions, GetTaskSecretsRequest { instance, task }) =
-            (request.extensions(), request.get_ref());
+        let extensions = request.extensions();
+        let GetTaskSecretsRequest { instance, task } = request.get_ref();
         self.read(true, async {
             let task = self.live_task(extensions, "barque:GetTaskSecrets", instance, task).await?;
             let definition = self.admit_delivery(&task)?;
@@ -114,8 +115,8 @@ impl TaskService for Api {
         &self,
         request: Request<GetRegistryLoginRequest>,
     ) -> Result<Response<GetRegistryLoginResponse>, Status> {
-        let (extensions, GetRegistryLoginRequest { instance, task, for_pods }) =
-            (request.extensions(), request.get_ref());
+        let extensions = request.extensions();
+        let GetRegistryLoginRequest { instance, task, for_pods } = request.get_ref();
         self.read(true, async {
             let task = self.live_task(extensions, "barque:GetRegistryLogin", instance, task).await?;
             let definition = self.admit_delivery(&task)?;

@@ -73,7 +73,8 @@ impl Console for Api {
         let requester = request.extensions().get::<Requester>();
         let requester =
             requester.ok_or_else(|| Status::unauthenticated("the caller is not authenticated"))?;
-        let (operations, now) = (&self.operations, self.operations.replica().now());
+        let operations = &self.operations;
+        let now = self.operations.replica().now();
         let after = |duration: Duration| now.0.saturating_add(duration.as_secs().saturating_mul(1000));
         let certificate = request.extensions().get::<Peer>().and_then(|peer| peer.expires_at);
         let certificate = certificate.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
@@ -83,7 +84,8 @@ impl Console for Api {
         ];
         let session_expires_at_ms = limits.into_iter().flatten().fold(after(SESSION_LIFETIME), u64::min);
         let identity = operations.issue_bearer_token(requester, AUDIENCE, Timestamp(session_expires_at_ms));
-        let (token, arn) = (new_secret(), requester.principal.arn(operations.scope()));
+        let token = new_secret();
+        let arn = requester.principal.arn(operations.scope());
         let grant = Grant {
             secret_sha256: digest(&token),
             owner: arn.split('/').take(2).collect::<Vec<_>>().join("/"),

@@ -81,7 +81,8 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (api, make_service) = (self.api.clone(), self.make_service);
+        let api = self.api.clone();
+        let make_service = self.make_service;
         Box::pin(async move {
             let admitted = match authenticate(&request) {
                 Ok(requester) => admit(&api, requester, request).await,
@@ -164,7 +165,8 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     let (mut parts, body) = request.into_parts();
     parts.extensions.insert(requester.clone());
     if parts.uri.path() == INVOKE_PATH {
-        let ((_, body), principal) = (first_message(body).await?, requester.principal);
+        let (_, body) = first_message(body).await?;
+        let principal = requester.principal;
         return Ok(Admitted {
             principal,
             request: Request::from_parts(parts, body),
@@ -193,7 +195,8 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
     };
     let Some(rules) = rules.filter(|rules| is_limited || is_streaming || mutates(rules)) else {
         rate_check?;
-        let (principal, request) = (requester.principal, into_request(parts)?);
+        let principal = requester.principal;
+        let request = into_request(parts)?;
         return Ok(Admitted { principal, request, call: None, grant: None });
     };
     let input = method
@@ -220,7 +223,8 @@ async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Resul
         call.end(rejection.metadata().get(ERROR_KEY).and_then(|kind| kind.to_str().ok()));
         return Err(rejection);
     }
-    let (principal, operations) = (requester.principal.clone(), api.operations.clone());
+    let principal = requester.principal.clone();
+    let operations = api.operations.clone();
     let grant = is_streaming.then(|| Grant { operations, requester, rules, input });
     Ok(Admitted { principal, request: into_request(parts)?, call: Some(call), grant })
 }
@@ -235,7 +239,8 @@ async fn peek(mut body: Body) -> Result<(Bytes, Body), Status> {
     let mut buffer = BytesMut::new();
     let message = loop {
         if let Some(mut prefix) = buffer.get(..PREFIX_BYTES) {
-            let (is_compressed, length) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+            let is_compressed = prefix.get_u8() != 0;
+            let length = prefix.get_u32() as usize;
             if is_compressed || length > MESSAGE_BYTES_MAX {
                 return Err(Status::out_of_range("the message is compressed or too large"));
             }

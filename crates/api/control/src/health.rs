@@ -51,8 +51,8 @@ impl Health for MasterHealth {
             let unknown = HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() };
             return Ok(Response::new(futures::stream::iter([Ok(unknown)]).boxed()));
         }
-        let (ready, is_low_on_space) =
-            (self.replica.consensus().watch_ready(), self.replica.disks().watch_shortage());
+        let ready = self.replica.consensus().watch_ready();
+        let is_low_on_space = self.replica.disks().watch_shortage();
         let updates =
             futures::stream::select(WatchStream::new(ready.clone()), WatchStream::new(is_low_on_space));
         let replica = self.replica.clone();

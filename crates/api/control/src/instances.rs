@@ -43,7 +43,8 @@ impl Instances for Api {
             status: parse_enum(&status, "status", InstanceStatus::parse)?,
             excludes_fargate: false,
         };
-        let (cluster, filter) = (non_empty(&cluster), &filter);
+        let cluster = non_empty(&cluster);
+        let filter = &filter;
         let list = |page| async move {
             self.operations.list_instances(cluster, filter, &page, Consistency::Stale).await
         };
@@ -63,7 +64,8 @@ impl Instances for Api {
     ) -> Result<Response<SetInstanceStatusResponse>, Status> {
         let SetInstanceStatusRequest { cluster, instance, status: new_status } = request.into_inner();
         self.change(async {
-            let (caller, instances) = (self.caller(), [instance]);
+            let caller = self.caller();
+            let instances = [instance];
             let set =
                 self.operations.set_instances_status(caller, non_empty(&cluster), &instances, &new_status);
             let set = view::single(
@@ -98,7 +100,8 @@ impl Instances for Api {
     ) -> Result<Response<ChangeAttributesResponse>, Status> {
         let ChangeAttributesRequest { cluster, instance, set, remove } = request.into_inner();
         self.change(async {
-            let (caller, cluster) = (self.caller(), non_empty(&cluster));
+            let caller = self.caller();
+            let cluster = non_empty(&cluster);
             let to_change = |attribute| AttributeChange { target: instance.clone(), attribute };
             let removed = remove.into_iter().map(|name| to_change(Attribute { name, value: None }));
             let removed: Vec<AttributeChange> = removed.collect();
@@ -122,7 +125,8 @@ impl Instances for Api {
     ) -> Result<Response<SetInstanceProfileResponse>, Status> {
         let SetInstanceProfileRequest { cluster, instance, instance_profile } = request.into_inner();
         self.change(async {
-            let (cluster, profile) = (non_empty(&cluster), non_empty(&instance_profile));
+            let cluster = non_empty(&cluster);
+            let profile = non_empty(&instance_profile);
             self.operations
                 .set_instance_profile(self.caller(), cluster, &instance, profile)
                 .await

@@ -25,7 +25,8 @@ impl Placements for Api {
 
     async fn plan_tasks(&self, request: Request<PlanTasksRequest>) -> Result<Response<Responses>, Status> {
         let request = request.into_inner();
-        let (cluster, stale) = (request.cluster.clone(), request.stale);
+        let cluster = request.cluster.clone();
+        let stale = request.stale;
         let plan = self.read(stale, async {
             let question = plan_request(request)?;
             let plan = self.operations.plan_tasks(non_empty(&cluster), &question, Consistency::Stale).await;

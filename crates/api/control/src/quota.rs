@@ -60,7 +60,8 @@ mod tests {
     fn one_principal_cannot_exhaust_quota() {
         let quota = Quota::new(2);
         let take_all = |principal| std::iter::from_fn(|| quota.try_acquire(principal)).collect::<Vec<_>>();
-        let (mut ann, bob) = (take_all("ann"), take_all("bob"));
+        let mut ann = take_all("ann");
+        let bob = take_all("bob");
         assert_eq!((ann.len(), bob.len(), take_all("eve").len()), (2, 2, 0));
         ann.pop();
         assert_eq!(take_all("eve").len(), 1);

@@ -44,7 +44,8 @@ impl Maskable {
     /// Returns the mask in an encoded request, or `None` if it selects every field.
     pub(crate) fn parse(&self, request: &[u8]) -> Result<Option<ReadMask>, Status> {
         let malformed = || invalid("failed to decode the request message");
-        let (mut selection, mut count) = (Selection::none(), 0);
+        let mut selection = Selection::none();
+        let mut count = 0;
         for field in wire::fields(request) {
             let mask = field.map_err(|_| malformed())?;
             if mask.number != self.mask_number {

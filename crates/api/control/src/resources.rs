@@ -37,7 +37,8 @@ impl Resources for Api {
         let GetResourceRequest { kind, id, stale } = request.into_inner();
         self.check_kind(&kind)?;
         self.read(stale, async {
-            let (store, key) = (self.store(), Key { kind, id });
+            let store = self.store();
+            let key = Key { kind, id };
             let Some(row) = store.get(&key) else { return Err(status(StoreError::NotFound(key).into())) };
             Ok(GetResourceResponse { resource: Some(self.resource(row)?) })
         })
@@ -55,7 +56,8 @@ impl Resources for Api {
             let start = non_empty(&request.page_token).map(|id| Key::new(&request.kind, id));
             let selector = Selector::Prefix(Key::new(&request.kind, &request.id_prefix));
             let store = self.store();
-            let (mut response, mut bytes) = (ListResourcesResponse::default(), 0);
+            let mut response = ListResourcesResponse::default();
+            let mut bytes = 0;
             for row in store.select(&selector, start.as_ref()) {
                 let resource = self.resource(row)?;
                 bytes += batch::element_bytes(&resource);

@@ -48,7 +48,8 @@ impl SecurityGroups for Api {
     ) -> Result<Response<ChangeSecurityGroupRulesResponse>, Status> {
         let ChangeSecurityGroupRulesRequest { group, allow, revoke } = request.into_inner();
         self.change(async {
-            let (allow, revoke) = (rule_inputs(allow)?, rule_inputs(revoke)?);
+            let allow = rule_inputs(allow)?;
+            let revoke = rule_inputs(revoke)?;
             let changed = self.operations.change_security_group_rules(self.caller(), &group, &allow, &revoke);
             Ok(ChangeSecurityGroupRulesResponse { group: Some(changed.await.map_err(status)?.to_proto()) })
         })

@@ -21,7 +21,9 @@ pub(crate) async fn list(
     request: ListServiceDeploymentsRequest,
 ) -> Result<Response<ListServiceDeploymentsResponse>, Status> {
     let ListServiceDeploymentsRequest { cluster, service, page_size, page_token, stale, .. } = request;
-    let (cluster, service, filter) = (non_empty(&cluster), &service, &ServiceDeploymentFilter::default());
+    let cluster = non_empty(&cluster);
+    let service = &service;
+    let filter = &ServiceDeploymentFilter::default();
     let list = |page| async move {
         let listed =
             api.operations.list_service_deployments(cluster, service, filter, &page, Consistency::Stale);
@@ -74,7 +76,8 @@ pub(crate) async fn roll_back(
 ) -> Result<Response<RollBackServiceResponse>, Status> {
     let RollBackServiceRequest { cluster, service, revision } = request;
     api.change(async {
-        let (cluster, to) = (non_empty(&cluster), non_empty(&revision));
+        let cluster = non_empty(&cluster);
+        let to = non_empty(&revision);
         let rolled = api.operations.roll_back_service(api.caller(), cluster, &service, to);
         Ok(RollBackServiceResponse { service: Some(view::service(&rolled.await.map_err(status)?)) })
     })

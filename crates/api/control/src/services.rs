@@ -25,7 +25,8 @@ impl Services for Api {
         let CreateServiceRequest { cluster, client_token, .. } = request.get_ref().clone();
         self.change(async {
             let input = service(request.into_inner())?;
-            let (caller, token) = (self.caller(), non_empty(&client_token));
+            let caller = self.caller();
+            let token = non_empty(&client_token);
             let created = self.operations.create_service(caller, non_empty(&cluster), input, token);
             Ok(CreateServiceResponse { service: Some(view::service(&created.await.map_err(status)?)) })
         })
@@ -54,7 +55,8 @@ impl Services for Api {
                 routing: value(request.routing)?,
                 verbatim: Verbatim::default(),
             };
-            let (caller, cluster) = (self.caller(), non_empty(&request.cluster));
+            let caller = self.caller();
+            let cluster = non_empty(&request.cluster);
             let updated = self.operations.update_service(caller, cluster, &request.service, changes);
             Ok(UpdateServiceResponse { service: Some(view::service(&updated.await.map_err(status)?)) })
         })

@@ -156,7 +156,8 @@ fn task_summary(task: &Task) -> TaskSummary {
 }
 
 fn service_summary(state: &State, service: &Service) -> ServiceSummary {
-    let (total, primary) = (task_counts(state, &service.key, None), service.primary());
+    let total = task_counts(state, &service.key, None);
+    let primary = service.primary();
     // Counting takes time linear in the service's tasks, and most services have one deployment.
     let of_primary = match primary {
         Some(primary) if service.deployments.len() > 1 => task_counts(state, &service.key, Some(primary.id)),

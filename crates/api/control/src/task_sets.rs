@@ -30,7 +30,8 @@ impl TaskSets for Api {
                 routing: crate::input::value(request.routing)?,
                 verbatim: Verbatim::default(),
             };
-            let (cluster, token) = (non_empty(&request.cluster), non_empty(&request.client_token));
+            let cluster = non_empty(&request.cluster);
+            let token = non_empty(&request.client_token);
             let created =
                 self.operations.create_task_set(self.caller(), cluster, &request.service, input, token);
             Ok(wire::CreateTaskSetResponse { task_set: Some(view(&created.await.map_err(status)?)) })
@@ -45,7 +46,8 @@ impl TaskSets for Api {
         let wire::ScaleTaskSetRequest { cluster, service, task_set, scale_thousandths } =
             request.into_inner();
         self.change(async {
-            let (caller, scale) = (self.caller(), share(scale_thousandths)?);
+            let caller = self.caller();
+            let scale = share(scale_thousandths)?;
             let scaled =
                 self.operations.scale_task_set(caller, non_empty(&cluster), &service, &task_set, scale);
             Ok(wire::ScaleTaskSetResponse { task_set: Some(view(&scaled.await.map_err(status)?)) })

@@ -48,10 +48,12 @@ impl Tasks for Api {
         request: Request<StartTaskRequest>,
     ) -> Result<Response<StartTaskResponse>, Status> {
         let mut request = request.into_inner();
-        let (cluster, definition) = (take(&mut request.cluster), take(&mut request.task_definition));
+        let cluster = take(&mut request.cluster);
+        let definition = take(&mut request.task_definition);
         let instances = take(&mut request.instances);
         self.change(async {
-            let (caller, launch) = (self.caller(), start_task_launch(request)?);
+            let caller = self.caller();
+            let launch = start_task_launch(request)?;
             let started = self
                 .operations
                 .start_task(caller, non_empty(&cluster), &definition, &instances, launch)
@@ -113,10 +115,12 @@ impl Tasks for Api {
     ) -> Result<Response<ListTasksResponse>, Status> {
         let (_, extensions, request) = request.into_parts();
         let selection = ReadMask::selection(extensions.get());
-        let (page_size, stale) = (request.page_size, request.stale);
+        let page_size = request.page_size;
+        let stale = request.stale;
         let page_token = request.page_token.clone();
         let cluster = request.cluster.clone();
-        let (cluster, filter) = (non_empty(&cluster), &task_filter(request)?);
+        let cluster = non_empty(&cluster);
+        let filter = &task_filter(request)?;
         let list = |page| async move {
             self.operations.list_tasks(cluster, filter, &page, Consistency::Stale).await
         };

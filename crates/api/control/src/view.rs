@@ -135,7 +135,8 @@ pub(crate) fn usage(usage: ClusterUsage) -> wire::GetUsageResponse {
         memory_used_thousandths: entry.memory_used,
     };
     let task = |entry: TaskUsage| {
-        let (task, used) = (&entry.task.task, entry.used);
+        let task = &entry.task.task;
+        let used = entry.used;
         let (cpu_used_thousandths, memory_used_thousandths) = used.utilization(task.reserved);
         wire::TaskUsage {
             task: task.id.to_string(),

@@ -181,7 +181,8 @@ impl Watcher {
 /// Builds the next response for an entry. All but the last carry the previous index, so a watcher that
 /// resumes from one of them receives the whole entry again.
 fn response(index: u64, rest: &mut Peekable<impl Iterator<Item = Change>>) -> WatchResponse {
-    let (mut changes, mut bytes) = (Vec::new(), 0);
+    let mut changes = Vec::new();
+    let mut bytes = 0;
     while changes.len() < CHANGES_MAX
         && let Some(change) = rest
             .next_if(|change| changes.is_empty() || bytes + batch::element_bytes(change) <= CHANGES_BYTES_MAX)

@@ -56,7 +56,8 @@ impl Admission {
     ) -> Result<(Bytes, Vec<CallerPermit>), ApiError> {
         let sender = parts.extensions.get::<Peer>().and_then(|peer| peer.address).map(|sender| sender.ip());
         let acquire = || self.pending_bodies.try_acquire(sender).ok_or_else(overloaded);
-        let (unit, mut permits) = (self.limits.body_bytes_max.max(1), Vec::new());
+        let unit = self.limits.body_bytes_max.max(1);
+        let mut permits = Vec::new();
         let reserve = |size: usize| {
             while permits.len() + 1 < size.div_ceil(unit) {
                 permits.push(acquire()?);
@@ -118,7 +119,8 @@ mod tests {
             large_bodies_bytes_max: 50,
             ..Limits::default()
         };
-        let (admission, (parts, ())) = (Admission::new(limits), http::Request::new(()).into_parts());
+        let admission = Admission::new(limits);
+        let (parts, ()) = http::Request::new(()).into_parts();
         let large = OperationLimits { body_bytes_max: Some(40), timeout: None };
         let receive = async |size, own| {
             admission.receive(&parts, vec![0; size].into(), own).await.map_err(|error| error.code)

@@ -62,7 +62,8 @@ impl Signer {
     pub(crate) fn anonymous(Origin { source, is_tls }: Origin) -> Self {
         let principal = Principal::Anonymous(source);
         let caller = Caller { account: String::new(), arn: String::new(), user_id: String::new(), principal };
-        let (access_key_id, host) = (String::new(), String::new());
+        let access_key_id = String::new();
+        let host = String::new();
         Self { caller, access_key_id, session_token: None, host, is_tls, source, is_encrypted: is_tls }
     }
 

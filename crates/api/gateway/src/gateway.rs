@@ -100,7 +100,8 @@ impl Gateway {
         clock: Clock,
     ) -> Self {
         let services = Services::new(services);
-        let (admission, closing) = (Admission::new(limits), CancellationToken::new());
+        let admission = Admission::new(limits);
+        let closing = CancellationToken::new();
         let verifier = Arc::new(Verifier { credentials, region, clock });
         let inner = Inner { services, sessions, verifier, limits, admission, closing };
         Self(Arc::new(inner), Router::new())
@@ -156,7 +157,8 @@ impl Gateway {
     ) -> Result<Response, ApiError> {
         let Inner { services, verifier, limits, admission, closing, .. } = self.0.as_ref();
         let Verifier { credentials, region, clock } = verifier.as_ref();
-        let (scope, protocol) = (scope?, head.protocol);
+        let scope = scope?;
+        let protocol = head.protocol;
         // Only awsQuery services have operations that accept unsigned requests.
         if scope.is_none() && protocol != Some(Protocol::Query) {
             return Err(missing_signature());
@@ -259,7 +261,8 @@ async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Res
     let mut response = response.unwrap_or_else(|error| {
         gateway.0.services.on_rejected(&parts, &error);
         let target = parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok());
-        let (code, message) = (error.code.json_name(), error.message.as_str());
+        let code = error.code.json_name();
+        let message = error.message.as_str();
         tracing::debug!(request_id = id, target, code, message, "rejected an AWS call");
         let protocol = head.protocol.unwrap_or(Protocol::Json11);
         let failure = match head.schema {

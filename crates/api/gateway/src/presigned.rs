@@ -34,7 +34,8 @@ impl PresignedUrlVerifier for Verifier {
         if !signed.split(';').any(|header| header == name) {
             return Err(denied(format!("The signature does not cover the header {name}.")));
         }
-        let (body, now) = (Bytes::new(), (self.clock)());
+        let body = Bytes::new();
+        let now = (self.clock)();
         let verified =
             sigv4::verify_signature(&parts, &body, &scope, &self.region, &self.credentials, now).await;
         Ok(verified.map_err(to_operation_error)?.0.requester())

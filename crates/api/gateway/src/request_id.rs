@@ -9,6 +9,10 @@ pub(crate) fn random() -> u128 {
 /// Formats an integer as a UUID.
 pub(crate) fn uuid(number: u128) -> String {
     let hex = format!("{number:032x}");
-    let (a, b, c, d, e) = (&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]);
+    let a = &hex[..8];
+    let b = &hex[8..12];
+    let c = &hex[12..16];
+    let d = &hex[16..20];
+    let e = &hex[20..];
     format!("{a}-{b}-{c}-{d}-{e}")
 }

@@ -99,8 +99,11 @@ async fn accept(
                     tracing::debug!(%from, "closed a connection: the port has reached its connection limit");
                     continue;
                 };
-                let (builder, router, plain) = (Arc::clone(&builder), router.clone(), plain.clone());
-                let (acceptor, shutdown) = (acceptor.clone(), shutdown.clone());
+                let builder = Arc::clone(&builder);
+                let router = router.clone();
+                let plain = plain.clone();
+                let acceptor = acceptor.clone();
+                let shutdown = shutdown.clone();
                 connections.spawn(async move {
                     match acceptor.handshake_if_offered(stream).await {
                         Ok((stream, true)) => connection(&builder, stream, router, shutdown).await,
@@ -125,7 +128,8 @@ async fn connection(
     router: Router,
     shutdown: CancellationToken,
 ) {
-    let (peer, slot) = (stream.peer().clone(), stream.slot());
+    let peer = stream.peer().clone();
+    let slot = stream.slot();
     let service = TowerToHyperService::new(router.map_request(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         if let Some(slot) = &slot {

@@ -144,7 +144,9 @@ impl Services {
         if self.signed_as(signing_name).next().is_some() {
             return Ok(());
         }
-        let (operation, name, served) = (operation_name(parts, body), shorten(signing_name), self.names());
+        let operation = operation_name(parts, body);
+        let name = shorten(signing_name);
+        let served = self.names();
         Err(unknown(format!(
             "The operation {operation} of the service '{name}' is not supported by this server, which serves {served}."
         )))

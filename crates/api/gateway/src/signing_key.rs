@@ -53,7 +53,8 @@ mod tests {
     use super::*;
 
     fn scope(secret: usize) -> KeyScope {
-        let (secret, date) = (format!("{secret:040}"), NaiveDate::default());
+        let secret = format!("{secret:040}");
+        let date = NaiveDate::default();
         KeyScope { secret, date, region: "us-east-1".into(), service: "ecs".into() }
     }
 

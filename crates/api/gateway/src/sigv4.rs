@@ -98,7 +98,9 @@ pub(crate) async fn verify_signature(
     if scope.region != region && !is_global {
         return Err(wrong_region(&scope.region, region));
     }
-    let (id, head, now) = (&scope.access_key_id, signed_head(parts), to_datetime(now));
+    let id = &scope.access_key_id;
+    let head = signed_head(parts);
+    let now = to_datetime(now);
     let header = |name| head.headers.get(name).map(|value| value.to_str().unwrap_or_default().to_owned());
     let token = match scope.presigned {
         Some(_) => parameter(parts, "X-Amz-Security-Token").map(String::from),

@@ -144,8 +144,10 @@ pub(crate) fn signed_for(
     (content_type, target): (&str, &str),
     body: Vec<u8>,
 ) -> Request<Body> {
-    let (host, date) = ("127.0.0.1:7030", "20261123T120000Z");
-    let (mut names, mut session) = ("content-type;host;x-amz-date;x-amz-target", String::new());
+    let host = "127.0.0.1:7030";
+    let date = "20261123T120000Z";
+    let mut names = "content-type;host;x-amz-date;x-amz-target";
+    let mut session = String::new();
     if let Some(token) = token {
         names = "content-type;host;x-amz-date;x-amz-security-token;x-amz-target";
         session = format!("x-amz-security-token:{token}\n");

@@ -74,7 +74,8 @@ impl Guard<'_> {
     }
 
     async fn wait_for_rate_limit(&self) -> Result<(), Error> {
-        let (deadline, mut backoff_ms) = (Instant::now() + THROTTLE_TIMEOUT, 16);
+        let deadline = Instant::now() + THROTTLE_TIMEOUT;
+        let mut backoff_ms = 16;
         loop {
             let checked = self.operations.check_rate_limit(&self.requester.principal, self.action);
             if checked.is_ok() || Instant::now() >= deadline {

@@ -58,11 +58,13 @@ impl Handler {
     }
 
     pub(crate) fn action<O: Operation, A: Action<O>>(action: A) -> Self {
-        let (support, action) = (Support { fields: A::FIELDS, is_recorded_only: false }, Arc::new(action));
+        let support = Support { fields: A::FIELDS, is_recorded_only: false };
+        let action = Arc::new(action);
         let handler = Self::new::<O>(support, A::access, move |input| {
             let action = Arc::clone(&action);
             Run::Action(Box::new(move |context| {
-                let (action, input) = (Arc::clone(&action), Arc::clone(&input));
+                let action = Arc::clone(&action);
+                let input = Arc::clone(&input);
                 Box::pin(async move { encode::<O>(action.run(&context, &input).await) })
             }))
         });
@@ -75,11 +77,13 @@ impl Handler {
     }
 
     pub(crate) fn streaming<O: Operation, S: Streaming<O>>(source: S) -> Self {
-        let (support, source) = (Support { fields: S::FIELDS, is_recorded_only: false }, Arc::new(source));
+        let support = Support { fields: S::FIELDS, is_recorded_only: false };
+        let source = Arc::new(source);
         Self::new::<O>(support, S::access, move |input| {
             let source = Arc::clone(&source);
             Run::Action(Box::new(move |context| {
-                let (source, input) = (Arc::clone(&source), Arc::clone(&input));
+                let source = Arc::clone(&source);
+                let input = Arc::clone(&input);
                 Box::pin(async move {
                     let events = source.open(&context, &input).await?;
                     Ok(Output::Events(events.map(document::<O>).boxed()))

@@ -68,7 +68,8 @@ impl Page {
         &self,
         entries: impl IntoIterator<Item = Result<(String, T), Error>>,
     ) -> Result<(Vec<T>, Option<String>), Error> {
-        let (mut items, mut last_id) = (Vec::new(), String::new());
+        let mut items = Vec::new();
+        let mut last_id = String::new();
         for entry in entries {
             let (id, item) = entry?;
             if self.after.as_ref().is_some_and(|after| id <= *after) {

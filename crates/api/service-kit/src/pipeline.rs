@@ -82,7 +82,8 @@ impl Service {
         request: Request<'_>,
         mut input: Value,
     ) -> Result<Output, Error> {
-        let (service, name) = (self.schema.action_prefix(), request.operation);
+        let service = self.schema.action_prefix();
+        let name = request.operation;
         let Some((handler, schema)) = self.handlers.get(name).zip(self.schema.operation(name)) else {
             return Err(self.not_implemented(name));
         };
@@ -121,7 +122,8 @@ impl Service {
     }
 
     fn not_implemented(&self, operation: &str) -> Error {
-        let (service, version) = (self.schema.signing_name(), self.schema.version());
+        let service = self.schema.signing_name();
+        let version = self.schema.version();
         let message = match self.schema.operation(operation) {
             Some(_) => format!(
                 "The operation {operation} of the service '{service}' is not supported by this server."
@@ -194,7 +196,8 @@ async fn execute(
                 transact(operations, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
             }
             Run::Action(run) => {
-                let (caller, requester) = (request.caller.clone(), request.requester.clone());
+                let caller = request.caller.clone();
+                let requester = request.requester.clone();
                 run(Context { operations: operations.clone(), caller, requester }).await
             }
         }

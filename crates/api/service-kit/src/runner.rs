@@ -78,7 +78,8 @@ async fn read_barrier(operations: &Operations, consistency: Consistency) -> Resu
 }
 
 fn snapshot(operations: &Operations) -> View<'_> {
-    let (now, sealer) = (operations.replica().now(), operations.sealer().ok());
+    let now = operations.replica().now();
+    let sealer = operations.sealer().ok();
     let mut view = operations.replica().with_state(|state| View::new(state, now, operations.scope(), sealer));
     view.operations = Some(operations);
     view

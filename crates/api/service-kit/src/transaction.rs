@@ -54,7 +54,8 @@ impl<'a> Transaction<'a> {
     #[must_use]
     pub fn new(view: View<'a>, seed: [u8; 32]) -> Self {
         let base = view.store.clone();
-        let (writes, network_changes) = (Vec::new(), Vec::new());
+        let writes = Vec::new();
+        let network_changes = Vec::new();
         let rng = StdRng::from_seed(seed);
         Self { view, base, writes, network_changes, command: None, level: BASE_LEVEL, rng }
     }

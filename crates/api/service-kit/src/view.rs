@@ -42,9 +42,13 @@ impl<'a> View<'a> {
     /// [`transact`](crate::transact); tests and simulators can create them without a replica.
     #[must_use]
     pub fn new(state: &State, now: Timestamp, scope: &'a Scope, sealer: Option<&'a Sealer>) -> Self {
-        let (store, feature_level) = (state.store().clone(), state.feature_level());
-        let (now, instances, reads) = (now.max(state.now()), OnceLock::new(), Mutex::default());
-        let (network, has_read_network) = (NetworkTables::of(state), AtomicBool::new(false));
+        let store = state.store().clone();
+        let feature_level = state.feature_level();
+        let now = now.max(state.now());
+        let instances = OnceLock::new();
+        let reads = Mutex::default();
+        let network = NetworkTables::of(state);
+        let has_read_network = AtomicBool::new(false);
         Self {
             store,
             feature_level,

@@ -13,7 +13,8 @@ pub(super) struct OciImages(pub(super) ImageStore);
 #[async_trait::async_trait]
 impl ImageLoader for OciImages {
     async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError> {
-        let (store, archive) = (self.0.clone(), archive.to_owned());
+        let store = self.0.clone();
+        let archive = archive.to_owned();
         // Unpacking blocks on disk I/O and gzip, so it must not run on the async worker threads.
         let loaded = tokio::task::spawn_blocking(move || store.load_archive(&archive, None)).await;
         let images = loaded??;

@@ -36,7 +36,8 @@ pub(super) fn router(config: &AgentFile, agent: &AgentConfig) -> Router {
 
 /// Starts recording metrics, and returns the handler of `/metrics`.
 fn start_metrics(config: &AgentFile, link: ProxyLink) -> MethodRouter {
-    let (identity, data_dir) = (identity::file(config), config.data_dir.clone());
+    let identity = identity::file(config);
+    let data_dir = config.data_dir.clone();
     metrics::route(install_agent(), move || {
         let mut catalog = Catalog::default();
         let credentials =

@@ -96,7 +96,8 @@ impl Layout {
         let tls = options.tls.then(|| Tls::prepare(&data_dir)).transpose()?;
         let agents: Vec<Agent> =
             (0..options.agents).map(|number| agent(options, &data_dir, number)).collect();
-        let (region, listen) = (options.region.clone(), options.listen);
+        let region = options.region.clone();
+        let listen = options.listen;
         Ok(Self { data_dir, runtime, region, listen, access, tls, masters, agents })
     }
 

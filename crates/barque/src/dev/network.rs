@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn derives_distinct_unreserved_ranges() {
-        let (one, other) = (range(Path::new("/one")), range(Path::new("/other")));
+        let one = range(Path::new("/one"));
+        let other = range(Path::new("/other"));
         assert_ne!(one, other);
         for number in 0..2000 {
             let range: AddressRange = range(Path::new(&format!("/{number}"))).parse().unwrap();

@@ -29,8 +29,9 @@ impl Tls {
     /// Loads the CA from `data_dir`, creating it if necessary, and issues the credentials.
     pub(super) fn prepare(data_dir: &Path) -> Result<Self, Error> {
         let file = |name: &str| data_dir.join(name);
-        let (authority, certificate, operator) =
-            (file("authority.pem"), file("ca.pem"), file("operator.pem"));
+        let authority = file("authority.pem");
+        let certificate = file("ca.pem");
+        let operator = file("operator.pem");
         if !authority.exists() {
             write_secret(&authority, &CertificateAuthority::generate()?.to_pem())?;
         }

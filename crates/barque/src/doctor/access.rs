@@ -82,7 +82,8 @@ impl Account {
 
     /// Returns a failure if `path` exists and its mode, or that of a directory above it, denies `access`.
     fn check(&self, path: &Path, access: u32) -> Option<Finding> {
-        let (resolved, name) = (path.canonicalize().ok()?, &self.name);
+        let resolved = path.canonicalize().ok()?;
+        let name = &self.name;
         let advice = match resolved.ancestors().skip(1).find(|dir| !self.may(dir, SEARCH)) {
             Some(dir) => format!("chmod o+x {}", dir.display()),
             None if self.may(&resolved, access) => return None,

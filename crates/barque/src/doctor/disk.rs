@@ -32,7 +32,8 @@ pub(super) fn check_free_space(dir: &Path, free_bytes_min: impl Fn(u64) -> u64) 
         }
     };
     let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
-    let (free, total) = (bytes(disk.blocks_available()), bytes(disk.blocks()));
+    let free = bytes(disk.blocks_available());
+    let total = bytes(disk.blocks());
     let required = free_bytes_min(total);
     let found = format!("{name} has {} MiB free of {} MiB", free / MIB, total / MIB);
     if free >= required {

@@ -177,7 +177,8 @@ mod tests {
 
     /// Returns the finding for the example configuration after applying `change`.
     fn check_example(change: impl FnOnce(&mut ServerConfig)) -> (Severity, String) {
-        let (access_key_id, secret_access_key) = (Some("A".repeat(20)), Some("s".repeat(40)));
+        let access_key_id = Some("A".repeat(20));
+        let secret_access_key = Some("s".repeat(40));
         let mut config = ServerConfig { access_key_id, secret_access_key, ..example() };
         change(&mut config);
         let found = configuration(Path::new("f"), &config);

@@ -77,7 +77,8 @@ fn to_finding(address: &str, result: &Result<Probe, ProbeError>, key: &str, has_
             Finding::warning(check_name, format!("{address} responds but has no leader"), advice)
         }
         Err(reason) => {
-            let (found, advice) = (format!("{address}: {reason}"), advice(address, &reason.to_string(), key));
+            let found = format!("{address}: {reason}");
+            let advice = advice(address, &reason.to_string(), key);
             if has_enough {
                 Finding::warning(check_name, found, advice)
             } else {

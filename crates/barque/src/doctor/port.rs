@@ -74,7 +74,8 @@ fn overlay_peers(peers: &BTreeMap<Ipv4Addr, PeerReachability>) -> Finding {
     let hosts = |result: PeerReachability| -> Vec<String> {
         peers.iter().filter(|(_, found)| **found == result).map(|(peer, _)| peer.to_string()).collect()
     };
-    let (unreachable, closed) = (hosts(PeerReachability::Unreachable), hosts(PeerReachability::PortClosed));
+    let unreachable = hosts(PeerReachability::Unreachable);
+    let closed = hosts(PeerReachability::PortClosed);
     if !unreachable.is_empty() {
         return Finding::warning(
             "port",

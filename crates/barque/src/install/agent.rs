@@ -128,7 +128,8 @@ impl AgentPlan {
     }
 
     async fn check_registration(&self) -> Result<GetRegistrationResponse, Error> {
-        let (security, cluster) = (self.security(self.credentials.as_ref())?, &self.config.cluster);
+        let security = self.security(self.credentials.as_ref())?;
+        let cluster = &self.config.cluster;
         let response = registration::get(&self.seeds(), &security, Some(&self.token), &self.config).await;
         let response = response.map_err(|error| {
             let hint = "; if this host's certificate was revoked, run `barque uninstall --purge` first";
@@ -161,7 +162,8 @@ impl AgentPlan {
     /// Installs the agent and waits until its instance is connected. The token is not stored: the agent
     /// starts with a certificate.
     pub(super) async fn apply(&self) -> Result<(), Error> {
-        let (registration, data_dir) = (self.check_registration().await?, &self.config.data_dir);
+        let registration = self.check_registration().await?;
+        let data_dir = &self.config.data_dir;
         let issued;
         let credentials = match &self.credentials {
             Some(credentials) => credentials,
@@ -191,7 +193,8 @@ impl AgentPlan {
         }
         let is_changed = layout::write_config(Service::Agent, &table, 0)?;
         Service::Agent.start(is_changed)?;
-        let (security, seeds) = (self.security(Some(credentials))?, self.seeds());
+        let security = self.security(Some(credentials))?;
+        let seeds = self.seeds();
         let is_connected = async || {
             let response = registration::get(&seeds, &security, None, &self.config).await?;
             if response.is_connected { Ok(()) } else { Err("the masters report no session".into()) }

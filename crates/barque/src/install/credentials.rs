@@ -97,7 +97,8 @@ async fn access_key(
         Err(status) if status.code() != Code::AlreadyExists => return Err(status),
         Ok(_) | Err(_) => {}
     }
-    let (mut policies, name) = (PoliciesClient::new(channel), ADMINISTRATOR_ACCESS.to_owned());
+    let mut policies = PoliciesClient::new(channel);
+    let name = ADMINISTRATOR_ACCESS.to_owned();
     match policies.get_policy(GetPolicyRequest { name: name.clone(), ..GetPolicyRequest::default() }).await {
         Ok(_) => {}
         Err(status) if status.code() == Code::NotFound => {

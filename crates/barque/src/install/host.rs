@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn options_override_stored_settings_which_override_those_of_the_other_role() {
-        let (stored, other) = (table("name = 'stored'"), table("name = 'other'\nzone = 'b'"));
+        let stored = table("name = 'stored'");
+        let other = table("name = 'other'\nzone = 'b'");
         let mut new = stored.clone();
         HostOptions::default().apply(&mut new, Some(&other)).unwrap();
         assert_eq!(new, table("name = 'stored'\nzone = 'b'"));

@@ -155,7 +155,8 @@ pub(super) fn remove_dir(dir: &Path) -> Result<(), Error> {
         );
     }
     for entry in entries(&dir)? {
-        let (path, is_dir) = (entry.path(), entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        let path = entry.path();
+        let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
         let removed = if is_dir { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
         removed.map_err(failed_to("remove", &path))?;
     }

@@ -160,7 +160,8 @@ impl MasterPlan {
                 (new_installation(options)?, ca.transpose()?, None)
             }
         };
-        let (config, ca) = (parse(&table)?, ca.map_or_else(CertificateAuthority::generate, Ok)?);
+        let config = parse(&table)?;
+        let ca = ca.map_or_else(CertificateAuthority::generate, Ok)?;
         checks.master_host(&config);
         Ok(Self { masters: vec![config.control_addr.clone()], table, config, ca, obsolete_dir })
     }
@@ -230,7 +231,8 @@ impl MasterPlan {
     /// Returns the options for an agent on the same host.
     pub(super) fn host(&self) -> HostOptions {
         let address = self.config.control_addr.parse().ok().map(|address: SocketAddr| address.ip());
-        let (name, zone) = (Some(self.config.name.clone()), Some(self.config.zone.clone()));
+        let name = Some(self.config.name.clone());
+        let zone = Some(self.config.zone.clone());
         // An agent that is already installed keeps its settings.
         let is_installed = Service::Agent.config_file().exists();
         let (name, zone, address) = if is_installed { (None, None, None) } else { (name, zone, address) };
@@ -245,7 +247,8 @@ impl MasterPlan {
     /// Installs the master and waits until it serves. Returns the gRPC addresses of all masters.
     pub(super) async fn apply(&self) -> Result<Vec<String>, Error> {
         let group = self.install()?;
-        let (config, admin) = (&self.config, Admin::new(&self.ca, &self.config.name)?);
+        let config = &self.config;
+        let admin = Admin::new(&self.ca, &self.config.name)?;
         let own = [config.control_addr.clone()];
         let goal =
             format!("join a quorum (the other masters must be able to connect to {})", config.raft_addr);

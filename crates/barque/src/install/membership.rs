@@ -77,7 +77,8 @@ pub(super) fn describe_tolerance(masters: &[Master]) -> String {
 }
 
 fn describe_voters(masters: &[Master]) -> String {
-    let (voters, missing) = (voters(masters), FAULT_TOLERANT_VOTERS.saturating_sub(masters.len()));
+    let voters = voters(masters);
+    let missing = FAULT_TOLERANT_VOTERS.saturating_sub(masters.len());
     match voters.saturating_sub(1) / 2 {
         0 if missing > 0 => {
             format!("The installation tolerates no master failure: add {missing} more for that.")

@@ -144,7 +144,8 @@ impl Service {
         check: impl AsyncFn() -> Result<T, Error>,
     ) -> Result<T, Error> {
         let restarts = || self.property("NRestarts").parse::<u32>().unwrap_or_default();
-        let (deadline, initial_restarts) = (Instant::now() + READY_TIMEOUT, restarts());
+        let deadline = Instant::now() + READY_TIMEOUT;
+        let initial_restarts = restarts();
         let cause = loop {
             let cause = match check().await {
                 Ok(result) if self.is_active() => return Ok(result),
@@ -200,7 +201,8 @@ pub(super) fn create_user() -> Result<(u32, u32), Error> {
         run("groupadd", &["--system", USER])?;
     }
     if User::from_name(USER)?.is_none() {
-        let (home, shell) = (STATE_DIR, "/usr/sbin/nologin");
+        let home = STATE_DIR;
+        let shell = "/usr/sbin/nologin";
         run(
             "useradd",
             &["--system", "--gid", USER, "--no-create-home", "--home-dir", home, "--shell", shell, USER],

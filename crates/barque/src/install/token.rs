@@ -167,7 +167,8 @@ mod tests {
 
     #[test]
     fn accepts_only_tokens_of_the_requested_role_with_addresses() {
-        let (ca, masters) = (CertificateAuthority::generate().unwrap(), ["10.0.1.10:7010".to_owned()]);
+        let ca = CertificateAuthority::generate().unwrap();
+        let masters = ["10.0.1.10:7010".to_owned()];
         let [agent, master] = [Role::Agent, Role::Master].map(|role| issue(&ca, role, None, &masters));
         assert_eq!(parse(&format!("{}\n", command(&master)), Role::Master).unwrap(), master);
         assert_eq!(parse(&agent.to_string(), Role::Agent).unwrap().masters(), masters);

@@ -129,7 +129,8 @@ fn tolerate<T>(result: Result<T, Error>, is_forced: bool) -> Result<Option<T>, E
 /// Removes the master from the Raft membership, unless it is the last one. Returns whether it is no longer a
 /// member.
 async fn leave(existing: &Existing) -> Result<bool, Error> {
-    let (name, known) = (&existing.config.name, master::known_masters(&existing.config));
+    let name = &existing.config.name;
+    let known = master::known_masters(&existing.config);
     let is_member = |master: &Master| master.name == *name && master.raft == existing.config.raft_addr;
     let failed = |cause: &str| format!("master {name} failed to leave the Raft membership: {cause}");
     let Some(ca) = existing.ca()? else { return Ok(false) };
@@ -194,8 +195,8 @@ async fn remove_instance(config: &AgentFile) -> Result<(), Error> {
     // The certificate in a copied directory belongs to the original, which must stay registered.
     let is_copy = config.agent_config().is_ok_and(|agent| barque_agent::Agent::is_copy(&agent));
     if let Some(credentials) = agent::read_credentials(config).filter(|_| !is_copy) {
-        let (masters, id) =
-            (known_masters::read(&config.data_dir, &config.masters), credentials.identity().name());
+        let masters = known_masters::read(&config.data_dir, &config.masters);
+        let id = credentials.identity().name();
         match registration::deregister(
             &masters,
             &Security::from_credentials(&credentials)?.with_proxy(config.proxy()),

@@ -20,7 +20,8 @@ pub(crate) fn add(catalog: &mut Catalog, role: &str, data_dir: &Path) {
 
     let process = Process::myself().ok();
     let stat = process.as_ref().and_then(|process| process.stat().ok());
-    let (stat, seconds) = (stat.as_ref(), |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64);
+    let stat = stat.as_ref();
+    let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
     let cpu = stat.map(|stat| seconds(stat.utime + stat.stime));
     catalog.counter("process_cpu_seconds", "User and system CPU time", cpu);
     let resident = stat.map(|stat| (stat.rss * procfs::page_size()) as f64);

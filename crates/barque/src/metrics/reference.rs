@@ -26,7 +26,9 @@ const RULE_TESTS: &str = include_str!("../../../../deploy/monitoring/alerts_test
 const RUNBOOK: &str = include_str!("../../../../deploy/docs/runbooks/alerts.md");
 
 fn sections() -> [(&'static str, Vec<Description>); 3] {
-    let (mut master, mut agent, mut both) = (Catalog::default(), Catalog::default(), Catalog::default());
+    let mut master = Catalog::default();
+    let mut agent = Catalog::default();
+    let mut both = Catalog::default();
     MasterMetrics::register(&mut master);
     Sample::default().add_to(&mut master);
     AgentMetrics::register(&mut agent);

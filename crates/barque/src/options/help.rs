@@ -156,7 +156,8 @@ fn with_examples(parent: Command, path: &str) -> Command {
 
 /// Builds the top-level help template, because clap supports only one heading for subcommands.
 fn template(root: &Command) -> String {
-    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let header = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
     let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
     let mut text = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
     for (heading, names) in GROUPS {
@@ -191,7 +192,8 @@ mod tests {
         for example in EXAMPLES {
             let parsed = root.clone().try_get_matches_from(example.split(' '));
             let parsed = parsed.unwrap_or_else(|error| panic!("{example}: {error}"));
-            let (mut invoked, mut matches) = (&root, &parsed);
+            let mut invoked = &root;
+            let mut matches = &parsed;
             while let Some((name, inner)) = matches.subcommand() {
                 (invoked, matches) = (invoked.find_subcommand(name).unwrap(), inner);
             }

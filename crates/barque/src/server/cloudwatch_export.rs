@@ -47,8 +47,8 @@ async fn scrape(
     if parameters.iter().any(|(name, _)| name != "namespace") {
         return (StatusCode::BAD_REQUEST, "The only parameter is `namespace`.\n").into_response();
     }
-    let (operations, namespaces) =
-        (&exporter.operations, parameters.into_iter().map(|(_, value)| value).collect());
+    let operations = &exporter.operations;
+    let namespaces = parameters.into_iter().map(|(_, value)| value).collect();
     let export = async {
         let _permit = exporter.scrapes.acquire().await;
         barque_cloudwatch::export(operations, &requester, &namespaces, operations.replica().now().0).await

@@ -252,7 +252,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn errors_name_the_file() {
         let dir = tempfile::tempdir().unwrap();
-        let (blocked, secret) = (dir.path().join("file/data"), dir.path().join("missing/key"));
+        let blocked = dir.path().join("file/data");
+        let secret = dir.path().join("missing/key");
         fs::write(dir.path().join("file"), "").unwrap();
         for (config, data_dir, named) in [
             (file_config(None), blocked.as_path(), &blocked),
@@ -284,7 +285,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn concurrent_starts_never_overwrite_key() {
         let dir = tempfile::tempdir().unwrap();
-        let (first, second) = (Keys::load(dir.path()).unwrap(), Keys::load(dir.path()).unwrap());
+        let first = Keys::load(dir.path()).unwrap();
+        let second = Keys::load(dir.path()).unwrap();
         let unlocking = |passphrase: &str| UnlockRequest { passphrase: passphrase.into(), next: None };
         first.unlock(None, unlocking("first")).await.unwrap();
         assert!(

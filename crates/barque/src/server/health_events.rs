@@ -21,13 +21,16 @@ const OUTAGE_MIN: Duration = Duration::from_secs(3);
 /// Records events while this master is the leader. Never returns.
 pub(super) async fn run(replica: &Replica, name: &str) -> Infallible {
     let mut leadership = replica.consensus().watch_leader();
-    let (mut tracker, mut announced_term, mut unready_since) = (Tracker::default(), None, None);
+    let mut tracker = Tracker::default();
+    let mut announced_term = None;
+    let mut unready_since = None;
     let mut had_quorum = false;
     loop {
         // A separate statement releases the channel's read lock, which `health` takes too. Taking it twice
         // deadlocks if the leader changes in between.
         let current = *leadership.borrow_and_update();
-        let (health, now) = (replica.health(), Instant::now());
+        let health = replica.health();
+        let now = Instant::now();
         if health.has_quorum {
             let mut events = Vec::new();
             if current.is_local && announced_term.replace(current.term) != Some(current.term) {
@@ -146,7 +149,8 @@ mod tests {
     /// Takes one letter per second, `x` while the master is unreachable. Returns `!` for an alarm event and
     /// `+` for a recovery event.
     fn events(timeline: &str) -> String {
-        let (mut tracker, start) = (Tracker::default(), Instant::now());
+        let mut tracker = Tracker::default();
+        let start = Instant::now();
         let alarm =
             HealthAlarm { kind: AlarmKind::MasterUnreachable, master: "m".into(), message: "x".into() };
         let step = |(second, letter)| {

@@ -65,7 +65,8 @@ pub(super) fn release_unused(data_dir: &Path, node_id: u64, sealer: Sealer) -> R
     if std::fs::read_dir(raft.join("snapshot")).is_ok_and(|mut files| files.next().is_some()) {
         return Ok(());
     }
-    let (data_dir, cluster_id) = (data_dir.to_owned(), owner.cluster_id);
+    let data_dir = data_dir.to_owned();
+    let cluster_id = owner.cluster_id;
     let config = StorageConfig { data_dir, node_id, cluster_id, lock_timeout: Duration::ZERO };
     // The start that follows reports any failure to open the directory.
     let Ok(storage) = Storage::open_sealed(&config, sealer) else { return Ok(()) };
@@ -209,7 +210,8 @@ mod tests {
     async fn releases_only_unused_directory() {
         for has_voted in [false, true] {
             let dir = tempfile::tempdir().unwrap();
-            let (data_dir, cluster_id) = (dir.path().to_owned(), "guessed".to_owned());
+            let data_dir = dir.path().to_owned();
+            let cluster_id = "guessed".to_owned();
             let config = StorageConfig { data_dir, node_id: 1, cluster_id, lock_timeout: Duration::ZERO };
             let mut storage = Storage::open(&config).unwrap();
             if has_voted {

@@ -27,8 +27,12 @@ pub(super) fn start(
     security: &Security,
     aws: Option<Arc<ServerCertificate>>,
 ) -> MethodRouter {
-    let (operations, dispatcher, security) = (operations.clone(), dispatcher.clone(), security.clone());
-    let (name, zone, data_dir) = (config.name.clone(), config.zone.clone(), config.data_dir.clone());
+    let operations = operations.clone();
+    let dispatcher = dispatcher.clone();
+    let security = security.clone();
+    let name = config.name.clone();
+    let zone = config.zone.clone();
+    let data_dir = config.data_dir.clone();
     let blobs = blobs.embedded.clone();
     route(install_master(), move || {
         let sample = Sample {
@@ -45,7 +49,8 @@ pub(super) fn start(
         };
         let mut catalog = Catalog::default();
         sample.add_to(&mut catalog);
-        let (ca, own) = (security.ca_expires_at(), security.certificate_expires_at());
+        let ca = security.ca_expires_at();
+        let own = security.certificate_expires_at();
         let aws = aws.as_ref().and_then(|certificate| certificate.expires_at().ok());
         add_certificates(&mut catalog, &[("ca", ca), ("master", own), ("aws", aws)]);
         process::add(&mut catalog, "master", &data_dir);
@@ -163,7 +168,8 @@ impl Sample<'_> {
     }
 
     fn add_health(&self, catalog: &mut Catalog) {
-        let (health, both) = (self.health.as_ref(), self.status.as_ref().zip(self.health.as_ref()));
+        let health = self.health.as_ref();
+        let both = self.status.as_ref().zip(self.health.as_ref());
         catalog.gauge(
             "barque_raft_has_quorum",
             "1 if this master is in contact with a leader that has a quorum, otherwise 0",

@@ -56,7 +56,8 @@ impl RegistrationService for Registrations {
         &self,
         request: Request<GetRegistrationRequest>,
     ) -> Result<Response<GetRegistrationResponse>, Status> {
-        let (own, source) = (certified_instance(&request).map(|(id, _)| id), source(&request));
+        let own = certified_instance(&request).map(|(id, _)| id);
+        let source = source(&request);
         let GetRegistrationRequest { join_token, cluster, name } = request.into_inner();
         if let (None, Some(ca)) = (own, &self.ca)
             && let Err(error) = JoinToken::parse(&join_token).and_then(|token| token.verify(ca, token.role()))

@@ -90,7 +90,8 @@ pub(super) async fn reload_files(
     certificate: Option<&ServerCertificate>,
     alarms: &Alarms,
 ) -> Infallible {
-    let (mut ca_log, mut certificate_log) = (ReloadLog::default(), ReloadLog::default());
+    let mut ca_log = ReloadLog::default();
+    let mut certificate_log = ReloadLog::default();
     loop {
         if let Some(file) = &config.authority {
             let result = authority::read(file).and_then(|new| {
@@ -202,7 +203,8 @@ mod tests {
 
     #[test]
     fn expiry_alarm_starts_at_the_threshold() {
-        let (now, day) = (SystemTime::now(), Duration::from_secs(24 * 60 * 60));
+        let now = SystemTime::now();
+        let day = Duration::from_secs(24 * 60 * 60);
         let alarm = |expires_at| expiry_alarm("it", expires_at, 2 * day).unwrap_or_default();
         assert_eq!(alarm(now + 3 * day), "");
         assert!(alarm(now + day).starts_with("it expires at"));

@@ -88,7 +88,8 @@ impl Client {
 fn unpack(path: &Path, prefix: &str, files: &mut Vec<File>) -> io::Result<()> {
     for entry in tar::Archive::new(flate2::read::GzDecoder::new(std::fs::File::open(path)?)).entries()? {
         let entry = entry?;
-        let (name, mut contents) = (file_name(&entry.path()?), Vec::new());
+        let name = file_name(&entry.path()?);
+        let mut contents = Vec::new();
         entry.take(FILE_BYTES_MAX).read_to_end(&mut contents)?;
         files.push((format!("{prefix}/{name}"), contents));
     }
@@ -152,7 +153,8 @@ pub(super) async fn monitoring(addresses: impl Iterator<Item = String>) -> Vec<F
 
 /// Returns the body of a response. HTTP/1.0 ends it by closing the connection.
 async fn get(address: &str, path: &str) -> io::Result<String> {
-    let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
+    let mut stream = TcpStream::connect(address).await?;
+    let mut response = String::new();
     stream.write_all(format!("GET /{path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes()).await?;
     stream.take(FILE_BYTES_MAX).read_to_string(&mut response).await?;
     Ok(response.split_once("\r\n\r\n").map_or(response.as_str(), |(_, body)| body).to_owned())

@@ -99,8 +99,8 @@ impl Redactor {
                 .split_once('=')
                 .filter(|(name, value)| is_name(name) && !value.trim_matches('=').is_empty());
             if let Some((name, value)) = assignment {
-                let (name, value) =
-                    (name.trim_start_matches("export ").trim(), value.trim().trim_matches(['"', '\'']));
+                let name = name.trim_start_matches("export ").trim();
+                let value = value.trim().trim_matches(['"', '\'']);
                 let is_scalar = SCALAR.is_match(value) && !SECRET_NAMES.is_match(name);
                 let value = if is_scalar { value.to_owned() } else { self.text(name, value) };
                 redacted += &format!("{name}={value}\n");
@@ -173,8 +173,8 @@ impl Redactor {
             self.insert(secret);
         }
         let marker = |part: &str, text: String| if part.is_empty() { String::new() } else { text };
-        let (credentials, query) =
-            (marker(credentials, format!("{REDACTED}@")), marker(query, format!("?{REDACTED}")));
+        let credentials = marker(credentials, format!("{REDACTED}@"));
+        let query = marker(query, format!("?{REDACTED}"));
         format!("{scheme}{credentials}{location}{query}")
     }
 
@@ -213,7 +213,8 @@ impl Redactor {
         spans.extend(shaped.map(|found| (found.start(), found.end())));
         // All spans refer to the original text, so that removing one secret cannot disguise another.
         spans.sort_unstable();
-        let (mut scrubbed, mut position) = (String::new(), 0);
+        let mut scrubbed = String::new();
+        let mut position = 0;
         for (start, end) in spans {
             if let Some(kept) = text.get(position..start) {
                 scrubbed.extend([kept, REDACTED]);

@@ -149,7 +149,8 @@ const fn lower_bound(bucket: usize) -> u64 {
     if bucket < PARTS {
         return bucket as u64;
     }
-    let (shift, part) = ((bucket - PARTS) / PARTS, bucket % PARTS);
+    let shift = (bucket - PARTS) / PARTS;
+    let part = bucket % PARTS;
     ((PARTS + part) as u64) << shift
 }
 

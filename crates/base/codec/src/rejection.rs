@@ -31,7 +31,8 @@ impl ToProto<Replicated> for Rejection {
             Self::TaskDefinitionInactive(id) => Reason::TaskDefinitionInactive(id.to_proto()),
             Self::InstanceNotFound(id) => Reason::InstanceNotFound(id.to_string()),
             Self::InstanceInOtherCluster(id, cluster) => {
-                let (instance, cluster) = (id.to_string(), cluster.to_string());
+                let instance = id.to_string();
+                let cluster = cluster.to_string();
                 Reason::InstanceInOtherCluster(wire::InstanceInOtherCluster { instance, cluster })
             }
             Self::InstanceNotActive(id) => Reason::InstanceNotActive(id.to_string()),

@@ -115,8 +115,10 @@ impl<'a> MetadataReader<'a> {
     }
 
     fn file(self, header: &Header, extensions: &Extensions) -> io::Result<Entry<'a>> {
-        let (fields, records) = (header.as_old(), &extensions.records);
-        let (short_path, short_target) = (header.path_bytes(), header.link_name_bytes().unwrap_or_default());
+        let fields = header.as_old();
+        let records = &extensions.records;
+        let short_path = header.path_bytes();
+        let short_target = header.link_name_bytes().unwrap_or_default();
         let path = records.get("GNU.sparse.name").or(extensions.long_path.as_deref());
         let path = path.or(records.get("path")).unwrap_or(&short_path);
         let target = extensions.long_target.as_deref().or(records.get("linkpath")).unwrap_or(&short_target);
@@ -183,7 +185,8 @@ impl<'a> MetadataReader<'a> {
     /// Returns the map and the size of a sparse file in the GNU format.
     fn gnu_sparse_map(&mut self, header: &Header) -> io::Result<(Vec<u64>, u64)> {
         let gnu = header.as_gnu().ok_or_else(|| invalid("sparse header"))?;
-        let (mut fields, mut is_extended) = (header.as_bytes()[386..482].to_vec(), gnu.is_extended());
+        let mut fields = header.as_bytes()[386..482].to_vec();
+        let mut is_extended = gnu.is_extended();
         while is_extended {
             let block = self.exact(BLOCK_BYTES)?;
             fields.extend(&block[..504]);
@@ -202,7 +205,8 @@ impl<'a> MetadataReader<'a> {
             return values.flat_map(|(_, value)| value.split(|byte| *byte == b',')).map(decimal).collect();
         }
         // The map precedes the data, with one number per line. The first number counts the parts.
-        let (mut numbers, mut line) = (Vec::new(), Vec::new());
+        let mut numbers = Vec::new();
+        let mut line = Vec::new();
         loop {
             for byte in self.exact(BLOCK_BYTES)? {
                 if byte != b'\n' {

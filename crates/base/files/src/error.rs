@@ -60,7 +60,8 @@ pub enum FilesError {
 impl FilesError {
     /// Classifies an I/O error on `path`.
     pub fn at(path: &Path, error: impl Into<io::Error>) -> Self {
-        let (path, source) = (path.display().to_string(), error.into());
+        let path = path.display().to_string();
+        let source = error.into();
         match Errno::from_io_error(&source) {
             Some(Errno::NOENT) => Self::NotFound(path),
             Some(Errno::NOTDIR) => Self::NotDirectory(path),

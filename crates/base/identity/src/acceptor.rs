@@ -179,8 +179,8 @@ impl Acceptor {
             issued_at: None,
             expires_at: None,
         };
-        let (slot, preamble) =
-            (Some(socket.slot.clone()), Some(Preamble::with_timeout(self.preamble_timeout)));
+        let slot = Some(socket.slot.clone());
+        let preamble = Some(Preamble::with_timeout(self.preamble_timeout));
         let socket = self.isolation.gate(socket, Traffic::All, peer.address);
         Ok((Connection { stream: Box::new(socket), peer, admitted: None, preamble, slot }, false))
     }
@@ -204,12 +204,14 @@ impl Acceptor {
         let register = self.register.as_ref().map(|register| (register, register.trusted()));
         let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await??;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let (mut issued_at, mut expires_at) = (None, None);
+        let mut issued_at = None;
+        let mut expires_at = None;
         let (caller, admitted) = match certificate.zip(register) {
             None => (Caller::Anonymous, None),
             Some((certificate, (register, trusted))) => {
                 let owner = Owner::parse(certificate).map_err(io::Error::other)?;
-                let (identity, is_valid) = (owner.identity.clone(), owner.is_valid_at(SystemTime::now()));
+                let identity = owner.identity.clone();
+                let is_valid = owner.is_valid_at(SystemTime::now());
                 (issued_at, expires_at) = (Some(owner.issued_at), Some(owner.valid_period.end));
                 match register.admit(owner, certificate, &trusted) {
                     None => (Caller::Revoked(identity), None),

@@ -81,7 +81,8 @@ mod tests {
     fn one_address_cannot_take_all_permits() {
         let limiter = CallerLimiter::new(2, 3);
         let take = |address: &str| limiter.try_acquire(Some(address.parse().unwrap()));
-        let (first, second) = (take("10.0.0.1"), take("::ffff:10.0.0.1"));
+        let first = take("10.0.0.1");
+        let second = take("::ffff:10.0.0.1");
         assert!(first.is_some() && second.is_some());
         assert!(take("10.0.0.1").is_none(), "the per-address limit should be reached");
         let other = take("fd00::1");

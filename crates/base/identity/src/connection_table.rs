@@ -107,7 +107,8 @@ impl Entries {
         if entries.len() <= ORDINARY_CONNECTIONS_MAX.max(self.authenticated.count_of(newcomer) + 1) {
             return None;
         }
-        let (address, newest) = (*address, *entries.last_key_value()?.0);
+        let address = *address;
+        let newest = *entries.last_key_value()?.0;
         self.authenticated.remove(address, newest)
     }
 }

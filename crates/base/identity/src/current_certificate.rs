@@ -153,7 +153,8 @@ mod tests {
             begin + Duration::from_secs(59 * 60) < SystemTime::now(),
             "the certificate should be backdated for clock skew"
         );
-        let (now, years) = (SystemTime::now(), Duration::from_secs(10 * 365 * 24 * 3600));
+        let now = SystemTime::now();
+        let years = Duration::from_secs(10 * 365 * 24 * 3600);
         for fresh_period in [now - 2 * years..now - years, now + years..now + 2 * years] {
             let before = current.key().unwrap();
             current.active.lock().as_mut().unwrap().fresh_period = fresh_period;

@@ -32,7 +32,9 @@ impl ConnectionBudget {
         // Reserved for the log, snapshots, the archive, backups and connections to other masters.
         let reserve = (open_files / 8).max(256).min(open_files / 2);
         let usable = open_files - reserve;
-        let (raft, web, relays) = ((usable / 8).min(512), (usable / 4).min(4096), (usable / 8).min(2048));
+        let raft = (usable / 8).min(512);
+        let web = (usable / 4).min(4096);
+        let relays = (usable / 8).min(2048);
         Self { raft, web, grpc: usable - raft - web - relays, relays }
     }
 

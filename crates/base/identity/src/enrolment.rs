@@ -106,7 +106,8 @@ impl CertificateService for CertificateIssuer {
         request: Request<GetAuthorityRequest>,
     ) -> Result<Response<GetAuthorityResponse>, Status> {
         // The name is a placeholder: a master takes its name from its own configuration.
-        let (peer, master) = (request.extensions().get::<Peer>(), (Role::Master, "new"));
+        let peer = request.extensions().get::<Peer>();
+        let master = (Role::Master, "new");
         self.admit(peer, &request.get_ref().join_token, master, GET_AUTHORITY_ACTION)?;
         tracing::warn!("sent the CA to a new master that presented a join token");
         Ok(Response::new(GetAuthorityResponse { authority: self.ca.to_pem() }))

@@ -35,8 +35,10 @@ mod tests {
 
     #[test]
     fn only_descendants_and_newer_branches_supersede() {
-        let (first, foreign) = (["first".to_owned()], ["foreign".to_owned()]);
-        let (recovered, restored) = (successor_id(&first, 1000, 9), successor_id(&first, 2000, 0));
+        let first = ["first".to_owned()];
+        let foreign = ["foreign".to_owned()];
+        let recovered = successor_id(&first, 1000, 9);
+        let restored = successor_id(&first, 2000, 0);
         assert!(supersedes(&recovered, &first, "first"));
         assert!(supersedes(&restored, &first, &recovered));
         assert!(!supersedes(&recovered, &first, &restored));

@@ -73,7 +73,8 @@ impl Proxy {
     }
 
     fn rules_for(&self, uri: &Uri) -> Option<&Rules> {
-        let (rules, address) = (self.0.as_deref()?, address_of(uri));
+        let rules = self.0.as_deref()?;
+        let address = address_of(uri);
         let is_listed =
             rules.bypassed.iter().any(|entry| entry == "*" || entry.eq_ignore_ascii_case(&address));
         (!is_listed && !is_loopback(&address) && rules.destinations.intercept(uri).is_some()).then_some(rules)

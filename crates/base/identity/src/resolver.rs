@@ -93,7 +93,9 @@ impl Resolver {
     fn refresh(&self, host: &str) -> watch::Receiver<Entry> {
         let entry = self.names.lock().entry(host.to_owned()).or_default().clone();
         if entry.send_if_modified(|entry| !std::mem::replace(&mut entry.is_pending, true)) {
-            let (lookup, host, shared) = (self.lookup, host.to_owned(), entry.clone());
+            let lookup = self.lookup;
+            let host = host.to_owned();
+            let shared = entry.clone();
             let spawned = std::thread::Builder::new().name("resolver".to_owned()).spawn(move || {
                 let result = lookup(&host);
                 shared.send_modify(|entry| entry.complete(result));

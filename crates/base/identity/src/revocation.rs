@@ -68,12 +68,14 @@ impl TrustRegistry {
         certificate: &CertificateDer<'_>,
         trusted: &Arc<TrustedRoots>,
     ) -> Option<Registration> {
-        let (issued_at, certificate) = (owner.issued_at, certificate.clone().into_owned());
+        let issued_at = owner.issued_at;
+        let certificate = certificate.clone().into_owned();
         let mut state = self.state.lock();
         if state.is_revoked(&owner) {
             return None;
         }
-        let (id, closed) = (state.next_id, CancellationToken::new());
+        let id = state.next_id;
+        let closed = CancellationToken::new();
         state.next_id += 1;
         state
             .connections

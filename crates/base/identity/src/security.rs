@@ -103,7 +103,8 @@ impl Security {
     }
 
     fn new(roots: &[CertificateDer<'static>], current: CurrentCertificate) -> Result<Self, IdentityError> {
-        let (trust, current) = (Arc::new(TrustStore::new(roots)?), Arc::new(current));
+        let trust = Arc::new(TrustStore::new(roots)?);
+        let current = Arc::new(current);
         let mut connector = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(TLS13_ONLY)
             .map_err(|error| IdentityError::malformed("TLS", &error))?
@@ -323,8 +324,8 @@ pub(crate) async fn with_timeout<T>(
 
 /// Tries the addresses of a host in turn, and returns the last error if none accepts.
 pub(crate) async fn connect_tcp(uri: &Uri) -> io::Result<TcpStream> {
-    let (host, port) =
-        (uri.host().unwrap_or_default().trim_matches(['[', ']']), uri.port_u16().unwrap_or(80));
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let port = uri.port_u16().unwrap_or(80);
     let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
     let addresses = resolver::SYSTEM.resolve(host).await.map_err(io::Error::other)?;
     for address in addresses {
@@ -346,12 +347,14 @@ async fn connect_tls(tls: &Tls, socket: GatedSocket, address: Option<SocketAddr>
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.ok_or_else(|| io::Error::other("the server presented no certificate"))?;
     let owner = Owner::parse(certificate).map_err(io::Error::other)?;
-    let (identity, issued_at) = (owner.identity.clone(), Some(owner.issued_at));
+    let identity = owner.identity.clone();
+    let issued_at = Some(owner.issued_at);
     let admitted = tls.registry.admit(owner, certificate, &trusted);
     if admitted.is_none() {
         return Err(io::Error::other(format!("the certificate of {identity} was revoked")));
     }
-    let (stream, caller): (Box<dyn Socket>, _) = (Box::new(stream), Caller::Authenticated(identity));
+    let stream: Box<dyn Socket> = Box::new(stream);
+    let caller = Caller::Authenticated(identity);
     let peer = Peer { address, caller, issued_at, expires_at: None };
     Ok(Connection { stream, peer, admitted, preamble: None, slot: None })
 }

@@ -135,7 +135,8 @@ impl JoinToken {
     /// Returns an error if the token is for another role or installation, or has expired.
     pub fn verify(&self, ca: &CertificateAuthority, role: Role) -> Result<(), IdentityError> {
         if self.role != role {
-            let (actual, expected) = (self.role.with_article(), role.with_article());
+            let actual = self.role.with_article();
+            let expected = role.with_article();
             return Err(IdentityError::Malformed(format!(
                 "the join token is for {actual}, not for {expected}"
             )));

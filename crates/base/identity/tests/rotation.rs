@@ -96,7 +96,8 @@ async fn rotation_under_traffic_retires_old_root() {
         masters.iter().map(|(_, security)| security.clone()).chain([agent_security.clone()]).collect();
     let (mut rounds, task) = traffic(callers, addresses.clone());
 
-    let (mut operators, mut attackers) = (Vec::new(), Vec::new());
+    let mut operators = Vec::new();
+    let mut attackers = Vec::new();
     for step in 0..3 {
         call(long_lived.clone()).await.unwrap();
         let stolen = ca.issue(&Identity::new(Role::Agent, "i-9").unwrap(), &[], HOUR).unwrap();

@@ -32,8 +32,8 @@ impl Ca {
 
     /// Issues a certificate and its key.
     fn issue(&self) -> [String; 2] {
-        let (params, key) =
-            (CertificateParams::new(vec![HOST.to_owned()]).unwrap(), KeyPair::generate().unwrap());
+        let params = CertificateParams::new(vec![HOST.to_owned()]).unwrap();
+        let key = KeyPair::generate().unwrap();
         [params.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem()]
     }
 
@@ -60,7 +60,9 @@ fn files(dir: &TempDir, [certificate, key]: &[String; 2]) -> [PathBuf; 2] {
 
 #[tokio::test]
 async fn serves_external_certificate_and_reloads_it() {
-    let (dir, first, second) = (tempfile::tempdir().unwrap(), Ca::new(), Ca::new());
+    let dir = tempfile::tempdir().unwrap();
+    let first = Ca::new();
+    let second = Ca::new();
     let [certificate, key] = files(&dir, &first.issue());
     let server_certificate = Arc::new(ServerCertificate::read(&certificate, &key).unwrap());
     let acceptor = Acceptor::with_server_certificate(Arc::clone(&server_certificate)).unwrap();
@@ -88,8 +90,10 @@ async fn serves_external_certificate_and_reloads_it() {
 
 #[test]
 fn errors_describe_invalid_files() {
-    let (dir, ca) = (tempfile::tempdir().unwrap(), Ca::new());
-    let ([certificate, key], [_, other_key]) = (ca.issue(), ca.issue());
+    let dir = tempfile::tempdir().unwrap();
+    let ca = Ca::new();
+    let [certificate, key] = ca.issue();
+    let [_, other_key] = ca.issue();
     let locked = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
     let both = [certificate.as_str(), &key].concat();
     let junk = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".to_owned();

@@ -106,8 +106,8 @@ async fn fetching_ca_requires_master_token() {
 
 #[tokio::test]
 async fn rejects_expired_foreign_or_truncated_token() {
-    let (ca, foreign) =
-        (Arc::new(CertificateAuthority::generate().unwrap()), CertificateAuthority::generate().unwrap());
+    let ca = Arc::new(CertificateAuthority::generate().unwrap());
+    let foreign = CertificateAuthority::generate().unwrap();
     let masters = vec![master(&ca, Clients::Any).await];
     let old = enrol(&masters, &JoinToken::new(&ca, Duration::ZERO), &Proxy::default())
         .await
@@ -126,8 +126,8 @@ async fn rejects_expired_foreign_or_truncated_token() {
 
 #[tokio::test]
 async fn accepts_only_valid_certificates_from_own_ca() {
-    let (ca, foreign) =
-        (Arc::new(CertificateAuthority::generate().unwrap()), CertificateAuthority::generate().unwrap());
+    let ca = Arc::new(CertificateAuthority::generate().unwrap());
+    let foreign = CertificateAuthority::generate().unwrap();
     let open = master(&ca, Clients::Any).await;
     let masters_only = master(&ca, Clients::Only(Role::Master)).await;
     let peer_master = Security::for_master(Arc::clone(&ca), "m-2", Vec::new()).unwrap();

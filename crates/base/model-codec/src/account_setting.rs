@@ -8,7 +8,8 @@ impl ToProto for AccountSetting {
     type Proto = wire::AccountSetting;
 
     fn to_proto(&self) -> wire::AccountSetting {
-        let (principal, value) = (self.principal.clone(), self.value.clone());
+        let principal = self.principal.clone();
+        let value = self.value.clone();
         wire::AccountSetting { name: self.name.as_str().to_owned(), principal, value }
     }
 }

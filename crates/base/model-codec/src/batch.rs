@@ -15,7 +15,8 @@ pub fn element_bytes(message: &impl Message) -> usize {
 /// Takes the longest prefix that encodes to at most `bytes_max`. The first item is always taken, so that
 /// callers make progress.
 pub fn take<T: Message>(items: &mut Peekable<impl Iterator<Item = T>>, bytes_max: usize) -> Vec<T> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     while let Some(item) = items.next_if(|item| batch.is_empty() || bytes + element_bytes(item) <= bytes_max)
     {
         bytes += element_bytes(&item);

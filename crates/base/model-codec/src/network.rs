@@ -89,8 +89,8 @@ impl FromProto for Network {
         for subnet in &proto.subnets {
             network.record_allocation(SubnetId::of(&subnet.zone), address(&subnet.last_given, "last_given")?);
         }
-        let (vpcs, subnets) =
-            (Vec::<Vpc>::from_proto(proto.vpcs)?, Vec::<Subnet>::from_proto(proto.vpc_subnets)?);
+        let vpcs = Vec::<Vpc>::from_proto(proto.vpcs)?;
+        let subnets = Vec::<Subnet>::from_proto(proto.vpc_subnets)?;
         let interfaces = Vec::<ManagedInterface>::from_proto(proto.interfaces)?;
         network.created_vpcs = vpcs.into_iter().map(|vpc| (vpc.id, vpc)).collect();
         network.created_subnets = subnets.into_iter().map(|subnet| (subnet.id, subnet)).collect();

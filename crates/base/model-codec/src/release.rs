@@ -85,7 +85,8 @@ impl Release {
     /// Returns an error for the operator if this release is too old for `level` or too far ahead of it.
     pub fn check_upgrade(&self, level: u32) -> Result<(), UpgradeError> {
         let level = level.max(1);
-        let (first, last) = (*self.levels.start(), *self.levels.end());
+        let first = *self.levels.start();
+        let last = *self.levels.end();
         if last < level {
             return Err(UpgradeError::Downgrade { release: self.clone(), level });
         }

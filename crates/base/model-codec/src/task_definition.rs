@@ -76,7 +76,8 @@ impl ToProto for RuntimePlatform {
     type Proto = wire::RuntimePlatform;
 
     fn to_proto(&self) -> wire::RuntimePlatform {
-        let (architecture, system) = (self.cpu_architecture, self.operating_system_family);
+        let architecture = self.cpu_architecture;
+        let system = self.operating_system_family;
         wire::RuntimePlatform {
             cpu_architecture: architecture.map_or("", CpuArchitecture::as_str).to_owned(),
             operating_system_family: system.map_or("", OperatingSystemFamily::as_str).to_owned(),
@@ -88,7 +89,8 @@ impl FromProto for RuntimePlatform {
     type Proto = wire::RuntimePlatform;
 
     fn from_proto(proto: wire::RuntimePlatform) -> Result<Self, DecodeError> {
-        let (architecture, system) = (&proto.cpu_architecture, &proto.operating_system_family);
+        let architecture = &proto.cpu_architecture;
+        let system = &proto.operating_system_family;
         Ok(Self {
             cpu_architecture: parse_optional_enum(architecture, "cpu_architecture", CpuArchitecture::parse)?,
             operating_system_family: parse_optional_enum(

@@ -112,7 +112,8 @@ impl Document {
     ///
     /// Returns an error if the text is too large, is not a valid policy of this kind, or uses an unsupported element.
     pub fn parse_as(kind: PolicyKind, text: &str) -> Result<Self, Malformed> {
-        let (length, length_max) = (document_length(text), kind.length_max());
+        let length = document_length(text);
+        let length_max = kind.length_max();
         if length > length_max || text.len() > POLICY_BYTES_MAX {
             let reason =
                 format!("A policy has at most {length_max} characters without white space: {length}");

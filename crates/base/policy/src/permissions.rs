@@ -227,7 +227,8 @@ impl<'a> Evaluation<'a> {
     /// Substitutes the variables in a statement. An unset variable takes its default. Without one, an `Allow` is
     /// dropped, and in a `Deny` the variable matches nothing. A value that would become a pattern counts as unset.
     fn resolve(&self, statement: &Statement) -> Option<Value> {
-        let (mut body, is_allow) = (statement.body.clone(), statement.is_allow());
+        let mut body = statement.body.clone();
+        let is_allow = statement.is_allow();
         let value = |name: &str, default: Option<&str>| {
             let found = self.principal_keys.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
             let value =

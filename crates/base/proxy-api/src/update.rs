@@ -19,8 +19,8 @@ impl ProxyConfig {
             match self.target_groups.get(id).filter(|old| old.settings == group.settings) {
                 Some(old) if old.targets == group.targets => {}
                 Some(old) => {
-                    let (changed, removed) =
-                        (changed(&old.targets, &group.targets), removed(&old.targets, &group.targets));
+                    let changed = changed(&old.targets, &group.targets);
+                    let removed = removed(&old.targets, &group.targets);
                     target_changes.insert(id.clone(), TargetChanges { changed, removed });
                 }
                 None => {

@@ -253,7 +253,8 @@ mod tests {
         records.write([(b"a".to_vec(), None)]).expect("removes");
         drop(records);
         let records = Records::open(dir.path(), CACHE_BYTES).expect("reopens");
-        let (b, c) = ((b"b".to_vec(), b"2".to_vec()), (b"c".to_vec(), b"3".to_vec()));
+        let c = (b"c".to_vec(), b"3".to_vec());
+        let b = (b"b".to_vec(), b"2".to_vec());
         assert_eq!(records.first::<&[u8]>(.., 9).expect("reads"), [b.clone(), c.clone()]);
         assert_eq!(records.last::<&[u8]>(.., 1).expect("reads"), [c]);
         assert_eq!(records.first(..b"c".as_slice(), 9).expect("reads"), [b]);

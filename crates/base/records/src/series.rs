@@ -69,7 +69,8 @@ impl Series {
     ///
     /// Returns an error if the store cannot be read or a bundle is corrupt.
     pub fn first(&self, from: &[u8], count_max: usize) -> io::Result<Vec<Record>> {
-        let (mut found, mut start) = (Vec::new(), Bound::Included(from.to_vec()));
+        let mut found = Vec::new();
+        let mut start = Bound::Included(from.to_vec());
         while found.len() < count_max
             && let Some(bundle) = self.next(start)?
         {
@@ -89,7 +90,8 @@ impl Series {
         let in_range = |records: Vec<Record>| {
             records.into_iter().rev().filter(|(key, _)| keys.contains(&key.as_slice()))
         };
-        let (mut found, mut end) = (Vec::new(), keys.end.to_vec());
+        let mut found = Vec::new();
+        let mut end = keys.end.to_vec();
         // The first bundle that ends after the range may start inside it.
         if let Some(bundle) = self.next(Bound::Included(end.clone()))? {
             found.extend(in_range(self.unpack(bundle)?));
@@ -111,7 +113,8 @@ impl Series {
     /// Returns an error if the store cannot be read or written, or a bundle is corrupt.
     pub fn trim(&mut self, count_max: usize, is_old: impl Fn(&[u8]) -> bool) -> io::Result<()> {
         while let Some(bundle) = self.next(Bound::Included(self.keys.start().clone()))? {
-            let (key, excess) = (bundle.0.clone(), self.count.saturating_sub(count_max));
+            let key = bundle.0.clone();
+            let excess = self.count.saturating_sub(count_max);
             let records = self.unpack(bundle)?;
             let expired = records
                 .iter()
@@ -142,7 +145,8 @@ impl Series {
 }
 
 fn pack(records: &[Record]) -> io::Result<impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)>> {
-    let (mut bundles, mut bytes) = (Vec::new(), Vec::new());
+    let mut bundles = Vec::new();
+    let mut bytes = Vec::new();
     let mut compressor = zstd::bulk::Compressor::new(COMPRESSION_LEVEL)?;
     for bundle in records.chunks(BUNDLE_MAX.into()) {
         let [_, .., (last, _)] = bundle else {

@@ -75,7 +75,9 @@ fn cron(text: &str, dialect: Dialect, zone: TimeZone) -> Result<Slots, ScheduleE
     }
     // On its own, `L` is the last day of the week.
     let weekday = if is_aws && weekday == "L" { "7" } else { weekday };
-    let (minute, hour, year) = (unwrap_ranges(minute, 59), unwrap_ranges(hour, 23), years(year)?);
+    let minute = unwrap_ranges(minute, 59);
+    let hour = unwrap_ranges(hour, 23);
+    let year = years(year)?;
     let parser = CronParser::builder().seconds(Seconds::Required).year(Year::Required).sloppy_ranges(true);
     let pattern = format!("0 {minute} {hour} {day} {month} {weekday} {year}");
     let parsed = parser.alternative_weekdays(is_aws).build().parse(&pattern);
@@ -86,7 +88,8 @@ fn cron(text: &str, dialect: Dialect, zone: TimeZone) -> Result<Slots, ScheduleE
 fn unwrap_ranges(field: &str, max: u8) -> String {
     let unwrap = |item: &str| {
         let (first, last) = item.split_once('-')?;
-        let (first, last) = (first.parse::<u8>().ok()?, last.parse::<u8>().ok()?);
+        let first = first.parse::<u8>().ok()?;
+        let last = last.parse::<u8>().ok()?;
         (first > last).then(|| format!("{first}-{max},0-{last}"))
     };
     field.split(',').map(|item| unwrap(item).unwrap_or_else(|| item.to_owned())).collect::<Vec<_>>().join(",")

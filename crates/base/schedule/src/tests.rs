@@ -60,7 +60,8 @@ fn simulated_leaders_run_each_slot_at_most_once_and_miss_none_while_up() {
         let mut now = ms(random.pick(&["2027-03-14T04:00Z", "2027-11-07T03:00Z"]).unwrap());
         let expression = random.pick(&expressions).unwrap();
         let schedule = Schedule::parse(expression, Dialect::Scheduler, NEW_YORK).unwrap().starting_at(now);
-        let (mut stored, mut last_run) = (vec![schedule.next_after(now).unwrap()], 0);
+        let mut stored = vec![schedule.next_after(now).unwrap()];
+        let mut last_run = 0;
         for _ in 0..300 {
             now += if random.chance(5) { 3 * 3_600_000 } else { random.below(90_000) };
             let current = stored[stored.len() - 1];

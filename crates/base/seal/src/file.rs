@@ -170,7 +170,8 @@ impl<R: ReadAt> SealedFile<R> {
         };
         let data = sealer.data_key().ok_or(SealError::NoKey)?;
         let sealed = size_bytes - HEADER_BYTES as u64;
-        let (chunk, tag) = (SEALED_CHUNK_BYTES as u64, MAX_TAG_LEN as u64);
+        let chunk = SEALED_CHUNK_BYTES as u64;
+        let tag = MAX_TAG_LEN as u64;
         let chunks = sealed.div_ceil(chunk);
         // The last chunk must contain at least its tag.
         let full_chunks = chunks.checked_sub(1).filter(|full_chunks| sealed - full_chunks * chunk >= tag);

@@ -88,7 +88,8 @@ impl Sealer {
         let (header, sealed) = record.split_at_mut_checked(HEADER_BYTES).ok_or(SealError::Unreadable)?;
         let (salt, number) = header[MAGIC.len()..].split_at(SALT_BYTES);
         let number = number.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        let (nonce, location) = (nonce(0, number), Aad::from(location));
+        let nonce = nonce(0, number);
+        let location = Aad::from(location);
         let text = if keys.salt == salt {
             keys.key.open_in_place(nonce, location, sealed)
         } else {

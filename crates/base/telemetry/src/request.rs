@@ -125,7 +125,8 @@ impl ApiRequest {
             .with("barque.response.code", code);
         // Agents know only the request ID, so their spans need a root in the trace with that ID.
         if span.parent_span_id.is_some() && self.context.proposals.load(Ordering::Relaxed) > 0 {
-            let (context, link) = (self.id().into(), Some(span.context));
+            let context = self.id().into();
+            let link = Some(span.context);
             Span { kind: Kind::Internal, context, parent_span_id: None, link, ..span.clone() }
                 .end(error.clone());
             span.link = Some(context);
@@ -137,7 +138,9 @@ impl ApiRequest {
 impl Drop for ApiRequest {
     fn drop(&mut self) {
         if let Some(metrics) = metrics::master() {
-            let (protocol, operation, (outcome, code)) = (self.protocol, &*self.operation, self.outcome);
+            let protocol = self.protocol;
+            let operation = &*self.operation;
+            let (outcome, code) = self.outcome;
             metrics.api_requests.with([protocol, operation, outcome.as_str(), code]).inc();
             metrics.api_duration.with([protocol, operation]).observe(self.started_at.elapsed().as_secs_f64());
         }

@@ -33,7 +33,8 @@ impl RequestId {
     /// Returns the ID for the request's log entry `number`, counted from 0, or `None` if the request has too
     /// many entries.
     pub(crate) fn entry_id(self, number: u32) -> Option<u128> {
-        let (version, variant) = (u128::from(number & 0xf), u128::from(number >> 4));
+        let version = u128::from(number & 0xf);
+        let variant = u128::from(number >> 4);
         (number < ENTRIES_MAX).then_some(self.0 ^ (version << VERSION_SHIFT | variant << VARIANT_SHIFT))
     }
 
@@ -67,7 +68,11 @@ impl RequestId {
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bits = |shift: u32, count: u32| self.0 >> shift & ((1 << count) - 1);
-        let (a, b, c, d, e) = (bits(96, 32), bits(80, 16), bits(64, 16), bits(48, 16), bits(0, 48));
+        let a = bits(96, 32);
+        let b = bits(80, 16);
+        let c = bits(64, 16);
+        let d = bits(48, 16);
+        let e = bits(0, 48);
         write!(f, "{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}")
     }
 }

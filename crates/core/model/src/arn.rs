@@ -148,8 +148,12 @@ impl Scope {
             return Ok(text);
         }
         let mut parts = text.splitn(6, ':');
-        let (_, _, service) = (parts.next(), parts.next(), parts.next());
-        let (region, account, resource) = (parts.next(), parts.next(), parts.next().unwrap_or_default());
+        let _ = parts.next();
+        let _ = parts.next();
+        let service = parts.next();
+        let region = parts.next();
+        let account = parts.next();
+        let resource = parts.next().unwrap_or_default();
         let is_in_scope =
             service == Some("ecs") && region == Some(&self.region) && account == Some(&self.account);
         match resource.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')) {

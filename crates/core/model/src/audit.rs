@@ -114,7 +114,9 @@ mod tests {
     fn tampering_changes_head_digest() {
         let head =
             |records: &[AuditRecord]| AuditHead::default().chain(records.to_vec()).last().unwrap().head();
-        let (a, b, c) = (record("a", ""), record("b", ""), record("c", ""));
+        let a = record("a", "");
+        let b = record("b", "");
+        let c = record("c", "");
         let genuine_head = head(&[a.clone(), b.clone(), c.clone()]);
         assert_eq!(genuine_head.count, 3);
         let forgeries = [

@@ -163,7 +163,8 @@ impl SecurityGroupId {
 
 /// Returns the 64-bit FNV-1a hash (Fowler, Noll, Vo).
 pub(crate) const fn fnv1a(text: &str) -> u64 {
-    let (mut hash, mut bytes) = (0xcbf2_9ce4_8422_2325_u64, text.as_bytes());
+    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+    let mut bytes = text.as_bytes();
     while let [byte, rest @ ..] = bytes {
         hash = (hash ^ *byte as u64).wrapping_mul(0x0100_0000_01b3);
         bytes = rest;
@@ -240,7 +241,8 @@ impl Subnet {
 
     /// Returns every address available to tasks, in allocation order.
     pub fn addresses(&self) -> impl Iterator<Item = Ipv4Addr> + use<> {
-        let (first, last) = (self.range.first.to_bits() + 4, self.range.last().to_bits() - 1);
+        let first = self.range.first.to_bits() + 4;
+        let last = self.range.last().to_bits() - 1;
         let last_allocated = self.last_allocated.to_bits();
         (last_allocated + 1..=last).chain(first..=last_allocated.min(last)).map(Ipv4Addr::from_bits)
     }

@@ -333,7 +333,8 @@ impl Progress {
     /// Advances to the next stage.
     pub fn advance(&mut self, rollout: &Rollout, is_rollback: bool, now: Timestamp) {
         use LifecycleStage as Stage;
-        let (production, test) = (self.production, self.test);
+        let production = self.production;
+        let test = self.test;
         let (stage, production, test) = match self.stage {
             Stage::ReconcileService => (Stage::PreScaleUp, production, test),
             Stage::PreScaleUp => (Stage::ScaleUp, production, test),

@@ -73,7 +73,9 @@ impl SecurityGroup {
             return Err(Invalid::parameter("A security group description can have at most 255 characters."));
         }
         let rules = BTreeSet::from([SecurityGroupRule::allow_all(Direction::Egress)]);
-        let (id, name, description) = (SecurityGroupId::of(name), name.into(), description.into());
+        let id = SecurityGroupId::of(name);
+        let name = name.into();
+        let description = description.into();
         Ok(Self { id, vpc: VpcId::DEFAULT, name, description, rules, details: BTreeMap::new(), created_at })
     }
 

@@ -88,12 +88,14 @@ impl FromStr for TaggedResource {
                 Ok(Self::Instance(ClusterName::new(cluster)?, id.parse()?))
             }
             ("service", Some((cluster, name))) => {
-                let (cluster, name) = (ClusterName::new(cluster)?, ServiceName::new(name)?);
+                let cluster = ClusterName::new(cluster)?;
+                let name = ServiceName::new(name)?;
                 Ok(Self::Service(ServiceKey { cluster, name }))
             }
             ("task-set", Some((cluster, rest))) => {
                 let (name, id) = rest.split_once('/').ok_or_else(malformed)?;
-                let (cluster, name) = (ClusterName::new(cluster)?, ServiceName::new(name)?);
+                let cluster = ClusterName::new(cluster)?;
+                let name = ServiceName::new(name)?;
                 Ok(Self::TaskSet(ServiceKey { cluster, name }, id.parse()?))
             }
             ("task", Some((cluster, id))) => Ok(Self::Task(ClusterName::new(cluster)?, id.parse()?)),

@@ -28,7 +28,8 @@ macro_rules! iam_name {
                 if (1..=$length_max).contains(&text.len()) && text.bytes().all(is_plain) {
                     return Ok(Self(text.to_owned()));
                 }
-                let (noun, length_max) = ($noun, $length_max);
+                let noun = $noun;
+                let length_max = $length_max;
                 Err(Invalid::parameter(format!(
                     "{noun} name should be 1 to {length_max} letters, digits and characters of +=,.@_-"
                 )))

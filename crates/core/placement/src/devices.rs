@@ -134,7 +134,8 @@ mod tests {
     #[test]
     fn released_devices_are_restored() {
         let gpus = |parts: &[u32]| Devices::of(ResourceType::Gpu, parts.iter().copied());
-        let (all, required) = (gpus(&[1000, 1000]), gpus(&[1000, 300]));
+        let all = gpus(&[1000, 1000]);
+        let required = gpus(&[1000, 300]);
         assert_eq!(
             all.checked_sub(&required).unwrap().with_released(&required).parts(ResourceType::Gpu),
             [1000, 1000]

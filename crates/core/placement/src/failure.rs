@@ -144,7 +144,8 @@ impl fmt::Display for FilterFailure {
                 write!(f, "memory: {free_mib} free of {required_mib} required")
             }
             Self::Device { kind, free_thousandths, required_thousandths } => {
-                let (free, required) = (Amount(*free_thousandths), Amount(*required_thousandths));
+                let free = Amount(*free_thousandths);
+                let required = Amount(*required_thousandths);
                 let parts = if free_thousandths < required_thousandths {
                     ""
                 } else {
@@ -178,7 +179,8 @@ struct Amount(u32);
 
 impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, part) = (self.0 / 1000, self.0 % 1000);
+        let whole = self.0 / 1000;
+        let part = self.0 % 1000;
         match part {
             0 => write!(f, "{whole}"),
             _ => write!(f, "{whole}.{}", format!("{part:03}").trim_end_matches('0')),

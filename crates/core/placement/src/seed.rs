@@ -83,7 +83,8 @@ fn is_prime(number: u64) -> bool {
 }
 
 const fn power(base: u64, mut exponent: u64, modulus: u64) -> u64 {
-    let (mut result, mut square) = (1, base % modulus);
+    let mut result = 1;
+    let mut square = base % modulus;
     while exponent > 0 {
         if exponent & 1 == 1 {
             result = result * square % modulus;

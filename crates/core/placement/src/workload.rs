@@ -28,7 +28,8 @@ impl Workload {
     pub(crate) fn fragments(&self, free: Resources, devices: &Devices) -> i64 {
         let parts = devices.parts(ResourceType::Gpu);
         let total: u64 = parts.iter().map(|part| u64::from(*part)).sum();
-        let (mut sum, mut weights) = (0, 0);
+        let mut sum = 0;
+        let mut weights = 0;
         for kind in &self.kinds {
             let required = kind.gpus.parts(ResourceType::Gpu);
             let fits = free.covers(kind.resources) && fits_gpus(parts, required);

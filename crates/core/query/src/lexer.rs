@@ -155,7 +155,8 @@ impl<'a> Lexer<'a> {
 }
 
 fn bare_pattern_length(text: &str) -> usize {
-    let (mut open_groups, mut in_class) = (0_usize, false);
+    let mut open_groups = 0_usize;
+    let mut in_class = false;
     let mut characters = text.char_indices().peekable();
     while let Some((position, character)) = characters.next() {
         let is_doubled = characters.peek().is_some_and(|(_, next)| *next == character);

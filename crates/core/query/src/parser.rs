@@ -307,7 +307,8 @@ fn argument(token: &Token) -> Option<&str> {
 
 /// Truncates a token so that the error message stays readable.
 fn excerpt(text: &str) -> String {
-    let (mut truncated, mut characters) = (String::new(), text.chars());
+    let mut truncated = String::new();
+    let mut characters = text.chars();
     truncated.extend(characters.by_ref().take(EXCERPT_CHARS_MAX));
     if characters.next().is_some() {
         truncated.push_str("..");

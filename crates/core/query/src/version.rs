@@ -76,7 +76,8 @@ fn compare_pre_release(left: &str, right: &str) -> Ordering {
         (None, Some(_)) => Ordering::Greater,
         (None, None) => left.cmp(right),
     };
-    let (mut left, mut right) = (left.split('.'), right.split('.'));
+    let mut left = left.split('.');
+    let mut right = right.split('.');
     loop {
         match (left.next(), right.next()) {
             (None, None) => return Ordering::Equal,

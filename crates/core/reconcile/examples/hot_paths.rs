@@ -44,7 +44,9 @@ fn task_lifecycle(fleet: &mut Fleet, iterations: u32) {
 
 /// Places one task using a cached view.
 fn place(fleet: &Fleet, iterations: u32) {
-    let (state, now, service) = (fleet.builder.state(), fleet.builder.now(), &fleet.services[0]);
+    let state = fleet.builder.state();
+    let now = fleet.builder.now();
+    let service = &fleet.services[0];
     let request = Request { count: 1, ..service.request.clone() };
     let mut views = ViewCache::default();
     for seed in 0..u64::from(iterations) {

@@ -31,7 +31,8 @@ pub(crate) struct Failure<'a> {
 
 impl<'a> Failure<'a> {
     pub(crate) fn of(task: &'a Task) -> Option<Self> {
-        let (instance, at) = (task.instance?, task.times.stopping_at?);
+        let instance = task.instance?;
+        let at = task.times.stopping_at?;
         let limit_ms = match task.stop_code? {
             StopCode::TaskFailedToStart | StopCode::EssentialContainerExited => STABLE_AFTER_MS,
             StopCode::ServiceSchedulerInitiated if task.is_stopped() && task.failed_health_checks() => {

@@ -33,7 +33,8 @@ pub(crate) fn check(state: &State, service: &Service, now: Timestamp) -> Option<
         && TrafficShift::pending(service).is_none()
         && message::is_steady(service);
     let definition = state.task_definition(&primary.definition).filter(|_| is_settled)?;
-    let (has_health_check, after_ms) = (has_health_check(definition), service.healthy_after_ms());
+    let has_health_check = has_health_check(definition);
+    let after_ms = service.healthy_after_ms();
     let is_healthy = |task: &TaskSummary| match task.health {
         _ if task.target_health.is_some_and(|health| health != HealthStatus::Healthy) => false,
         HealthStatus::Healthy => true,
@@ -76,7 +77,8 @@ pub(crate) fn check(state: &State, service: &Service, now: Timestamp) -> Option<
 /// instances. A service with another strategy may fail this test when it has two tasks on one instance, and
 /// is then planned in full. `hosts` must be sorted.
 fn is_balanced(state: &State, service: &Service, hosts: &[(u64, InstanceId)]) -> bool {
-    let (mut min, mut max) = (u32::MAX, 0);
+    let mut min = u32::MAX;
+    let mut max = 0;
     for (name, open_instances) in state.available_zones_of(service) {
         let zone = zone_key(name);
         let start = hosts.partition_point(|(other, _)| *other < zone);

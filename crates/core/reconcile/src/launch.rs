@@ -246,7 +246,8 @@ impl<'a> Launch<'_, 'a> {
 
     fn commit(&self, round: Round<'_>, healer: Option<&Service>, pressure: &mut Pressure) {
         let Round { plan, messages, rng, starts, .. } = round;
-        let (service_tasks, &PlanContext { state, service, now, .. }) = (self.service_tasks, self.subject);
+        let service_tasks = self.service_tasks;
+        let &PlanContext { state, service, now, .. } = self.subject;
         pressure.started = starts.iter().map(|(start, _)| start.count()).sum();
         if !starts.is_empty() {
             let projected_total = self.remaining + count(service_tasks.lost.iter()) + pressure.started;

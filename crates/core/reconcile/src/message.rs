@@ -125,7 +125,8 @@ pub(crate) fn started_for_rebalance(state: &State, key: &ServiceKey, tasks: &[Ne
         by_zone.entry(zone.unwrap_or_default()).or_default().push(task.id);
     }
     let format_message = |(zone, ids): (&str, Vec<TaskId>)| {
-        let (number, place) = (ids.len(), zone_label(zone));
+        let number = ids.len();
+        let place = zone_label(zone);
         format!(
             "(service {}) has started {number} tasks in {place} to AZ Rebalance:{}.",
             key.name,
@@ -136,7 +137,8 @@ pub(crate) fn started_for_rebalance(state: &State, key: &ServiceKey, tasks: &[Ne
 }
 
 pub(crate) fn stopped_for_rebalance(key: &ServiceKey, zone: &str, tasks: &[TaskId]) -> String {
-    let (number, place) = (tasks.len(), zone_label(zone));
+    let number = tasks.len();
+    let place = zone_label(zone);
     format!(
         "(service {}) has stopped {number} running tasks in {place} due to {REBALANCING}:{}.",
         key.name,
@@ -212,7 +214,8 @@ pub(crate) fn impaired(key: &ServiceKey, last_failed: &Task) -> String {
 
 /// Reports a task that did not start because of its roles or secrets. Returns `None` for other failures.
 pub(crate) fn uninitialized(key: &ServiceKey, failed: &Task) -> Option<String> {
-    let (name, reason) = (&key.name, failed.stopped_reason.as_str());
+    let name = &key.name;
+    let reason = failed.stopped_reason.as_str();
     if reason.starts_with(UNASSUMABLE_ROLE_REASON) {
         return Some(format!("(service {name}) failed to launch a task with (error {reason})."));
     }

@@ -46,7 +46,8 @@ const RETRY_INTERVAL_MS: u64 = 60_000;
 /// Returns the number of tasks started for a move that are not healthy yet. They exceed the desired count but
 /// must not be scaled in.
 pub(crate) fn moves_in_progress(state: &State, service: &Service, service_tasks: &ServiceTasks<'_>) -> u32 {
-    let (retained, healthy) = (service_tasks.retained_count(), service_tasks.healthy_retained_count());
+    let retained = service_tasks.retained_count();
+    let healthy = service_tasks.healthy_retained_count();
     let not_yet_healthy = retained - healthy;
     let is_move = retained > service.desired_count && healthy >= service.desired_count;
     if !is_move

@@ -69,7 +69,8 @@ pub struct Reservation {
 /// Computes the reservation of a cluster. Takes time linear in the number of instances.
 #[must_use]
 pub fn reservation(state: &State, cluster: &ClusterName) -> Reservation {
-    let (mut registered, mut reserved) = ((0_u64, 0_u64), (0_u64, 0_u64));
+    let mut registered = (0_u64, 0_u64);
+    let mut reserved = (0_u64, 0_u64);
     let add = |sum: &mut (u64, u64), resources: Resources| {
         *sum = (sum.0 + u64::from(resources.cpu_units), sum.1 + u64::from(resources.memory_mib));
     };

@@ -89,7 +89,8 @@ impl<'a> Throttle<'a> {
             return throttle;
         }
         failures.sort_by_key(|failure| failure.task.times.created_at);
-        let (mut anywhere, mut local) = (Successes::default(), BTreeMap::<InstanceId, Successes>::new());
+        let mut anywhere = Successes::default();
+        let mut local = BTreeMap::<InstanceId, Successes>::new();
         for task in tasks().filter(|task| task.times.started_at.is_some() && Failure::of(task).is_none()) {
             let Some(instance) = task.instance.filter(|_| !task.is_unhealthy()) else {
                 continue;

@@ -54,7 +54,8 @@ impl Watchlist {
         events: impl IntoIterator<Item = &'e Event>,
         state: &State,
     ) -> BTreeSet<ServiceKey> {
-        let (mut services, mut instances) = (BTreeSet::new(), BTreeSet::<InstanceId>::new());
+        let mut services = BTreeSet::new();
+        let mut instances = BTreeSet::<InstanceId>::new();
         for event in events {
             if let Event::InstanceRegistered(id)
             | Event::InstanceUpdated(id)

@@ -140,7 +140,8 @@ impl Condition {
     /// Evaluates `samples`, which are N + [`EXTRA_PERIODS`] consecutive periods, oldest first.
     #[must_use]
     pub fn evaluate(&self, samples: &[Sample]) -> Evaluation {
-        let (periods, needed) = (self.evaluation_periods, self.datapoints_to_alarm);
+        let periods = self.evaluation_periods;
+        let needed = self.datapoints_to_alarm;
         let has_unknown = samples.iter().rev().take(periods).any(|sample| *sample == Sample::Unknown);
         // Older datapoints replace missing ones, but not unknown ones.
         let range = samples.iter().rev().take(if has_unknown { periods } else { samples.len() });

@@ -100,11 +100,12 @@ impl fmt::Display for Arithmetic {
             Self::Step { capacity, value, threshold, step, adjustment_type, result } => {
                 let lower = Number(step.lower.unwrap_or(f64::NEG_INFINITY));
                 let upper = Number(step.upper.unwrap_or(f64::INFINITY));
-                let (offset, value, threshold) =
-                    (Number(value - threshold), Number(value), Number(threshold));
+                let offset = Number(value - threshold);
+                let value = Number(value);
+                let threshold = Number(threshold);
                 write!(f, "{value} - {threshold} = {offset} is in the step from {lower} to {upper}, so ")?;
-                let (sign, size) =
-                    (if step.adjustment < 0 { '-' } else { '+' }, step.adjustment.unsigned_abs());
+                let sign = if step.adjustment < 0 { '-' } else { '+' };
+                let size = step.adjustment.unsigned_abs();
                 match adjustment_type {
                     AdjustmentType::ChangeInCapacity => write!(f, "{capacity} {sign} {size} = {result}"),
                     AdjustmentType::PercentChangeInCapacity => {

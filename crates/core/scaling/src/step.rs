@@ -31,7 +31,8 @@ impl AdjustmentType {
     /// changes the capacity by at least 1 or `min_magnitude`.
     #[must_use]
     pub fn apply(self, capacity: u32, adjustment: i32, min_magnitude: u32) -> u32 {
-        let (capacity, adjustment) = (i64::from(capacity), i64::from(adjustment));
+        let capacity = i64::from(capacity);
+        let adjustment = i64::from(adjustment);
         let result = match self {
             Self::ChangeInCapacity => capacity + adjustment,
             Self::PercentChangeInCapacity => {

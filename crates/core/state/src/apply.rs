@@ -140,7 +140,8 @@ fn raise_feature_level(change: &mut Change<'_>, level: u32) -> Result<Output, Re
 }
 
 fn record_master_event(change: &mut Change<'_>, command: &RecordMasterEvent) -> Output {
-    let (master, message) = (truncate_reason(&command.master), truncate_reason(&command.message));
+    let master = truncate_reason(&command.master);
+    let message = truncate_reason(&command.message);
     change.emit(Event::MasterChanged(MasterChange { master, message }));
     Output::Done
 }

@@ -214,7 +214,8 @@ proptest! {
                 };
                 let check = |count, only_deployment| {
                     let maximum = service.deployment_configuration.total_max(count) as usize;
-                    let (current, previous) = (desired_running(state, only_deployment), desired_running(before, only_deployment));
+                    let current = desired_running(state, only_deployment);
+                    let previous = desired_running(before, only_deployment);
                     assert!(current <= maximum || current <= previous, "{} has {current} of {maximum}", service.key);
                 };
                 if has_per_deployment_counts(service) {
@@ -289,7 +290,8 @@ proptest! {
 
     #[test]
     fn replicas_agree(log in log(100)) {
-        let (mut one, mut other) = (State::default(), State::default());
+        let mut one = State::default();
+        let mut other = State::default();
         for entry in &log {
             assert_eq!(one.apply(entry), other.apply(entry));
             assert_eq!(one.digest(), other.digest());
@@ -319,7 +321,8 @@ proptest! {
         let corrupted = Arc::make_mut(corrupted.unwrap());
         corrupted.version += 1;
         let id = corrupted.id;
-        let (mut good, mut bad) = (state, State::from_parts(parts));
+        let mut good = state;
+        let mut bad = State::from_parts(parts);
         let first = good.last_applied() + 1;
         for (at, mut entry) in next.into_iter().enumerate() {
             entry.index = first + at as u64;

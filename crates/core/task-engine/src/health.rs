@@ -65,7 +65,8 @@ impl TaskRun {
 
     /// Returns the container's name and the time of its next check, if it needs one.
     fn next_check(&self, index: usize) -> Option<(alloc::string::String, Timestamp)> {
-        let (definition, progress) = (self.definitions.get(index)?, self.progress.containers.get(index)?);
+        let definition = self.definitions.get(index)?;
+        let progress = self.progress.containers.get(index)?;
         let check = definition.health_check.as_ref()?;
         if progress.phase != Phase::Running {
             return None;

@@ -57,7 +57,8 @@ impl Reservations {
     }
 
     fn insert(&mut self, task: &Task) {
-        let (ports, devices) = (task.ports.clone(), task.devices.clone());
+        let ports = task.ports.clone();
+        let devices = task.devices.clone();
         self.admitted.insert(task.id, Reservation { resources: task.reserved, ports, devices });
     }
 

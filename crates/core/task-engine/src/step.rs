@@ -154,7 +154,8 @@ impl TaskRun {
             else {
                 continue;
             };
-            let (container, phase) = (definition.name.clone(), progress.phase);
+            let container = definition.name.clone();
+            let phase = progress.phase;
             match phase {
                 Phase::Waiting => {
                     let image = definition.image.clone();
@@ -217,6 +218,7 @@ impl TaskRun {
 
 /// Formats a duration as the ECS agent does, such as `3m0s`.
 fn format_duration(ms: u64) -> String {
-    let (minutes, seconds) = (ms / 60_000, ms % 60_000 / 1000);
+    let minutes = ms / 60_000;
+    let seconds = ms % 60_000 / 1000;
     if minutes > 0 { format!("{minutes}m{seconds}s") } else { format!("{seconds}s") }
 }

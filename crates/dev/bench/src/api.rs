@@ -120,7 +120,8 @@ impl Bench {
             Surface::GrpcMasked => "gRPC with read mask",
         };
         let name = |suffix: &str| format!("{operation:?}{suffix}: {surface_name}");
-        let (mut measures, mut best) = (Vec::new(), (0.0, 1));
+        let mut measures = Vec::new();
+        let mut best = (0.0, 1);
         let leader = self.population.masters.leader().await.context("the masters have no leader")?;
         for &count in &self.client_counts {
             self.population.settle().await?;

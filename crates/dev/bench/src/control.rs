@@ -95,7 +95,8 @@ impl Control {
     pub(crate) async fn tasks(&self, service: &str, desired: &str) -> Result<Vec<TaskView>, Status> {
         let client = TasksClient::new(self.channel.clone());
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let (mut tasks, mut page_token) = (Vec::new(), String::new());
+        let mut tasks = Vec::new();
+        let mut page_token = String::new();
         loop {
             let request = ListTasksRequest {
                 service: service.to_owned(),

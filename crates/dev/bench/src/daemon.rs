@@ -96,7 +96,8 @@ pub(crate) fn http_client(certificate: Option<reqwest::Certificate>) -> anyhow::
 /// Sends a request and returns the body of a successful response.
 pub(crate) async fn send(request: reqwest::RequestBuilder) -> anyhow::Result<String> {
     let response = request.send().await?;
-    let (status, url) = (response.status(), response.url().clone());
+    let status = response.status();
+    let url = response.url().clone();
     let body = response.text().await?;
     ensure!(status.is_success(), "{url} returned {status}: {body}");
     Ok(body)

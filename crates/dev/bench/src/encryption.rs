@@ -46,12 +46,14 @@ pub(crate) fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
     let (rounds, time) =
         if options.quick { (2, Duration::from_secs(2)) } else { (6, Duration::from_secs(5)) };
     run(async {
-        let (mut plain, mut encrypted) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut encrypted = Vec::new();
         for _ in 0..rounds {
             plain.push(writes(Sealer::default(), time).await?);
             encrypted.push(writes(Sealer::new(DataKey::generate()), time).await?);
         }
-        let (plain, encrypted) = (median(plain), median(encrypted));
+        let plain = median(plain);
+        let encrypted = median(encrypted);
         Ok(vec![
             Measure::new("log of one master: plain", plain, "writes/s"),
             Measure::new("log of one master: encrypted", encrypted, "writes/s"),

@@ -19,14 +19,16 @@ const MIB: f64 = 1024.0 * 1024.0;
 pub(crate) fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
     // Startup work must finish before idle usage is sampled.
     let (settle_time, duration) = if options.quick { (5, 5) } else { (20, 20) };
-    let (settle_time, duration) = (Duration::from_secs(settle_time), Duration::from_secs(duration));
+    let settle_time = Duration::from_secs(settle_time);
+    let duration = Duration::from_secs(duration);
     run(async {
         let started = Instant::now();
         let masters =
             Masters::start_with(options.program.clone(), &["--agents", "1", "--runtime", "oci"]).await?;
         let ready_ms = started.elapsed().as_secs_f64() * 1000.0;
         sleep(settle_time).await;
-        let (agent, pids) = (masters.agent()?, masters.processes());
+        let agent = masters.agent()?;
+        let pids = masters.processes();
         let mut idle = cpu_percent(&[&[agent], pids.as_slice()].concat(), duration).await?;
         let mut measures = vec![
             Measure::new("program", masters.binary_bytes()? / MIB, "MiB"),

@@ -83,7 +83,8 @@ pub(crate) fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measure>> {
 
 /// Runs one shape in a child process.
 fn count([instances, services, tasks]: [u32; 3], has_valgrind: bool) -> anyhow::Result<Vec<Measure>> {
-    let (directory, program) = (tempfile::tempdir()?, std::env::current_exe()?);
+    let directory = tempfile::tempdir()?;
+    let program = std::env::current_exe()?;
     let mut command = Command::new(if has_valgrind { Path::new("valgrind") } else { &program });
     if has_valgrind {
         let options =

@@ -135,11 +135,13 @@ impl Fleet {
     }
 
     async fn join(&mut self) -> anyhow::Result<Vec<Measure>> {
-        let (started, cpu_before_s) = (Instant::now(), self.masters_used_s()?);
+        let started = Instant::now();
+        let cpu_before_s = self.masters_used_s()?;
         for (number, count) in shape::shares(self.count, PROCESSES).enumerate() {
             self.instances.push(self.masters.simulate(&format!("fleet-{number}"), count)?);
         }
-        let (control, count) = (&self.control, self.count);
+        let control = &self.control;
+        let count = self.count;
         until("all instances have joined", WAIT, async || {
             Ok(control.status().await?.connected_instance_count == count)
         })
@@ -162,7 +164,8 @@ impl Fleet {
     }
 
     async fn create(&self) -> anyhow::Result<Vec<Measure>> {
-        let (started, cpu_before_s) = (Instant::now(), self.masters_used_s()?);
+        let started = Instant::now();
+        let cpu_before_s = self.masters_used_s()?;
         let requests = self.services.iter().map(|service| CreateServiceRequest {
             name: service.name.clone(),
             task_definition: FAMILY.to_owned(),
@@ -193,7 +196,8 @@ impl Fleet {
     }
 
     async fn update(&self) -> anyhow::Result<Vec<Measure>> {
-        let (started, cpu_before_s) = (Instant::now(), self.masters_used_s()?);
+        let started = Instant::now();
+        let cpu_before_s = self.masters_used_s()?;
         self.redeploy().await?;
         self.until_steady().await?;
         let elapsed_s = started.elapsed().as_secs_f64();

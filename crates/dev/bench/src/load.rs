@@ -74,7 +74,8 @@ async fn run_clients<C: Caller>(
 
 /// Returns the latencies of the calls that started and finished within the window.
 async fn run_client(client: &impl Caller, window: Window, first: Instant) -> anyhow::Result<Vec<f64>> {
-    let (mut latencies_ms, mut due) = (Vec::new(), first);
+    let mut latencies_ms = Vec::new();
+    let mut due = first;
     for number in 0.. {
         let started = match window.interval {
             Some(interval) => {

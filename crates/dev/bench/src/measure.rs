@@ -113,7 +113,8 @@ impl Curve {
         #[expect(clippy::cast_precision_loss, reason = "a curve has few points")]
         let count = logarithms.len() as f64;
         let mean = |part: fn(&(f64, f64)) -> f64| logarithms.iter().map(part).sum::<f64>() / count;
-        let (x, y) = (mean(|point| point.0), mean(|point| point.1));
+        let x = mean(|point| point.0);
+        let y = mean(|point| point.1);
         let variance: f64 = logarithms.iter().map(|point| (point.0 - x).powi(2)).sum();
         let covariance: f64 = logarithms.iter().map(|point| (point.0 - x) * (point.1 - y)).sum();
         (variance > 0.0).then(|| covariance / variance)
@@ -127,7 +128,8 @@ pub(crate) fn curves(measures: &[Measure]) -> Vec<Curve> {
     for measure in measures {
         let Some(Size { count, dimension }) = measure.size else { continue };
         let index = *indices.entry((&measure.name, dimension)).or_insert_with(|| {
-            let (name, unit) = (measure.name.clone(), measure.unit);
+            let name = measure.name.clone();
+            let unit = measure.unit;
             curves.push(Curve { name, unit, dimension, points: Vec::new() });
             curves.len() - 1
         });
@@ -146,7 +148,9 @@ pub(crate) fn table(measures: &[Measure]) -> String {
     let mut text = String::new();
     for measure in measures {
         let target = measure.target.map(|target| format!("   target {target}")).unwrap_or_default();
-        let (label, value, unit) = (measure.label(), measure.rounded(), measure.unit);
+        let label = measure.label();
+        let value = measure.rounded();
+        let unit = measure.unit;
         // Writing to a String cannot fail.
         let _ = writeln!(text, "{label:width$}  {value:>10} {unit}{target}");
     }

@@ -15,7 +15,8 @@ pub(crate) fn measure(quick: bool) -> Vec<Measure> {
     let mut seed = 0;
     let mut plan_all = |fleet: &Fleet| -> Vec<Command> {
         seed += 1;
-        let (state, now) = (fleet.builder.state(), fleet.builder.now());
+        let state = fleet.builder.state();
+        let now = fleet.builder.now();
         fleet.services.iter().flat_map(|service| plan(state, &service.key, now, seed).commands).collect()
     };
     // Reconcile until all deployments are complete and the services are steady.

@@ -85,8 +85,8 @@ pub(crate) fn svg(measures: &[Measure]) -> String {
     let panel_origin = |number: usize| {
         ((number % PANELS_PER_ROW) as f64 * PANEL.0, (number / PANELS_PER_ROW) as f64 * PANEL.1)
     };
-    let (width, height) =
-        (PANEL.0 * 2.0, panel_origin(panels.len().div_ceil(PANELS_PER_ROW) * PANELS_PER_ROW).1);
+    let width = PANEL.0 * 2.0;
+    let height = panel_origin(panels.len().div_ceil(PANELS_PER_ROW) * PANELS_PER_ROW).1;
     let mut svg = String::new();
     for (number, panel) in panels.iter().enumerate() {
         let (x, y) = panel_origin(number);
@@ -125,15 +125,17 @@ fn grouped<'a, K: PartialEq, T>(
 
 fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
     let points = || lines.iter().flat_map(|(_, curve)| curve.points.iter());
-    let (x_axis, y_axis) =
-        (Axis::over(points().map(|point| point.0)), Axis::over(points().map(|point| point.1)));
+    let x_axis = Axis::over(points().map(|point| point.0));
+    let y_axis = Axis::over(points().map(|point| point.1));
     let x = |value: f64| LEFT + x_axis.position(value) * (PANEL.0 - LEFT - RIGHT);
     let y = |value: f64| PANEL.1 - BOTTOM - y_axis.position(value) * (PANEL.1 - TOP - BOTTOM);
     let (unit, dimension) = lines.first().map(|(_, curve)| (curve.unit, curve.dimension)).unwrap_or_default();
     let mut svg = format!("<text class=\"title\" x=\"{LEFT}\" y=\"16\">{}, {unit}</text>", escaped(title));
-    let (bottom, right) = (PANEL.1 - BOTTOM, PANEL.0 - RIGHT);
+    let bottom = PANEL.1 - BOTTOM;
+    let right = PANEL.0 - RIGHT;
     for tick in y_axis.ticks() {
-        let (at, text) = (y(tick), number(tick));
+        let at = y(tick);
+        let text = number(tick);
         let _ = write!(svg, "<path class=\"grid\" d=\"M{LEFT} {at:.1}H{right}\"/>");
         let _ =
             write!(svg, "<text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{text}</text>", LEFT - 6.0, at + 4.0);
@@ -142,13 +144,15 @@ fn panel(title: &str, lines: &[(&str, &Curve)]) -> String {
     sizes.sort_by(f64::total_cmp);
     sizes.dedup();
     for size in sizes {
-        let (at, text) = (x(size), number(size));
+        let at = x(size);
+        let text = number(size);
         let _ = write!(svg, "<path class=\"grid\" d=\"M{at:.1} {TOP}V{bottom}\"/>");
         let _ =
             write!(svg, "<text x=\"{at:.1}\" y=\"{}\" text-anchor=\"middle\">{text}</text>", bottom + 15.0);
     }
     let _ = write!(svg, "<text x=\"{right}\" y=\"{}\" text-anchor=\"end\">{dimension}</text>", bottom + 31.0);
-    let (mut legend_x, mut slopes) = (LEFT, Vec::new());
+    let mut legend_x = LEFT;
+    let mut slopes = Vec::new();
     for (index, (name, curve)) in lines.iter().enumerate() {
         let at: Vec<String> =
             curve.points.iter().map(|point| format!("{:.1},{:.1}", x(point.0), y(point.1))).collect();

@@ -17,7 +17,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// Measures each process's CPU usage over `duration`, in percent of a core.
 pub(crate) async fn cpu_percent(pids: &[u32], duration: Duration) -> anyhow::Result<Vec<f64>> {
     let used = || pids.iter().map(|pid| cpu_time_s(*pid)).collect::<Result<Vec<_>, _>>();
-    let (started, before) = (Instant::now(), used()?);
+    let started = Instant::now();
+    let before = used()?;
     sleep(duration).await;
     let elapsed_s = started.elapsed().as_secs_f64();
     let used = used()?.into_iter().zip(before).map(|(now, before)| now - before);

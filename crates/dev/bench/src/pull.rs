@@ -56,7 +56,8 @@ async fn compare(options: &BenchOptions, megabytes: u32) -> anyhow::Result<Vec<M
     // The master only relays requests. With several, an election during heavy disk writes could abort a pull.
     let arguments = ["--masters", "1", "--agents", "0", "--runtime", "sim"];
     let masters = Masters::start_with(Some(program.clone()), &arguments).await?;
-    let (mut samples, mut expected) = (Vec::new(), None);
+    let mut samples = Vec::new();
+    let mut expected = None;
     let subject = format!("cold pull of {megabytes} MB");
     for round in 0..options.rounds() {
         for (count, subject) in [(1, subject.clone()), (3, format!("{subject}, three at once"))] {
@@ -105,12 +106,14 @@ async fn sample(pullers: &[Puller], subject: &str, system: &str) -> anyhow::Resu
     // Barque syncs the file system, so it would pay for what earlier samples wrote and deleted.
     let directory = File::open(std::env::temp_dir())?;
     nix::unistd::syncfs(&directory)?;
-    let (before_s, started) = (cpu_s()?, Instant::now());
+    let before_s = cpu_s()?;
+    let started = Instant::now();
     let pulls = tokio::time::timeout(PULL_TIMEOUT, try_join_all(pullers.iter().map(Puller::pull))).await;
     pulls.context("the pull timed out")??;
     let elapsed_s = started.elapsed().as_secs_f64();
     nix::unistd::syncfs(&directory)?;
-    let (synced_s, used_s) = (started.elapsed().as_secs_f64(), cpu_s()? - before_s);
+    let synced_s = started.elapsed().as_secs_f64();
+    let used_s = cpu_s()? - before_s;
     eprintln!("{subject}: {system}: {elapsed_s:.2} s; {synced_s:.2} s until synced; {used_s:.2} s of CPU");
     let elapsed = Measure::new(format!("{subject}: {system}"), elapsed_s, "s");
     Ok([
@@ -143,13 +146,18 @@ fn verify(layers: &[PathBuf], expected: &mut Option<Listing>) -> anyhow::Result<
 fn list(layer: usize, root: &Path, directory: &Path, listing: &mut Listing) -> anyhow::Result<()> {
     for entry in fs::read_dir(root.join(directory))? {
         let entry = entry?;
-        let (path, stat, mut hasher) = (directory.join(entry.file_name()), entry.metadata()?, Sha256::new());
+        let path = directory.join(entry.file_name());
+        let stat = entry.metadata()?;
+        let mut hasher = Sha256::new();
         if stat.is_dir() {
             list(layer, root, &path, listing)?;
         } else {
             hasher.update(fs::read(entry.path())?);
         }
-        let (mode, uid, gid, modified) = (stat.mode(), stat.uid(), stat.gid(), stat.mtime());
+        let mode = stat.mode();
+        let uid = stat.uid();
+        let gid = stat.gid();
+        let modified = stat.mtime();
         listing.insert((layer, path), format!("{mode:o} {uid}:{gid} {modified} {:x}", hasher.finalize()));
     }
     Ok(())

@@ -37,7 +37,8 @@ pub(crate) async fn measure(options: &BenchOptions) -> anyhow::Result<Vec<Measur
     let entries = if options.quick { 30_000 } else { 100_000 };
     let Population { masters, instances, control } = Population::start(options, tasks).await?;
     let applied = async || anyhow::Ok(control.status().await.map_err(status_message)?.applied_index);
-    let (before, mut written) = (applied().await?, Vec::new());
+    let before = applied().await?;
+    let mut written = Vec::new();
     while applied().await? < before + entries {
         let mut writers = Vec::new();
         for address in masters.addresses().iter().cycle().take(CLIENTS) {

@@ -150,7 +150,8 @@ async fn start_all(starter: &Arc<Starter>, count: usize) -> anyhow::Result<Sampl
     let start_time = Instant::now();
     let mut workers = JoinSet::new();
     for _ in 0..START_CONCURRENCY {
-        let (starter, next) = (Arc::clone(starter), Arc::clone(&next));
+        let starter = Arc::clone(starter);
+        let next = Arc::clone(&next);
         workers.spawn(async move {
             let mut started = Vec::new();
             while next.fetch_add(1, Ordering::Relaxed) < count {

@@ -56,7 +56,8 @@ impl Recorded {
 /// Pairs each measurement that names a peer with the peer's measurement. Pairs without a ratio are omitted.
 pub(crate) fn comparisons(measures: &[Measure]) -> Vec<Comparison> {
     let compare = |barque: &Measure| {
-        let (peer, subject) = (barque.peer?, barque.name.strip_suffix(": Barque")?);
+        let peer = barque.peer?;
+        let subject = barque.name.strip_suffix(": Barque")?;
         let key = (&format!("{subject}: {peer}"), barque.size, barque.unit);
         let other = measures.iter().find(|other| (&other.name, other.size, other.unit) == key)?;
         Some(Comparison {
@@ -86,7 +87,8 @@ pub(crate) fn by_peer(comparisons: &[Comparison]) -> Vec<(&str, Vec<&Comparison>
 pub(crate) fn table(comparisons: &[Comparison]) -> String {
     let mut text = "| Peer | Measure | Barque | Peer's result | Ratio |\n|---|---|---|---|---|\n".to_owned();
     for row in by_peer(comparisons).into_iter().flat_map(|(_, rows)| rows) {
-        let (barque, other) = (row.quantity(row.barque_value), row.quantity(row.peer_value));
+        let barque = row.quantity(row.barque_value);
+        let other = row.quantity(row.peer_value);
         let ratio = rounded(row.ratio());
         let ratio = if row.ratio() < 1.0 { format!("**{ratio} (Barque loses)**") } else { ratio };
         // Writing to a String cannot fail.

@@ -34,7 +34,8 @@ impl Members {
             let engine = members.engine(member).await?;
             members.engines.push(engine);
         }
-        let (sockets, first) = (members.sockets(), address(0));
+        let sockets = members.sockets();
+        let first = address(0);
         docker(&sockets[0], &["swarm", "init", "--advertise-addr", &first]).await?;
         let swarm: Value = get(&sockets[0], "/v1.41/swarm").await?;
         let token = swarm["JoinTokens"]["Manager"].as_str().context("the Swarm has no join token")?;
@@ -109,7 +110,8 @@ fn address(member: usize) -> String {
 }
 
 async fn networks() -> anyhow::Result<Vec<Network>> {
-    let (switch, mut networks) = (Network::new().await?, Vec::new());
+    let switch = Network::new().await?;
+    let mut networks = Vec::new();
     switch.ip("link add name switch up type bridge").await?;
     for member in 0..MEMBERS {
         let network = Network::new().await?;

@@ -40,7 +40,8 @@ pub(crate) fn measure(directory: &Path, quick: bool) -> std::io::Result<Vec<Meas
     let mut measures = Vec::new();
     for (name, strategies, workload) in policies {
         let mut sums = [0.0; 2];
-        let (mut spent, mut decisions) = (0.0, 0);
+        let mut spent = 0.0;
+        let mut decisions = 0;
         for seed in 0..seeds {
             let arrivals = arrivals(&tasks, &machines, seed);
             let started = ThreadTime::now();
@@ -138,7 +139,9 @@ fn replay(machines: &[Shape], arrivals: &[Shape], configure: impl Fn(Request) ->
     let capacity = machines.iter().map(amount).sum::<u64>() as f64;
     let spec = TaskDefinitionSpec::new(Family::new("trace").expect("the name should be valid"), Vec::new());
     let template = Request::new(&spec, "trace", 1).expect("a request without constraints should be valid");
-    let (mut requested, mut allocated, mut at_capacity) = (0, 0, None);
+    let mut requested = 0;
+    let mut allocated = 0;
+    let mut at_capacity = None;
     for (seed, task) in arrivals.iter().enumerate() {
         let (resources, devices) = task.clone();
         let request = configure(Request { resources, devices, ..template.clone() });

@@ -10,8 +10,8 @@ fn start_suite_reports_measurements() {
 
     let program = env!("CARGO_BIN_EXE_barque-bench");
     let output = Command::new(program).args(["start", "--quick"]).output().unwrap();
-    let (figures, stderr) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let figures = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     println!("{stderr}{figures}");
     assert!(figures.contains("containers started: oci "), "{figures}");
 }

@@ -59,10 +59,13 @@ fn main() -> ExitCode {
 fn fuzz(target: &Target, time: Duration, seed: u64) -> anyhow::Result<()> {
     let inputs = corpus::read(target)?;
     inputs.iter().try_for_each(|(_, input)| corpus::try_input(target, input))?;
-    let (mut rng, started, mut count) = (StdRng::seed_from_u64(seed), Instant::now(), 0_u64);
+    let mut rng = StdRng::seed_from_u64(seed);
+    let started = Instant::now();
+    let mut count = 0_u64;
     while started.elapsed() < time {
         let mut pick = || inputs[rng.random_range(0..inputs.len())].1.as_slice();
-        let (base, other) = (pick(), pick());
+        let base = pick();
+        let other = pick();
         corpus::try_input(target, &mutate(&mut rng, target.form, base, other))?;
         count += 1;
     }

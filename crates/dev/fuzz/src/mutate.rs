@@ -49,7 +49,8 @@ fn mutate_once(rng: &mut StdRng, form: Form, base: &[u8], other: &[u8]) -> Vec<u
         Form::Message => message::mutate(rng, base, other),
         Form::Messages => message::mutate_sequence(rng, base, other),
         Form::NamedJson | Form::NamedMessage => {
-            let ((name, base), (other_name, other)) = (split_name(base), split_name(other));
+            let (name, base) = split_name(base);
+            let (other_name, other) = split_name(other);
             let name = if rng.random_ratio(1, 8) { other_name } else { name };
             let inner = if form == Form::NamedJson { Form::Json } else { Form::Message };
             [name, b"\n", &mutate_once(rng, inner, base, other)].concat()

@@ -17,7 +17,8 @@ fn replay(name: &str) {
     for seed in 0..target.iterations {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut pick = || inputs[rng.random_range(0..inputs.len())].1.as_slice();
-        let (base, other) = (pick(), pick());
+        let base = pick();
+        let other = pick();
         let input = mutate(&mut rng, target.form, base, other);
         corpus::try_input(target, &input).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
     }

@@ -57,7 +57,8 @@ pub fn next_commit(store: &Store, random: &mut Random) -> Commit {
 #[must_use]
 pub fn find_violation(store: &Store) -> Option<(&'static str, String)> {
     let total: u64 = store.select(&all(ACCOUNT), None).filter_map(|each| balance(store, &each.row.key)).sum();
-    let (holds, receipts) = (store.count(HOLD), store.count(RECEIPT));
+    let holds = store.count(HOLD);
+    let receipts = store.count(RECEIPT);
     if store.count(ACCOUNT) > 0 && total != TOTAL || holds > HOLDS_MAX {
         return Some(("commits are serializable", format!("a total balance of {total} and {holds} holds")));
     }

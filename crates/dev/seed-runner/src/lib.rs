@@ -81,7 +81,8 @@ pub fn run_all(
             let mut outcome = simulate(seed);
             let is_checked = !fail_fast && (seed - from).is_multiple_of(100);
             if is_checked && simulate(seed) != outcome {
-                let (at_ms, invariant) = (0, "a seed is deterministic".to_owned());
+                let at_ms = 0;
+                let invariant = "a seed is deterministic".to_owned();
                 outcome.violation =
                     Some(Violation { at_ms, invariant, found: "the second run differed".to_owned() });
             }
@@ -127,7 +128,8 @@ fn summarise(outcomes: &[Outcome], elapsed: Duration) {
     let digest = outcomes.iter().fold(0_u64, |digest, outcome| digest.rotate_left(5) ^ outcome.digest);
     let violations = outcomes.iter().filter(|outcome| outcome.violation.is_some()).count();
     let slowest_ms = outcomes.iter().map(|outcome| outcome.healed_after_ms).max().unwrap_or_default();
-    let (seeds, elapsed_s) = (outcomes.len(), elapsed.as_secs_f64());
+    let seeds = outcomes.len();
+    let elapsed_s = elapsed.as_secs_f64();
     println!(
         "{seeds} seeds, {simulated_h:.2} simulated hours in {elapsed_s:.1} s: {:.1} simulated hours per hour",
         simulated_h * 3600.0 / elapsed_s

@@ -9,7 +9,8 @@ const SURROGATE_RANGE: &str = r"\uD800\uDC00-\uDBFF\uDFFF";
 /// `\w`, `\d`, `\s` and `\p{Print}` are ASCII classes.
 pub fn translate(java: &str) -> String {
     let java = java.replace(SURROGATE_RANGE, r"\x{10000}-\x{10FFFF}").replace(r"\p{Print}", "[ -~]");
-    let (mut chars, mut rust) = (java.chars(), String::new());
+    let mut chars = java.chars();
+    let mut rust = String::new();
     while let Some(c) = chars.next() {
         let escaped = if c == '\\' { chars.next() } else { None };
         let class = match escaped.map(|escaped| escaped.to_ascii_lowercase()) {

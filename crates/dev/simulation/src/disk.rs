@@ -398,7 +398,8 @@ impl WriteExt for Cursor {
     }
 
     fn allocate(&mut self, offset: usize, size: usize) -> io::Result<()> {
-        let (file, end) = (&self.file.file, (offset + size) as u64);
+        let file = &self.file.file;
+        let end = (offset + size) as u64;
         self.file.change(|_| if file.metadata()?.len() < end { file.set_len(end) } else { Ok(()) })
     }
 }

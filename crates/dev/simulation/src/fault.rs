@@ -128,7 +128,8 @@ impl Faults {
                 incidents.push((incident, if incident.is_severe() { 8000 + mean_ms } else { mean_ms }));
             }
         }
-        let (delay_ms_max, write_pause_ms_max) = (1 << random.below(7), 1000 << random.below(3));
+        let delay_ms_max = 1 << random.below(7);
+        let write_pause_ms_max = 1000 << random.below(3);
         Self { incidents, delay_ms_max, write_pause_ms_max, ..Self::none() }
     }
 }

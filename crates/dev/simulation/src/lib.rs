@@ -78,7 +78,9 @@ pub fn simulate(seed: u64, span: Duration, reads: Reads, dir: &Path, is_verbose:
         outcome(seed, World::new(seed, reads, &files, is_verbose), span)
     });
     let world = world.expect("the simulation thread should start");
-    let (mut virtual_time, mut cpu_time, mut since) = (system::time(), system::cpu_time(), Instant::now());
+    let mut virtual_time = system::time();
+    let mut cpu_time = system::cpu_time();
+    let mut since = Instant::now();
     while !world.is_finished() {
         std::thread::sleep(POLL_INTERVAL);
         if system::time() != virtual_time {
@@ -102,7 +104,8 @@ fn millis(span: Duration) -> u64 {
 
 /// Returns the outcome of a run whose virtual time stopped because of a busy loop or a deadlock.
 fn stuck(seed: u64, at_ms: u64) -> Outcome {
-    let (invariant, found) = ("virtual time advances".to_owned(), "busy loop or deadlock".to_owned());
+    let invariant = "virtual time advances".to_owned();
+    let found = "busy loop or deadlock".to_owned();
     let violation = Some(Violation { at_ms, invariant, found });
     Outcome { seed, digest: 0, simulated_ms: at_ms, healed_after_ms: 0, faults: BTreeMap::new(), violation }
 }

@@ -101,7 +101,8 @@ fn run_in_child(seed: u64, kind: Parameters) -> Outcome {
         };
         let violation =
             Violation { at_ms: 0, invariant: "a simulation terminates normally".to_owned(), found };
-        let (digest, faults) = (0, BTreeMap::new());
+        let digest = 0;
+        let faults = BTreeMap::new();
         Outcome { seed, digest, simulated_ms: 0, healed_after_ms: 0, faults, violation: Some(violation) }
     })
 }

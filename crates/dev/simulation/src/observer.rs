@@ -23,7 +23,10 @@ async fn watch(replica: Replica, oracle: Oracle) {
     let id = consensus.node_id();
     let mut applied = replica.applied();
     let mut services = Services::default();
-    let (mut has_applied, mut led_term, mut cursor, mut confirmations) = (true, 0, None, 0);
+    let mut has_applied = true;
+    let mut led_term = 0;
+    let mut cursor = None;
+    let mut confirmations = 0;
     loop {
         if has_applied {
             let index = *applied.borrow_and_update();

@@ -45,7 +45,9 @@ pub(crate) struct Position {
 
 impl Position {
     pub(crate) fn of(state: &State) -> Self {
-        let (index, digest, clock) = (state.last_applied(), state.digest(), state.now());
+        let index = state.last_applied();
+        let digest = state.digest();
+        let clock = state.now();
         Self { index, digest, clock, ..Self::default() }
     }
 
@@ -56,7 +58,8 @@ impl Position {
         let mut unmet = services.filter_map(|service| {
             let tasks = state.tasks_of_service(&service.key).filter(running);
             let count = tasks.filter(|task| task.desired_status == DesiredStatus::Running).count() as u64;
-            let (desired, deployments) = (service.desired_count, service.deployments.len());
+            let desired = service.desired_count;
+            let deployments = service.deployments.len();
             let is_met = count == u64::from(desired) && deployments == 1;
             (!is_met).then(|| {
                 let unfinished: Vec<String> = state
@@ -82,7 +85,8 @@ impl Position {
 /// Describes a service task that has not stopped, for diagnostics.
 fn describe_task(state: &State, task: &Task) -> Option<String> {
     let deployment = task.service.as_ref().map(|(_, deployment)| *deployment)?;
-    let (id, host) = (task.id.to_string(), host(state, task));
+    let id = task.id.to_string();
+    let host = host(state, task);
     let id = id.get(..6)?;
     (!task.is_stopped()).then(|| {
         format!("{id} of {deployment} {}, desired {}, {host}", task.last_status, task.desired_status)

@@ -71,7 +71,8 @@ const fn bit(machine: u64) -> u64 {
 ///
 /// Returns an error if the real disk fails.
 pub(crate) fn lose_power(dir: &Path, random: &mut Random) -> io::Result<()> {
-    let (snapshots, synced_names) = (dir.join("raft").join(SNAPSHOTS), dir.join("raft").join(SYNCED_NAMES));
+    let snapshots = dir.join("raft").join(SNAPSHOTS);
+    let synced_names = dir.join("raft").join(SYNCED_NAMES);
     if !snapshots.exists() {
         return Ok(());
     }
@@ -81,7 +82,8 @@ pub(crate) fn lose_power(dir: &Path, random: &mut Random) -> io::Result<()> {
     }
     for path in files(&snapshots)? {
         let file = File::options().write(true).open(&path)?;
-        let (inode, length) = (file.metadata()?.ino(), file.metadata()?.len());
+        let inode = file.metadata()?.ino();
+        let length = file.metadata()?.len();
         if SYNCED.lock().get(&inode) != Some(&length) {
             file.set_len(random.below(length + 1))?;
         }

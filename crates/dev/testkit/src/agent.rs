@@ -150,7 +150,8 @@ impl World {
         agent.link = agent.link.take().filter(|link| now - link.last_seen_at < MASTER_TIMEOUT_MS);
         match &mut agent.link {
             Some(link) => {
-                let (id, master) = (link.id, link.master);
+                let id = link.id;
+                let master = link.master;
                 let needs_resync = std::mem::take(&mut link.needs_resync);
                 self.send_to_master(machine_index, id, master, Up::Heartbeat);
                 if needs_resync {
@@ -168,11 +169,14 @@ impl World {
 
     fn connect(&mut self, machine_index: usize) {
         self.last_link += 1;
-        let (id, master, now) = (self.last_link, self.any_master(), self.now);
+        let id = self.last_link;
+        let master = self.any_master();
+        let now = self.now;
         let machine = &mut self.machines[machine_index];
         machine.disk.sessions += 1;
         machine.synced.sessions = machine.disk.sessions;
-        let (number, generation) = (machine.disk.sessions, machine.disk.seen);
+        let number = machine.disk.sessions;
+        let generation = machine.disk.seen;
         if let Some(agent) = &mut machine.agent {
             agent.link = Some(Link { id, master, last_seen_at: now, is_open: false, needs_resync: false });
             agent.sent.clear();
@@ -204,7 +208,8 @@ impl World {
     /// Removes unassigned containers, retrying earlier failures.
     fn remove_leftovers(&mut self, machine_index: usize) {
         let machine = &mut self.machines[machine_index];
-        let (boot, incarnation) = (machine.boot, machine.incarnation);
+        let boot = machine.boot;
+        let incarnation = machine.incarnation;
         let Some(agent) = &mut machine.agent else { return };
         let has_containers = |task: &TaskId| machine.containers.keys().any(|(owner, _)| owner == task);
         agent.leftovers.retain(|task| has_containers(task) && !agent.runs.contains_key(task));
@@ -301,7 +306,8 @@ impl World {
     }
 
     fn assign(&mut self, machine_index: usize, generation: u64, task: Task, definition: TaskDefinition) {
-        let (id, now) = (task.id, Timestamp(self.now));
+        let id = task.id;
+        let now = Timestamp(self.now);
         let should_stop = task.desired_status == DesiredStatus::Stopped;
         let observed = self.machines[machine_index].observed(id);
         let machine = &mut self.machines[machine_index];
@@ -359,7 +365,8 @@ impl World {
     fn step_task(&mut self, machine_index: usize, task: TaskId) {
         let now = self.now;
         let machine = &mut self.machines[machine_index];
-        let (incarnation, boot) = (machine.incarnation, machine.boot);
+        let incarnation = machine.incarnation;
+        let boot = machine.boot;
         let Some(agent) = &mut machine.agent else { return };
         let Some(run) = agent.runs.get_mut(&task) else { return };
         let Some(record) = machine.disk.tasks.get_mut(&task) else { return };
@@ -430,7 +437,8 @@ impl World {
         let now = self.now;
         let Some(agent) = &mut self.machines[machine_index].agent else { return };
         let Some(link) = agent.link.as_ref().filter(|link| link.is_open) else { return };
-        let (id, master) = (link.id, link.master);
+        let id = link.id;
+        let master = link.master;
         let in_flight: BTreeSet<(TaskId, u64)> =
             agent.sent.values().flat_map(|(_, reports)| reports.iter().copied()).collect();
         let ready =

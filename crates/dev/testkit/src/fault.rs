@@ -97,9 +97,13 @@ impl Faults {
     /// Enables about half of the fault kinds, at rates that differ by orders of magnitude.
     pub(crate) fn generate(random: &mut Random) -> Self {
         let mut rate = |max: u64| if random.chance(500) { random.below(max) } else { 0 };
-        let (lost, repeated, runtime_failures) = (rate(20), rate(100), rate(100));
-        let (events_lost, records_lost) = (rate(300), rate(1000));
-        let (delay_ms_max, lag_ms_max) = (5 + rate(1500), 10 + rate(3000));
+        let lost = rate(20);
+        let repeated = rate(100);
+        let runtime_failures = rate(100);
+        let events_lost = rate(300);
+        let records_lost = rate(1000);
+        let delay_ms_max = 5 + rate(1500);
+        let lag_ms_max = 10 + rate(3000);
         let action_ms_max = 90 + rate(2400);
         let mut incidents = Vec::new();
         for incident in INCIDENTS {

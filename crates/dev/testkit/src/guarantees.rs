@@ -67,7 +67,8 @@ impl World {
     /// Deploys a broken revision, stops every task of the working one and drains an instance.
     fn deploy_bad_revision(&mut self) {
         const HEALED: &str = "a working revision keeps being repaired and drained until a new one takes over";
-        let (good, before) = (self.catalogue.small.clone(), self.running_probes());
+        let good = self.catalogue.small.clone();
+        let before = self.running_probes();
         let bad =
             self.random.pick(&[0, 1, 2]).and_then(|index: usize| self.catalogue.bad.get(index)).cloned();
         self.update_probe(ServiceChanges { definition: bad, ..ServiceChanges::default() });
@@ -75,7 +76,8 @@ impl World {
             service.events.iter().any(|event| event.message.contains("unable to"))
         });
         for task in before {
-            let (cluster, reason) = (task.cluster.clone(), "Task stopped by user".to_owned());
+            let cluster = task.cluster.clone();
+            let reason = "Task stopped by user".to_owned();
             let stop =
                 StopTasks { cluster, tasks: vec![task.id], stop_code: StopCode::UserInitiated, reason };
             self.submit(Command::StopTasks(stop));

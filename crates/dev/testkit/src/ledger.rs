@@ -58,7 +58,8 @@ impl World {
         before: Option<HealthyTasks>,
     ) {
         let state = &self.masters[master_index].state;
-        let (digest, now) = (state.digest(), state.now());
+        let digest = state.digest();
+        let now = state.now();
         if let Some((known, _)) = self.ledger.entries.get(self.position_of(entry.index)) {
             if *known != digest {
                 let found = format!("master {master_index} diverges after entry {}", entry.index);
@@ -102,7 +103,8 @@ impl World {
     fn check_healthy(&mut self, master_index: usize, before: &HealthyTasks) {
         let state = &self.masters[master_index].state;
         let fault = state.services().find_map(|service| {
-            let (previous, current) = (before.get(&service.key)?, healthy(state, service));
+            let previous = before.get(&service.key)?;
+            let current = healthy(state, service);
             let percent = service.deployment_configuration.minimum_healthy_percent;
             let floor = (u64::from(service.desired_count) * u64::from(percent)).div_ceil(100);
             let count = current.len() as u64;

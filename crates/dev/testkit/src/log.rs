@@ -44,7 +44,8 @@ impl World {
     }
 
     fn send_proposal(&mut self, master: usize, proposal: Proposal) {
-        let (incarnation, request) = (self.masters[master].incarnation, proposal.entry.request);
+        let incarnation = self.masters[master].incarnation;
+        let request = proposal.entry.request;
         self.schedule(RETRY_MS, Event::Retry { master, incarnation, request });
         let copies = 1 + u64::from(self.random.chance(self.faults.repeated));
         for _ in 0..copies {

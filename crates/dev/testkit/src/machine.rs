@@ -317,7 +317,8 @@ impl World {
 
     /// Starts the grace period once the agent has a complete assignment set, unless the machine has a clone.
     pub(crate) fn start_exemption_countdown(&mut self, machine_index: usize) {
-        let (id, deadline) = (self.machines[machine_index].id, self.now + EXEMPTION_MS);
+        let id = self.machines[machine_index].id;
+        let deadline = self.now + EXEMPTION_MS;
         if !self.machines.iter().skip(self.fleet).any(|clone| clone.id == id) {
             let machine = &mut self.machines[machine_index];
             machine.exempt_until = machine.exempt_until.min(deadline);

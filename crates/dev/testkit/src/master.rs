@@ -216,7 +216,8 @@ impl World {
             let master = &mut self.masters[master_index];
             let Some(session) = master.sessions.get_mut(&instance) else { continue };
             if let Some(set) = session.assignments.incremental(&master.state, instance) {
-                let (link, machine) = (session.link, session.machine);
+                let link = session.link;
+                let machine = session.machine;
                 self.send_to_agent(link, machine, Down::Assignments(set));
             }
         }
@@ -224,7 +225,8 @@ impl World {
 
     fn apply_entry(&mut self, master_index: usize, entry: &Entry) -> Applied {
         let before = self.healthy_before(master_index, entry);
-        let (now, wall) = (self.now, self.wall_of(master_index));
+        let now = self.now;
+        let wall = self.wall_of(master_index);
         let master = &mut self.masters[master_index];
         let applied = master.state.apply(entry);
         master.clock.observe(master.state.now(), wall, now);
@@ -265,7 +267,8 @@ impl World {
     }
 
     fn welcome(&mut self, master_index: usize, link: u64, machine: usize, number: u64) {
-        let (now, instance) = (self.now, self.machines[machine].id);
+        let now = self.now;
+        let instance = self.machines[machine].id;
         let master = &mut self.masters[master_index];
         if master.sessions.get(&instance).is_some_and(|known| known.number > number) {
             return;

@@ -154,7 +154,8 @@ impl World {
             let is_deploying = service.deployments.len() != 1 || !service.deployments.iter().all(is_done);
             if healthy as u64 != u64::from(service.desired_count) || is_deploying {
                 let event = service.events.first().map(|event| event.message.clone()).unwrap_or_default();
-                let (key, desired) = (&service.key, service.desired_count);
+                let key = &service.key;
+                let desired = service.desired_count;
                 let deployments = service.deployments.len();
                 let now = Timestamp(self.clock_of(leader));
                 let report = barque_reconcile::plan(state, key, now, 0).report;

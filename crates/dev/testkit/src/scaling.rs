@@ -81,7 +81,8 @@ pub(crate) fn run(seed: u64, trace: bool) -> Result<u64, Violation> {
     while world.now_ms < FAULTS_MS + 2 * SETTLING_MS {
         world.tick()?;
     }
-    let (desired, Bounds { min, max }) = (world.stored.desired, world.stored.bounds);
+    let desired = world.stored.desired;
+    let Bounds { min, max } = world.stored.bounds;
     let needed = |percent: f64| ((world.load / percent).ceil() as u32).clamp(min, max);
     let range = needed(world.settings.target)..=needed(0.9 * world.settings.target);
     world.check("the task count converges to the load", range.contains(&desired))?;
@@ -129,7 +130,9 @@ impl World {
     }
 
     fn run_tasks(&mut self) {
-        let (service, desired, now_ms) = (&mut self.service, self.stored.desired as usize, self.now_ms);
+        let service = &mut self.service;
+        let desired = self.stored.desired as usize;
+        let now_ms = self.now_ms;
         let is_recent = |at_ms: u64| at_ms <= now_ms && now_ms < at_ms + TICK_MS;
         if service.tasks.len() > desired
             || service.tasks.iter().chain([&service.deploying_until_ms]).any(|at| is_recent(*at))
@@ -146,7 +149,8 @@ impl World {
         let before = self.stored.desired;
         self.stored = next;
         self.stored.version += 1;
-        let (desired, bounds) = (self.stored.desired, self.stored.bounds);
+        let desired = self.stored.desired;
+        let bounds = self.stored.bounds;
         self.digest = mix(self.digest ^ self.now_ms ^ u64::from(desired));
         if self.trace {
             println!("{:>9} ms scaling: {before} -> {desired} tasks: {effect:?}", self.now_ms);
@@ -173,7 +177,8 @@ impl World {
         if holds {
             return Ok(());
         }
-        let (Stored { desired, bounds, .. }, load) = (&self.stored, self.load);
+        let Stored { desired, bounds, .. } = &self.stored;
+        let load = self.load;
         let found = format!(
             "{desired} tasks in {bounds:?} at a load of {load} % and a target of {} %",
             self.settings.target

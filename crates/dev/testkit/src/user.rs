@@ -168,7 +168,8 @@ impl World {
                 let early =
                     EarlySuccess { enable: true, healthy_percent: min_percent.max(50), ..EarlySuccess::OFF };
                 let early_success = (strategy == Some(DeploymentStrategy::Rolling)).then_some(early);
-                let (linear, canary) = (steps, steps);
+                let linear = steps;
+                let canary = steps;
                 deployment_configuration.rollout =
                     RolloutChange { strategy, linear, canary, early_success, ..RolloutChange::default() };
                 self.update(key, ServiceChanges { deployment_configuration, ..ServiceChanges::default() });
@@ -182,7 +183,8 @@ impl World {
             6 if self.random.chance(400) => self.stop_some_task(),
             6 => self.replace_contended_tasks(),
             7 => {
-                let (enable, rollback) = (self.random.chance(500), self.random.chance(700));
+                let enable = self.random.chance(500);
+                let rollback = self.random.chance(700);
                 let deployment_configuration = DeploymentConfigurationChange {
                     circuit_breaker: Some(CircuitBreaker { enable, rollback, ..CircuitBreaker::default() }),
                     healthy_after_s: self.random.pick(&[0, 5, 40, 40]),
@@ -216,8 +218,8 @@ impl World {
             key: format!("{number:02}{}", wide(limits::TAG_KEY_LENGTH_MAX - 2)),
             value: wide(limits::TAG_VALUE_LENGTH_MAX),
         };
-        let (resource, set) =
-            (TaggedResource::Service(key.clone()), (0..limits::TAGS_MAX).map(tag).collect());
+        let resource = TaggedResource::Service(key.clone());
+        let set = (0..limits::TAGS_MAX).map(tag).collect();
         self.submit(Command::ChangeTags(ChangeTags { resource, set, removed: Vec::new() }));
         let settings =
             ServiceSettingsChange { propagate_tags: Some(PropagateTags::Service), ..Default::default() };
@@ -225,7 +227,8 @@ impl World {
     }
 
     pub(crate) fn set_status(&mut self, machine: usize, status: InstanceStatus) {
-        let (cluster, instance) = (self.catalogue.cluster.clone(), self.machines[machine].id);
+        let cluster = self.catalogue.cluster.clone();
+        let instance = self.machines[machine].id;
         self.submit(Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status }));
     }
 
@@ -239,9 +242,11 @@ impl World {
     /// Stops the running tasks that hold a port or a large part of an instance, and at once starts the same
     /// definitions on the same instances. The agents must queue the successors.
     fn replace_contended_tasks(&mut self) {
-        let (master, number) = (self.any_master(), self.random.next_u128());
+        let master = self.any_master();
+        let number = self.random.next_u128();
         let Catalogue { cluster, with_port, large, .. } = &self.catalogue;
-        let (mut stopped, mut tasks) = (Vec::new(), Vec::new());
+        let mut stopped = Vec::new();
+        let mut tasks = Vec::new();
         for task in self.state().tasks().filter(|task| !task.is_terminating()) {
             let is_contended = [with_port, large].contains(&&task.definition);
             if let Some(instance) = task.instance.filter(|_| is_contended && task.times.started_at.is_some())
@@ -253,7 +258,8 @@ impl World {
         if tasks.is_empty() || !self.masters[master].is_linked() {
             return;
         }
-        let (cluster, stop_code) = (cluster.clone(), StopCode::UserInitiated);
+        let cluster = cluster.clone();
+        let stop_code = StopCode::UserInitiated;
         let stop =
             StopTasks { cluster: cluster.clone(), tasks: stopped, stop_code, reason: "Replaced".to_owned() };
         for command in
@@ -286,7 +292,9 @@ impl World {
         let repeated = self.random.pick(&self.catalogue.calls).filter(|_| self.random.chance(400));
         let call = repeated.unwrap_or(new);
         self.catalogue.calls.push(call);
-        let (master, seed, number) = (self.any_master(), self.random.next_u64(), self.random.next_u128());
+        let master = self.any_master();
+        let seed = self.random.next_u64();
+        let number = self.random.next_u128();
         if let Some(command) = self.placed_by(master, call, (seed, number)) {
             self.propose(master, USER, Command::StartTasks(command), Purpose::Nothing);
         }
@@ -309,7 +317,8 @@ impl World {
             distinct_instance: call.is_distinct,
             ..new_task(number.wrapping_add(u128::from(placed.slot)), id, placed.instance)
         };
-        let (token, parameters_digest) = (format!("RunTask {}", call.token), u128::from(call.token));
+        let token = format!("RunTask {}", call.token);
+        let parameters_digest = u128::from(call.token);
         Some(StartTasks {
             cluster: cluster.clone(),
             tasks: placed.iter().map(new).collect(),

@@ -12,7 +12,8 @@ impl World {
     pub(crate) fn watch(&mut self, watcher: usize) {
         let wait = self.random.within(50..3000);
         self.schedule(wait, Event::Watch(watcher));
-        let (master, count_max) = (self.any_master(), 1 + watcher * 20);
+        let master = self.any_master();
+        let count_max = 1 + watcher * 20;
         let Some(mut cursor) = self.cursors.get(watcher).copied().filter(|_| self.masters[master].is_up())
         else {
             return;

@@ -69,7 +69,8 @@ fn test_script(root: &Path) -> anyhow::Result<String> {
         if let Message::CompilerArtifact(artifact) = message?
             && let Some(executable) = artifact.executable.filter(|_| artifact.target.is_test())
         {
-            let (path, name) = (executable.as_str().replace('\'', r"'\''"), artifact.target.name);
+            let path = executable.as_str().replace('\'', r"'\''");
+            let name = artifact.target.name;
             writeln!(script, "'{path}'; echo \"guest: {name} exited with $?\"")?;
         }
     }

@@ -89,7 +89,8 @@ fn build() -> bool {
 /// Runs libFuzzer, which writes new inputs to `target/fuzz`. Inputs worth keeping must be moved to the corpus
 /// manually.
 fn run_with_coverage(target: &str, seconds: u64, corpus: &Path) -> bool {
-    let (root, output_dir) = (crate::root(), crate::root().join("target/fuzz").join(target));
+    let root = crate::root();
+    let output_dir = crate::root().join("target/fuzz").join(target);
     if let Err(error) = std::fs::create_dir_all(&output_dir) {
         println!("fuzz: failed to create {}: {error}", output_dir.display());
         return false;

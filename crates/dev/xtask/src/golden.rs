@@ -21,7 +21,8 @@ type Checksums = BTreeMap<String, String>;
 /// # Errors
 /// If the list or a golden file cannot be read.
 pub fn check(root: &Path) -> io::Result<Vec<Finding>> {
-    let (listed, present) = (listed(root)?, present(root)?);
+    let listed = listed(root)?;
+    let present = present(root)?;
     let changed = listed.iter().filter(|(path, checksum)| present.get(*path) != Some(checksum));
     let changed = changed.map(|(path, _)| {
         Finding::new(path, 0, "is frozen, but was modified or deleted: restore it and add a new file instead")
@@ -71,7 +72,8 @@ mod tests {
     #[test]
     fn allows_additions_but_rejects_changes_and_deletions() {
         let dir = tempfile::tempdir().unwrap();
-        let (root, file) = (dir.path(), dir.path().join("proto/golden/entry.bin"));
+        let root = dir.path();
+        let file = dir.path().join("proto/golden/entry.bin");
         fs::create_dir_all(root.join("proto/golden")).unwrap();
         fs::write(root.join(LIST), "").unwrap();
         let findings = || check(root).unwrap().into_iter().map(|finding| finding.message).collect::<String>();

@@ -215,7 +215,8 @@ fn describe(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
 /// Returns the differences between two dumps.
 #[must_use]
 pub fn compare(locked: &str, current: &str) -> Vec<Change> {
-    let (locked, current) = (statements(locked), statements(current));
+    let locked = statements(locked);
+    let current = statements(current);
     let mut changes = Vec::new();
     for line in locked.difference(&current) {
         let successor = current.iter().find(|other| key(other) == key(line));

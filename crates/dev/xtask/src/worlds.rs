@@ -61,7 +61,8 @@ pub fn run(arguments: &[String]) -> bool {
 #[must_use]
 pub fn soak(options: &Soak) -> bool {
     let Some(binary_dir) = build(&[World::Logic, World::Whole]) else { return false };
-    let (start, duration) = (Instant::now(), Duration::from_secs_f64(options.hours * 3600.0));
+    let start = Instant::now();
+    let duration = Duration::from_secs_f64(options.hours * 3600.0);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Derive the first seed from the clock so that each soak run uses new seeds.
     let mut first_seed = now.as_secs() * 1000;

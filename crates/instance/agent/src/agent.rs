@@ -158,7 +158,8 @@ fn master_list(config: &AgentConfig, reported: &[String]) -> MasterList {
 /// Lets checkpointed tasks resume immediately if a master has already accepted this incarnation. Returns the
 /// origin and the incarnation.
 async fn resume(config: &AgentConfig, identity: &Identity, shared: &Shared) -> (Origin, String) {
-    let (origin, incarnation) = (Origin::new(config), origin::incarnation(config));
+    let origin = Origin::new(config);
+    let incarnation = origin::incarnation(config);
     // The operator deletes the origin file after moving the data directory.
     if let Some(instance) = identity.instance {
         origin.record(instance).await;

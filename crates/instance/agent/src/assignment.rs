@@ -148,7 +148,8 @@ fn decode_assignment(
     recovered_at: u64,
 ) -> Result<AssignedTask, barque_model_codec::DecodeError> {
     let (task, definition) = record_assigned(assignment)?;
-    let (generation, image_digests) = (assignment.generation, assignment.image_digests.clone());
+    let generation = assignment.generation;
+    let image_digests = assignment.image_digests.clone();
     Ok(AssignedTask {
         generation,
         task,

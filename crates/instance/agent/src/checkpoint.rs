@@ -166,8 +166,8 @@ impl Checkpoint {
 
     /// Stores or deletes the expiry of an SSM command without waiting for the disk.
     pub(crate) fn put_ssm_command(&self, id: &str, expires_at: Option<Timestamp>) -> Result<(), AgentError> {
-        let (key, value) =
-            ([COMMAND_PREFIX, id.as_bytes()].concat(), expires_at.map(|at| at.0.to_le_bytes().into()));
+        let key = [COMMAND_PREFIX, id.as_bytes()].concat();
+        let value = expires_at.map(|at| at.0.to_le_bytes().into());
         self.records.put(key, value).map_err(|source| self.state_error(source))
     }
 

@@ -92,7 +92,8 @@ impl LogRouters {
         state: &TaskState,
         scope: &Scope,
     ) -> Result<(), RuntimeError> {
-        let (task, spec) = (&state.task, &state.definition.spec);
+        let task = &state.task;
+        let spec = &state.definition.spec;
         let router = spec.log_router().filter(|router| router.name == container.id.name);
         let Some((router, firelens)) =
             router.and_then(|candidate| Some((candidate, candidate.firelens_configuration.as_ref()?)))
@@ -107,7 +108,8 @@ impl LogRouters {
         ];
         let text =
             configuration::generate(spec, router, &metadata).map_err(|error| failed(error.to_string()))?;
-        let (sockets, file) = (self.directory(task.id), self.file(task.id));
+        let sockets = self.directory(task.id);
+        let file = self.file(task.id);
         let write = async {
             fs::create_dir_all(&sockets).await?;
             // The router may run as any user and must create its socket here. The private parent directory
@@ -198,7 +200,8 @@ mod tests {
         let state = StateLocation::Directory(dir.path().join("d".repeat(200)));
         let config = AgentConfig::new("default", "vm", "a", Vec::new(), state);
         assert!(!LogRouters::capabilities(&config).is_empty());
-        let (routers, task) = (LogRouters::new(&config, false).unwrap(), TaskId(rand::random()));
+        let routers = LogRouters::new(&config, false).unwrap();
+        let task = TaskId(rand::random());
         std::fs::create_dir_all(routers.directory(task)).unwrap();
         let sockets = std::fs::File::open(routers.directory(task)).unwrap();
         let _router = UnixListener::bind(format!("/proc/self/fd/{}/{SOCKET}", sockets.as_raw_fd())).unwrap();

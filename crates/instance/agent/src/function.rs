@@ -128,7 +128,8 @@ impl Functions {
             archive.write_all(&part.code).await?;
         }
         archive.flush().await?;
-        let (archive, partial) = (archive.into_std().await, directory.join("partial"));
+        let archive = archive.into_std().await;
+        let partial = directory.join("partial");
         let unpacked = tokio::task::spawn_blocking(move || unpack::unpack(archive, &partial));
         unpacked.await.map_err(io::Error::other)??;
         fs::rename(directory.join("partial"), directory.join("code")).await?;

@@ -50,7 +50,8 @@ impl Origin {
     /// Returns the ID of the original instance if this directory is a copy.
     pub(crate) fn copied_from(&self) -> Option<InstanceId> {
         let path = self.path.as_ref()?;
-        let (recorded, actual) = (read(path), self.fingerprint(&fs::metadata(path).ok()?));
+        let recorded = read(path);
+        let actual = self.fingerprint(&fs::metadata(path).ok()?);
         let differs = |key: &str| Some(recorded.get(key)? != actual.get(key)?);
         // Some file systems renumber inodes on every mount, so prefer the creation time when it is available.
         let is_other_file = differs("created_ns").or_else(|| differs("inode")) == Some(true);

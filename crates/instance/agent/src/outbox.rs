@@ -200,7 +200,8 @@ mod tests {
             outbox.put(TaskId(1), report(status));
             outbox.take(Instant::now()).expect("a batch should be ready").0
         };
-        let (first, second) = (sent(TaskStatus::Pending), sent(TaskStatus::Running));
+        let first = sent(TaskStatus::Pending);
+        let second = sent(TaskStatus::Running);
         outbox.acknowledge(second);
         outbox.put(TaskId(1), report(TaskStatus::Stopped));
         assert!(outbox.acknowledge(first).is_empty());

@@ -116,7 +116,9 @@ mod tests {
     }
 
     fn members(group: &str, complete: bool, joined: &[u32], left: &[u32]) -> wire::SecurityGroupMembers {
-        let (group, joined, left) = (group.to_owned(), joined.to_vec(), left.to_vec());
+        let group = group.to_owned();
+        let joined = joined.to_vec();
+        let left = left.to_vec();
         wire::SecurityGroupMembers { group, complete, joined, left }
     }
 

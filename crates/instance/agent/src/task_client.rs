@@ -106,7 +106,8 @@ impl TaskClient {
         &self,
         rpc: impl Fn(TaskServiceClient<Channel>, String) -> F,
     ) -> Result<T, InitializationError> {
-        let (deadline, mut backoff) = (Instant::now() + RETRY_TIMEOUT, BACKOFF_INITIAL);
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let mut backoff = BACKOFF_INITIAL;
         loop {
             let attempt = async {
                 let (client, instance) = self.connect().await?;

@@ -35,7 +35,8 @@ impl TaskSecrets {
     /// Checks that the task's roles can be assumed and that all its secrets can be read, so that no container
     /// starts otherwise.
     pub(crate) async fn check(&self, state: &TaskState) -> Result<(), InitializationError> {
-        let (spec, task) = (&state.definition.spec, state.task.id);
+        let spec = &state.definition.spec;
+        let task = state.task.id;
         if !state.task.overrides.task_role(spec).is_empty() || !state.execution_role().is_empty() {
             accepted(&*self.delivery(task).await?)?;
         }

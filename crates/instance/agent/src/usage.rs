@@ -100,7 +100,8 @@ async fn collect_usage(shared: &Shared, previous: &mut Samples) -> Vec<TaskUsage
 fn usage_between(before: &Sample, now: &Sample) -> ContainerUsage {
     let elapsed_ms = now.at.since_ms(before.at).max(1);
     let per_second = |now: u64, before: u64| now.saturating_sub(before).saturating_mul(1000) / elapsed_ms;
-    let (old, new) = (&before.stats, &now.stats);
+    let old = &before.stats;
+    let new = &now.stats;
     let network =
         |stats: &ContainerStats, count: fn(&NetworkStats) -> u64| stats.networks.values().map(count).sum();
     let cpu_ns = new.cpu_usage_ns.saturating_sub(old.cpu_usage_ns);

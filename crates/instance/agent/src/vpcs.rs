@@ -19,7 +19,9 @@ pub(crate) fn interface(vpc: VpcId, range: AddressRange, address: Ipv4Addr) -> I
 
 /// Replaces the known VPCs and interfaces. An update that cannot be decoded changes nothing.
 pub(crate) fn apply_update(known: &mut SecurityGroups, update: wire::LocalVpcs) -> Result<(), DecodeError> {
-    let (mut vpcs, mut ranges, mut interfaces) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut vpcs = BTreeMap::new();
+    let mut ranges = BTreeMap::new();
+    let mut interfaces = BTreeMap::new();
     for local in update.vpcs {
         let vpc: Vpc = required(local.vpc, "vpc")?;
         ranges.insert(vpc.id, vpc.range);

@@ -236,7 +236,8 @@ pub fn weight(shares: u64) -> u64 {
 fn enable_controllers(group: &str) -> Result<(), CgroupError> {
     let mut dir = PathBuf::from(UNIFIED);
     for part in group.split('/').filter(|part| !part.is_empty()) {
-        let (path, controllers_path) = (dir.join("cgroup.subtree_control"), dir.join("cgroup.controllers"));
+        let path = dir.join("cgroup.subtree_control");
+        let controllers_path = dir.join("cgroup.controllers");
         // `probe` reports missing controllers, which may be bound to cgroup v1 or not built into the kernel.
         let available = fs::read_to_string(controllers_path).unwrap_or_default();
         let is_available = |name: &&str| available.split_whitespace().any(|other| other == *name);

@@ -144,7 +144,8 @@ fn listen_at(port: u16) -> io::Result<TcpListener> {
 }
 
 fn bind_dns() -> io::Result<DnsSockets> {
-    let (udp, tcp) = (UdpSocket::bind(DNS_ADDR)?, TcpListener::bind(DNS_ADDR)?);
+    let udp = UdpSocket::bind(DNS_ADDR)?;
+    let tcp = TcpListener::bind(DNS_ADDR)?;
     udp.set_nonblocking(true)?;
     tcp.set_nonblocking(true)?;
     // `thread-self` refers to this thread, which is in the container's network namespace.

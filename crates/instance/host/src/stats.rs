@@ -50,7 +50,9 @@ pub fn for_container(cgroups: &CgroupLayout, pid: u32, cgroup: Option<&str>) -> 
 fn group_of<'a>(groups: &'a str, cgroups: &CgroupLayout, controller: &str) -> Option<&'a str> {
     groups.lines().find_map(|line| {
         let mut parts = line.splitn(3, ':');
-        let (_, controllers, group) = (parts.next()?, parts.next()?, parts.next()?);
+        let _ = parts.next()?;
+        let controllers = parts.next()?;
+        let group = parts.next()?;
         let is_match = match cgroups {
             CgroupLayout::V2 => controllers.is_empty(),
             CgroupLayout::V1(_) | CgroupLayout::Unavailable => {
@@ -69,7 +71,9 @@ fn read_cgroup_v1(read: &impl Fn(&str, &str) -> Option<String>) -> ContainerStat
     let bytes = |key: &str| {
         let lines = blocks.lines().filter_map(|line| {
             let mut parts = line.split_whitespace();
-            let (_, kind, count) = (parts.next()?, parts.next()?, parts.next()?);
+            let _ = parts.next()?;
+            let kind = parts.next()?;
+            let count = parts.next()?;
             (kind == key).then(|| count.parse::<u64>().ok()).flatten()
         });
         lines.sum()

@@ -149,7 +149,8 @@ impl StagedArchive {
         let reject = |error| ImageError::malformed("not an image archive", error);
         barque_files::entries(stream, reject, |entry| {
             number += 1;
-            let (name, kind) = (normalize_name(&entry.path), entry.kind);
+            let name = normalize_name(&entry.path);
+            let kind = entry.kind;
             if kind.is_file() {
                 let path = directory.join(number.to_string());
                 let mut file = File::create(&path).map_err(ImageError::io("failed to create", &path))?;

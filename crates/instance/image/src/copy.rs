@@ -29,10 +29,12 @@ pub fn copy_directory(from: &OwnedFd, to: &OwnedFd) -> io::Result<()> {
     let mut next = 0;
     while let Some(directory) = directories.get(next).cloned() {
         next += 1;
-        let (source, target) = (open_directory(from, &directory)?, open_directory(to, &directory)?);
+        let source = open_directory(from, &directory)?;
+        let target = open_directory(to, &directory)?;
         for entry in fs::read_dir(proc_path(&source))? {
             let name = entry?.file_name();
-            let (file, path) = (open_path(&source, &name)?, directory.join(&name));
+            let file = open_path(&source, &name)?;
+            let path = directory.join(&name);
             if copier.copy(&file, &target, &name, &path)?.is_dir() {
                 directories.push(path);
             }
@@ -61,7 +63,8 @@ impl Copier<'_> {
         path: &Path,
     ) -> io::Result<FileType> {
         let stat = rfs::fstat(source)?;
-        let (kind, inode) = (FileType::from_raw_mode(stat.st_mode), (stat.st_dev, stat.st_ino));
+        let kind = FileType::from_raw_mode(stat.st_mode);
+        let inode = (stat.st_dev, stat.st_ino);
         if let Some(first) = self.linked.get(&inode) {
             let first = open_beneath(self.root, first, OFlags::empty())?;
             rfs::linkat(rfs::CWD, proc_path(&first), parent, name, AtFlags::SYMLINK_FOLLOW)?;

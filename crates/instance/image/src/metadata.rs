@@ -24,8 +24,10 @@ pub(crate) struct Metadata {
 
 impl Metadata {
     pub(crate) fn read(file: &OwnedFd) -> io::Result<Self> {
-        let (stat, path) = (rfs::fstat(file)?, proc_path(file));
-        let (mut names, mut value) = (vec![0; XATTR_BYTES_MAX], vec![0; XATTR_BYTES_MAX]);
+        let stat = rfs::fstat(file)?;
+        let path = proc_path(file);
+        let mut names = vec![0; XATTR_BYTES_MAX];
+        let mut value = vec![0; XATTR_BYTES_MAX];
         let length = match rfs::listxattr(&path, names.as_mut_slice()) {
             Err(Errno::OPNOTSUPP) => 0,
             length => length?,
@@ -50,7 +52,8 @@ impl Metadata {
     /// The order matters: a change of owner clears capabilities and the setuid bit, and an unprivileged user
     /// can set attributes only while the file is writable.
     pub(crate) fn apply(&self, file: &OwnedFd) -> io::Result<()> {
-        let (stat, path) = (rfs::fstat(file)?, proc_path(file));
+        let stat = rfs::fstat(file)?;
+        let path = proc_path(file);
         // In rootless mode all files have the same owner, which may have no mapping in the user namespace.
         let current_owner = (Uid::from_raw(stat.st_uid), Gid::from_raw(stat.st_gid));
         if let Some((uid, gid)) = self.owner.filter(|owner| *owner != current_owner) {

@@ -58,7 +58,8 @@ impl ImageStore {
         options: &PullOptions,
     ) -> Result<ImageInfo, ImageError> {
         let parsed = reference::parse(name)?;
-        let (store, image) = (self.clone(), parsed.clone());
+        let store = self.clone();
+        let image = parsed.clone();
         let local = blocking(move || store.resolve(&image)).await?;
         let use_local = local.as_ref().is_some_and(|local| match behavior {
             // A digest reference is immutable.
@@ -92,7 +93,8 @@ impl ImageStore {
         options: &PullOptions,
     ) -> Result<ImageInfo, ImageError> {
         let description = with_timeout(options.manifest_timeout, parsed, session.describe()).await?;
-        let (manifest, config) = (description.manifest, ImageConfig::parse(&description.config)?);
+        let manifest = description.manifest;
+        let config = ImageConfig::parse(&description.config)?;
         if config.rootfs.diff_ids.len() != manifest.layers.len() {
             return Err(ImageError::malformed(
                 "image",

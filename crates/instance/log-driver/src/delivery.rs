@@ -88,7 +88,8 @@ impl Delivery {
         store: Arc<dyn LogStore>,
     ) -> Result<Self, LogDriverError> {
         let mut options = Options::new("awslogs", options);
-        let (buffering, multiline_start) = (options.take_buffering()?, pattern::take(&mut options)?);
+        let buffering = options.take_buffering()?;
+        let multiline_start = pattern::take(&mut options)?;
         let destination = Box::new(Stored { store, stream: Stream::take(&mut options, container)? });
         // ECS requires a region, but an installation has only one. An empty endpoint counts as unset.
         options.take("awslogs-region");

@@ -198,7 +198,8 @@ mod tests {
         let mut joiner = Joiner::new(None, 4);
         let mut text = String::new();
         for (bytes, is_partial) in [(b"abc\xc3".to_vec(), true), (b"\xa4d".to_vec(), false)] {
-            let (source, position) = (LogSource::Stdout, LogPosition::default());
+            let source = LogSource::Stdout;
+            let position = LogPosition::default();
             let messages = joiner.push(LogLine { at_ms: 1, source, bytes, is_partial, position });
             text.extend(messages.into_iter().map(|message| message.text));
         }

@@ -32,7 +32,8 @@ const DIRECTIVES: [(char, &str); 19] = [
 
 /// Takes and compiles the multiline start pattern, if one is configured.
 pub(crate) fn take(options: &mut Options) -> Result<Option<Regex>, LogDriverError> {
-    let (format_name, pattern_name) = ("awslogs-datetime-format", "awslogs-multiline-pattern");
+    let format_name = "awslogs-datetime-format";
+    let pattern_name = "awslogs-multiline-pattern";
     let (name, value, pattern) = match (options.take(format_name), options.take(pattern_name)) {
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => {

@@ -172,7 +172,8 @@ mod tests {
     #[tokio::test]
     async fn follows_symlink_only_outside_world_writable_directory() {
         let dir = tempfile::tempdir().unwrap();
-        let (socket, link) = (dir.path().join("socket"), dir.path().join("link"));
+        let socket = dir.path().join("socket");
+        let link = dir.path().join("link");
         let _listener = UnixListener::bind(&socket).unwrap();
         std::os::unix::fs::symlink(&socket, &link).unwrap();
         for (mode, follows) in [(0o755, true), (0o777, false)] {

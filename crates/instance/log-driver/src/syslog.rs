@@ -94,7 +94,9 @@ impl Syslog {
         let priority = self.facility * 8 + severity;
         let at = i64::try_from(message.at_ms).ok().and_then(|at| Timestamp::from_millisecond(at).ok());
         let at = at.unwrap_or_default().to_zoned(zone.clone());
-        let (Self { host, tag, .. }, process, text) = (self, std::process::id(), &message.text);
+        let Self { host, tag, .. } = self;
+        let process = std::process::id();
+        let text = &message.text;
         match self.format {
             Format::Local => {
                 format!("<{priority}>{} {tag}[{process}]: {text}", at.strftime("%b %e %H:%M:%S"))

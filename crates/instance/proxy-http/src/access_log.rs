@@ -48,7 +48,8 @@ impl AccessLog {
     pub fn open(path: &Path) -> io::Result<Arc<Self>> {
         open_file(path)?;
         let queue = Arc::<Queue>::default();
-        let (path, writer_queue) = (path.to_owned(), queue.clone());
+        let path = path.to_owned();
+        let writer_queue = queue.clone();
         let writer = std::thread::Builder::new()
             .name("access-log".to_owned())
             .spawn(move || writer_queue.run(&path))?;

@@ -39,7 +39,8 @@ impl Exchange {
         upload: Option<Arc<UploadProgress>>,
     ) -> Self {
         connection.activity.begin_request();
-        let (started_at, idle_timeout) = (Instant::now(), listener.idle_timeout);
+        let started_at = Instant::now();
+        let idle_timeout = listener.idle_timeout;
         let timer = RequestTimer { started_at, idle_timeout, idle: None, upload, sent_frames: 0, sampled: 0 };
         Self {
             connection,

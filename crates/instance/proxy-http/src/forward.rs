@@ -23,7 +23,8 @@ pub(crate) async fn forward(
     request: &mut Request,
     exchange: &mut Exchange,
 ) -> Result<Response<Source>, StatusCode> {
-    let (listener, headers) = (&exchange.listener, &request.head.headers);
+    let listener = &exchange.listener;
+    let headers = &request.head.headers;
     let is_group_sticky = action.stickiness_duration_s > 0;
     let bound_groups =
         if is_group_sticky { listener.cookie_key.read(GROUP_COOKIE, headers) } else { Vec::new() };
@@ -38,7 +39,8 @@ pub(crate) async fn forward(
     }
     let mut response = send(group, lease, request, exchange).await.map_err(|failure| failure.status())?;
     exchange.target_time = Some(exchange.timer.started_at.elapsed());
-    let (listener, headers) = (&exchange.listener, response.headers_mut());
+    let listener = &exchange.listener;
+    let headers = response.headers_mut();
     if let Some(lease) = &exchange.lease {
         write_target_cookie(listener, lease, &bound_targets, headers);
     }

@@ -195,7 +195,8 @@ impl State {
             self.members.values().for_each(|member| member.target.pool.clear());
         }
         if config != old.config {
-            let (connector, counters) = (old.connector.clone(), old.counters.clone());
+            let connector = old.connector.clone();
+            let counters = old.counters.clone();
             self.settings = Arc::new(Settings { config, kind: old.kind, connector, counters });
         }
     }

@@ -53,7 +53,8 @@ pub(crate) struct Rewriter<'a> {
 impl<'a> Rewriter<'a> {
     /// Returns the parts of the host that the target sees.
     pub(crate) fn host(self, request: &'a Request) -> [&'a str; 3] {
-        let (listener, host) = (self.listener, &request.host);
+        let listener = self.listener;
+        let host = &request.host;
         if listener.settings.preserves_host_header || listener.kind != NodeKind::Application {
             [host.as_str(), "", ""]
         } else if matches!(self.connection.client.local.port(), 80 | 443) {
@@ -68,7 +69,8 @@ impl<'a> Rewriter<'a> {
     /// Passes each end-to-end header to `emit`, with its name in lower case. The host and the framing are left to the
     /// caller, so they never come from the client's headers.
     pub(crate) fn for_each_header(self, request: &Request, mut emit: impl FnMut(&str, &[u8])) {
-        let (headers, settings) = (&request.head.headers, &self.listener.settings);
+        let headers = &request.head.headers;
+        let settings = &self.listener.settings;
         let adds_headers = !self.listener.is_service_connect();
         let nominated = nominated_headers(headers);
         let mut has_cookies = false;
@@ -106,7 +108,8 @@ impl<'a> Rewriter<'a> {
     }
 
     fn add_forwarded_headers(self, request: &Request, mut emit: impl FnMut(&str, &[u8])) {
-        let (connection, settings) = (self.connection, &self.listener.settings);
+        let connection = self.connection;
+        let settings = &self.listener.settings;
         if settings.forwarded_for_mode() == ForwardedForMode::Unspecified {
             let with_port = settings.forwards_client_port.then(|| connection.client.peer.to_string());
             let client = with_port.as_ref().unwrap_or(&connection.peer_ip_text).as_bytes();

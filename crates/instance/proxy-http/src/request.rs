@@ -46,7 +46,9 @@ impl Request {
         if method == Method::CONNECT || !is_valid_target || size > LINE_BYTES_MAX {
             return Err(StatusCode::BAD_REQUEST);
         }
-        let (mut encodings, mut addresses, mut ambiguity) = (0, 0, None);
+        let mut encodings = 0;
+        let mut addresses = 0;
+        let mut ambiguity = None;
         for (name, value) in headers {
             let line_size = name.as_str().len() + value.len() + ": \r\n".len();
             size += line_size;

@@ -49,7 +49,8 @@ fn admit(stream: TcpStream, peer: SocketAddr, port: &Arc<Port>) {
         return stream.reset_on_close();
     };
     let Ok(local) = stream.local_addr() else { return };
-    let (client, shared) = (Client { peer, local, tls: None }, Arc::clone(port));
+    let client = Client { peer, local, tls: None };
+    let shared = Arc::clone(port);
     // Separate tasks, so that a connection without TLS does not pay for its state.
     if service.tls.is_none() {
         return port.context.spawn(async move {
@@ -96,7 +97,9 @@ async fn dispatch(
     if let Handler::Forward(forward) = &service.handler {
         return Box::pin(tcp::relay(Box::new(stream), client, &service, forward)).await;
     }
-    let (peer, protocol, shutdown) = (client.peer.ip(), service.protocol, port.closed.child_token());
+    let peer = client.peer.ip();
+    let protocol = service.protocol;
+    let shutdown = port.closed.child_token();
     // Before the first request the host is unknown, and any listener that admits the client supplies the timeouts.
     let first = AtomicBool::new(true);
     drop(service);

@@ -19,7 +19,8 @@ pub(crate) async fn export(stream: &UnixStream, sockets: Vec<(u64, OwnedFd)>) ->
     for (namespace, socket) in sockets {
         let send = || {
             let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-            let (descriptors, id) = ([socket.as_fd()], namespace.to_be_bytes());
+            let descriptors = [socket.as_fd()];
+            let id = namespace.to_be_bytes();
             let mut ancillary = SendAncillaryBuffer::new(&mut space);
             ancillary.push(SendAncillaryMessage::ScmRights(&descriptors));
             Ok(rustix::net::sendmsg(stream, &[IoSlice::new(&id)], &mut ancillary, SendFlags::NOSIGNAL)?)
@@ -35,7 +36,8 @@ pub(crate) async fn import(dir: &Path, name: &str) -> io::Result<Vec<(u64, Owned
     control::request(&mut stream, Request::ExportSockets(true)).await?;
     let receive = || {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let (mut ancillary, mut id) = (RecvAncillaryBuffer::new(&mut space), [0; 8]);
+        let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+        let mut id = [0; 8];
         rustix::net::recvmsg(
             &stream,
             &mut [IoSliceMut::new(&mut id)],

@@ -29,7 +29,8 @@ struct Foreign {
 
 impl Namespace {
     pub(crate) fn open(path: &str) -> io::Result<Self> {
-        let (file, home) = (File::open(path)?, File::open("/proc/thread-self/ns/net")?);
+        let file = File::open(path)?;
+        let home = File::open("/proc/thread-self/ns/net")?;
         let inode = file.metadata()?.ino();
         if inode == home.metadata()?.ino() {
             return Ok(Self(None));

@@ -115,13 +115,15 @@ impl Node {
         if !self.config.task.is_empty() {
             self.dialer.set_namespace(None);
         }
-        let (groups, dialer) = (std::mem::take(&mut self.groups), std::mem::take(&mut self.dialer));
+        let groups = std::mem::take(&mut self.groups);
+        let dialer = std::mem::take(&mut self.dialer);
         *self = Self { groups, dialer, ..Self::default() };
     }
 
     /// Opens the node's namespaces.
     pub(crate) fn attach(&mut self, paths: &[String]) {
-        let (interface, task) = (&self.config.interface, &self.config.task);
+        let interface = &self.config.interface;
+        let task = &self.config.task;
         self.namespace_error = None;
         if self.services.is_empty() && interface.is_empty() && task.is_empty() {
             return;
@@ -131,7 +133,8 @@ impl Node {
             self.namespaces = is_local.then(Namespace::default).into_iter().collect();
             return self.dialer.set_namespace(Some(Namespace::default()));
         }
-        let (mut opened, mut cause) = (Vec::<Namespace>::new(), "it does not exist yet".to_owned());
+        let mut opened = Vec::<Namespace>::new();
+        let mut cause = "it does not exist yet".to_owned();
         for path in paths {
             match Namespace::open(path) {
                 Ok(namespace) if opened.iter().any(|other| other.id() == namespace.id()) => {}

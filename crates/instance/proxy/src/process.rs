@@ -45,7 +45,8 @@ pub async fn serve(listener: std::os::unix::net::UnixListener, path: &Path) -> i
     let dir = path.parent().unwrap_or(Path::new("."));
     let proxy = Proxy::new(dir);
     let tasks = proxy.context.tasks.clone();
-    let (draining, exit) = (CancellationToken::new(), CancellationToken::new());
+    let draining = CancellationToken::new();
+    let exit = CancellationToken::new();
     let process = Arc::new(Process { proxy: Mutex::new(proxy), dir: dir.to_owned(), draining, exit });
     let mut drained = std::pin::pin!(async {
         process.draining.cancelled().await;
@@ -79,8 +80,11 @@ pub async fn serve(listener: std::os::unix::net::UnixListener, path: &Path) -> i
 impl Process {
     async fn session(self: Arc<Self>, stream: UnixStream) -> io::Result<()> {
         let (reader, mut writer) = stream.into_split();
-        let (mut requests, context) = (Reader::new(reader), Arc::clone(&self.proxy.lock().context));
-        let (mut is_watched, mut applied_updates, mut due) = (false, 0, Instant::now());
+        let mut requests = Reader::new(reader);
+        let context = Arc::clone(&self.proxy.lock().context);
+        let mut is_watched = false;
+        let mut applied_updates = 0;
+        let mut due = Instant::now();
         loop {
             let request = tokio::select! {
                 request = requests.next::<LocalRequest>() => request?.request,
@@ -117,7 +121,8 @@ impl Process {
                 let is_busy = groups.any(|group| !group.busy_targets.is_empty());
                 due = Instant::now() + if is_busy { BUSY_STATUS_INTERVAL } else { STATUS_INTERVAL };
                 let status = Some(status).filter(|status| status.applied_index > 0);
-                let (is_draining, pid) = (self.draining.is_cancelled(), std::process::id());
+                let is_draining = self.draining.is_cancelled();
+                let pid = std::process::id();
                 control::send(&mut writer, &LocalStatus { status, is_draining, pid, applied_updates })
                     .await?;
             }

@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn encodes_both_versions() {
-        let (peer, local) = ("192.0.2.1:258".parse().unwrap(), "10.0.0.2:80".parse().unwrap());
+        let peer = "192.0.2.1:258".parse().unwrap();
+        let local = "10.0.0.2:80".parse().unwrap();
         assert_eq!(
             header(ProxyProtocol::V1, peer, local, false),
             b"PROXY TCP4 192.0.2.1 10.0.0.2 258 80\r\n"

@@ -65,7 +65,8 @@ impl Service {
         listener: &api::Listener,
         environment: &Environment<'_>,
     ) -> Result<Self, NodeError> {
-        let (node, protocol) = (environment.node, listener.protocol());
+        let node = environment.node;
+        let protocol = listener.protocol();
         let handler = match protocol {
             Protocol::Http | Protocol::Https => {
                 Handler::Http(Listener::compile(node, listener, &environment.resources)?)

@@ -101,7 +101,8 @@ impl Supervisor {
         let mut updates = self.link.config.subscribe();
         let mut workers =
             Workers { all: Worker::find_all(&self.dir).await, launched_at: None, failure: None };
-        let (mut resolver, mut reporter) = (Resolver::new(Arc::clone(&self.runtime)), Reporter::default());
+        let mut resolver = Resolver::new(Arc::clone(&self.runtime));
+        let mut reporter = Reporter::default();
         loop {
             config = updates.borrow_and_update().clone().or(config);
             // Without a configuration, a running process keeps its own.

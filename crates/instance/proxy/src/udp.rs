@@ -85,7 +85,9 @@ impl Relay {
             Arc::new(Flow { peer, socket, upstream: Arc::clone(upstream), lease, activity: Activity::new() });
         flows.insert(peer, Arc::clone(&flow));
         service.counters.add(Metric::NewFlowCount, 1);
-        let (relay, running, counters) = (Arc::clone(self), Arc::clone(&flow), Arc::clone(&service.counters));
+        let relay = Arc::clone(self);
+        let running = Arc::clone(&flow);
+        let counters = Arc::clone(&service.counters);
         let idle_timeout = forward.idle_timeout;
         self.port.context.spawn(async move {
             tokio::select! {

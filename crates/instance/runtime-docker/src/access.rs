@@ -73,7 +73,8 @@ pub(super) async fn stat(
 pub(super) async fn read(engine: &Arc<Engine>, id: &ContainerId, path: &str) -> Result<Archive, FilesError> {
     let runtime_id = runtime_id(engine, id).await?;
     let (chunks, archive) = mpsc::channel(archive::CHUNKS_MAX);
-    let (engine, path) = (Arc::clone(engine), path.to_owned());
+    let engine = Arc::clone(engine);
+    let path = path.to_owned();
     let tasks = engine.tasks.clone();
     tasks.spawn(async move {
         let options = DownloadFromContainerOptionsBuilder::new().path(&path).build();

@@ -59,7 +59,8 @@ pub(super) async fn open(
         Some(Some(Ok(line))) => Some(line),
         None => None,
     };
-    let (cancel, poll_engine) = (engine.cancel.clone(), Arc::clone(engine));
+    let cancel = engine.cancel.clone();
+    let poll_engine = Arc::clone(engine);
     let weak_engine = Arc::downgrade(engine);
     engine.tasks.spawn(async move {
         if query.follow {

@@ -105,7 +105,9 @@ impl Mounts {
             }
             paths.push(path);
         }
-        let (staging_dir, id, host_paths) = (directory.clone(), container.id.clone(), paths.clone());
+        let staging_dir = directory.clone();
+        let id = container.id.clone();
+        let host_paths = paths.clone();
         let mounted = blocking(move || {
             let mut existing =
                 staging_paths(&staging_dir, &id, &host_paths).filter(|(path, _)| path.exists());
@@ -161,7 +163,8 @@ impl Mounts {
         let failed = |reason: MountError| {
             RuntimeError::new(RuntimeErrorKind::CannotStartContainer, reason.to_string())
         };
-        let (staging_dir, container_id) = (directory.clone(), id.clone());
+        let staging_dir = directory.clone();
+        let container_id = id.clone();
         let paths = host_paths_of(container);
         let restaged = blocking(move || {
             let mut replaced = staging_paths(&staging_dir, &container_id, &paths)
@@ -256,7 +259,8 @@ fn probe(directory: &Path) -> Result<PathBuf, MountError> {
     let directory = directory.canonicalize().map_err(failed)?;
     // Several agents may probe concurrently.
     let suffix = rand::random::<u64>();
-    let (path, target) = (directory.join(format!(".from-{suffix}")), directory.join(format!(".to-{suffix}")));
+    let path = directory.join(format!(".from-{suffix}"));
+    let target = directory.join(format!(".to-{suffix}"));
     staging::stage(&path, &target, true)?;
     staging::unstage(&target).and_then(|()| fs::remove_dir(path)).map_err(failed)?;
     Ok(directory)

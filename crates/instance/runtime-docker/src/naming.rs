@@ -272,7 +272,8 @@ mod tests {
         assert_eq!(container_id(&labels), Some(ContainerId { task: web.task.clone(), name: "app".into() }));
         assert_eq!(sandbox(&labels), Some(web.clone()));
 
-        let (address, network) = ("10.178.0.5".parse().unwrap(), "10.178.0.0".parse().unwrap());
+        let address = "10.178.0.5".parse().unwrap();
+        let network = "10.178.0.0".parse().unwrap();
         let awsvpc = SandboxSpec {
             network_mode: NetworkMode::Awsvpc(Interface { address, network, prefix: 16, vpc: Some(0xab) }),
             security_groups: vec!["sg-1".into(), "sg-2".into()],

@@ -50,7 +50,8 @@ impl TaskCgroups {
             Self::Unavailable => return Ok(None),
             Self::Systemd => slice::ensure(&sandbox.task, &limits).await,
             Self::Cgroupfs(setup) => {
-                let (setup, group) = (setup.clone(), cgroup_name(&sandbox.task));
+                let setup = setup.clone();
+                let group = cgroup_name(&sandbox.task);
                 let limited = tokio::task::spawn_blocking(move || {
                     cgroup::limit_task(&setup, &group, &limits)?;
                     Ok(group)
@@ -72,7 +73,8 @@ impl TaskCgroups {
             Self::Unavailable => {}
             Self::Systemd => slice::remove(task).await,
             Self::Cgroupfs(setup) => {
-                let (setup, group) = (setup.clone(), cgroup_name(task));
+                let setup = setup.clone();
+                let group = cgroup_name(task);
                 // A cgroup that cannot be removed now is empty and harmless.
                 let _ = tokio::task::spawn_blocking(move || cgroup::remove(&setup, &group)).await;
             }

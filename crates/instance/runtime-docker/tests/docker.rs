@@ -88,7 +88,8 @@ fn container(task: &TaskKey, image: &str) -> ContainerSpec {
 
 /// Imports an image whose only binary sleeps forever.
 async fn sleeper_image(runtime: &DockerRuntime, name: &str, directory: &Path) -> String {
-    let (source, binary) = (directory.join("sleeper.c"), directory.join("sleeper"));
+    let source = directory.join("sleeper.c");
+    let binary = directory.join("sleeper");
     std::fs::write(&source, "#include <unistd.h>\nint main(void) { for (;;) pause(); }\n").expect("write");
     let compiled =
         std::process::Command::new("cc").args(["-static", "-o"]).arg(&binary).arg(&source).status();
@@ -310,7 +311,8 @@ async fn loads_saved_image() {
     let directory = tempfile::tempdir().expect("directory");
     let runtime = DockerRuntime::connect(config(Path::new(ENGINE_SOCKET), "load", directory.path())).await;
     let runtime = runtime.expect("connect");
-    let (name, archive) = ("barque.local/saved:1", directory.path().join("saved.tar"));
+    let name = "barque.local/saved:1";
+    let archive = directory.path().join("saved.tar");
     std::fs::write(&archive, saved_archive(name)).expect("write");
     assert_eq!(runtime.load_image(&archive).await.expect("load"), [name]);
     let image = runtime.pull(name, PullBehavior::PreferCached, None).await.expect("the image is cached");

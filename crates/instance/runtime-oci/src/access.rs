@@ -23,7 +23,8 @@ use super::{descriptor, layout};
 
 /// Returns the metadata of a path, or `None` if it does not exist.
 pub(super) async fn stat(host: &Host, id: &ContainerId, path: &str) -> Result<Option<FileStat>, FilesError> {
-    let (root, path) = (root(host, id).await?, PathBuf::from(path));
+    let root = root(host, id).await?;
+    let path = PathBuf::from(path);
     // The path may be on a slow network file system.
     let stat = tokio::task::spawn_blocking(move || barque_files::stat(&root, &path));
     stat.await.unwrap_or_else(|error| Err(FilesError::Rejected(error.to_string())))

@@ -88,7 +88,8 @@ impl DeviceNode {
 
     pub(crate) fn device(&self) -> Device {
         let access = if self.permissions.is_empty() { "rwm" } else { &self.permissions };
-        let (host_path, container_path) = (self.resolved_host_path().to_owned(), self.path.clone());
+        let host_path = self.resolved_host_path().to_owned();
+        let container_path = self.path.clone();
         Device { host_path, container_path, access: access.to_owned() }
     }
 }

@@ -271,7 +271,10 @@ impl Host {
         fs::create_dir_all(&dir.0)
             .map_err(|err| unavailable(format!("failed to create {}: {err}", dir.0.display())))?;
         let runtime_id = hex::encode(rand::random::<[u8; 32]>());
-        let (host, id, owner, leased) = (Arc::clone(self), runtime_id.clone(), dir.0.clone(), image.clone());
+        let host = Arc::clone(self);
+        let id = runtime_id.clone();
+        let owner = dir.0.clone();
+        let leased = image.clone();
         // Writing the lease blocks on the disk, which must not delay heartbeats.
         let lease = tokio::task::spawn_blocking(move || host.images.lease(&id, &owner, &leased));
         lease.await.map_err(unavailable)??;

@@ -22,7 +22,8 @@ pub(super) async fn pulled(store: &ImageStore) -> Result<Vec<PulledImage>, Runti
 pub(super) async fn remove(store: &ImageStore, reference: &str) -> Result<(), RuntimeError> {
     let mut attempts = 1;
     loop {
-        let (store, reference) = (store.clone(), reference.to_owned());
+        let store = store.clone();
+        let reference = reference.to_owned();
         match blocking(move || store.try_remove(&reference)).await? {
             Err(ImageError::Io { source, .. })
                 if source.kind() == io::ErrorKind::WouldBlock && attempts < ATTEMPTS_MAX =>

@@ -60,7 +60,8 @@ impl FileSystem {
             let missing = || CreateError::MissingVolumeOption { volume: volume.to_owned(), option };
             options.get(option).cloned().ok_or_else(missing)
         };
-        let (mut flags, mut data) = (MsFlags::empty(), Vec::new());
+        let mut flags = MsFlags::empty();
+        let mut data = Vec::new();
         for option in options.get("o").into_iter().flat_map(|list| list.split(',')) {
             match FLAGS.iter().find(|(_, set, clear)| option == *set || option == *clear) {
                 Some((flag, set, _)) => flags.set(*flag, option == *set),
@@ -68,7 +69,8 @@ impl FileSystem {
                 None => data.push(option.to_owned()),
             }
         }
-        let (kind, device) = (required("type")?, required("device")?);
+        let kind = required("type")?;
+        let device = required("device")?;
         Ok(Some(Self { kind, device, flags: flags.bits(), data, users: None }))
     }
 

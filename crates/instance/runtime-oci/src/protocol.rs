@@ -304,7 +304,8 @@ mod tests {
         for kind in Kind::ALL {
             encode(&mut wire, kind, format!("{kind:?}").as_bytes());
         }
-        let (mut buffer, mut decoded) = (Vec::new(), Vec::new());
+        let mut buffer = Vec::new();
+        let mut decoded = Vec::new();
         for byte in wire {
             buffer.push(byte);
             decoded.extend(decode(&mut buffer).unwrap());

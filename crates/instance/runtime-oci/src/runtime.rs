@@ -75,7 +75,8 @@ impl OciRuntime {
         fs::create_dir_all(&tasks)
             .and_then(|()| fs::set_permissions(&config.root, fs::Permissions::from_mode(0o700)))
             .map_err(|err| unavailable(format!("failed to create {}: {err}", tasks.display())))?;
-        let (root, parent) = (config.root.clone(), config.cgroup_parent.clone());
+        let root = config.root.clone();
+        let parent = config.cgroup_parent.clone();
         let remove_orphans =
             move || CgroupLayout::detect().map(|cgroups| super::orphans::remove(&root, &cgroups, &parent));
         tokio::task::spawn_blocking(remove_orphans).await.map_err(unavailable)?.map_err(unavailable)?;
@@ -540,7 +541,8 @@ impl Runtime for OciRuntime {
             return None;
         }
         let listeners = self.host.metadata_listeners.subscribe();
-        let (runtime, cancel) = (self.clone(), self.host.cancel.clone());
+        let runtime = self.clone();
+        let cancel = self.host.cancel.clone();
         self.host.tracker.spawn(async move {
             cancel.run_until_cancelled(runtime.open_metadata_listeners()).await;
         });
@@ -563,7 +565,8 @@ impl Runtime for OciRuntime {
             return Err(not_found(id));
         }
         let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
-        let (dir, cancel) = (host.container_dir(id), host.cancel.clone());
+        let dir = host.container_dir(id);
+        let cancel = host.cancel.clone();
         host.tracker.spawn(async move {
             let done = || !query.follow || dir.exit().exists() || !dir.record().exists();
             tokio::select! {

@@ -69,7 +69,8 @@ impl SharedVolumes {
     /// Removes a volume, if it exists. The file system or host path that its options name is left unchanged,
     /// because only shims mount those.
     pub(super) fn remove(&self, name: &str) -> io::Result<()> {
-        let (directory, deleted) = (self.directory(plain(name)?), self.directory(DELETED));
+        let directory = self.directory(plain(name)?);
+        let deleted = self.directory(DELETED);
         let _deleting = DELETING.lock();
         layout::remove_tree(&deleted)?;
         match fs::rename(directory, &deleted) {
@@ -105,7 +106,8 @@ mod tests {
         let volume = Volume { name: "db".into(), ..Volume::default() };
         volumes.remove("db").unwrap();
         volumes.create(&volume).unwrap();
-        let (link, outside) = (volumes.directory("db").join(DATA).join("link"), root.path().join("outside"));
+        let link = volumes.directory("db").join(DATA).join("link");
+        let outside = root.path().join("outside");
         fs::create_dir_all(outside.join("kept")).unwrap();
         std::os::unix::fs::symlink(&outside, &link).unwrap();
         volumes.create(&volume).unwrap();

@@ -104,7 +104,8 @@ impl Host {
         };
         let shared = SharedVolumes::new(&self.config.root);
         let volume_dir = shared.directory(name);
-        let (data, options) = (volume_dir.join(DATA), volume_dir.join(OPTIONS));
+        let data = volume_dir.join(DATA);
+        let options = volume_dir.join(OPTIONS);
         if !data.is_dir() {
             if !autoprovision {
                 return Err(CreateError::MissingVolume(name.clone()));

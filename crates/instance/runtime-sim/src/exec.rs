@@ -127,7 +127,8 @@ mod tests {
             command: command.iter().map(|word| (*word).to_owned()).collect(),
             ..ExecSpec::default()
         };
-        let ((_input, inputs), (outputs, mut output)) = (mpsc::channel(1), mpsc::channel(8));
+        let (_input, inputs) = mpsc::channel(1);
+        let (outputs, mut output) = mpsc::channel(8);
         run(exec, inputs, outputs, CancellationToken::new()).await;
         loop {
             if let ExecOutput::Exited { exit_code } = output.recv().await.unwrap() {

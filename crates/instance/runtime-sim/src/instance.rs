@@ -216,7 +216,8 @@ impl Instance {
 
 /// Expands a published port range into single host ports.
 fn host_ports(port: &HostPort) -> impl Iterator<Item = (Protocol, u16)> + use<> {
-    let (protocol, first) = (port.protocol, port.host_port);
+    let protocol = port.protocol;
+    let first = port.host_port;
     (0..port.port_count).map(move |offset| (protocol, first.saturating_add(offset)))
 }
 

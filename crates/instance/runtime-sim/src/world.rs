@@ -198,7 +198,8 @@ impl World {
         exit: PendingExit,
     ) {
         let due = Instant::now() + exit.after;
-        let (exit_code, oom_killed) = (exit.exit_code, exit.oom_killed);
+        let exit_code = exit.exit_code;
+        let oom_killed = exit.oom_killed;
         let timer =
             Timer { due, instance: instance.to_owned(), id: id.clone(), incarnation, exit_code, oom_killed };
         self.state.lock().timers.push(Reverse(timer));

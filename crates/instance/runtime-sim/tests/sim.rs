@@ -125,7 +125,8 @@ async fn external_kill_publishes_exit() {
 async fn lost_exits_appear_only_in_list() {
     let runtime = SimRuntime::new(config("i-1"));
     let mut events = runtime.events();
-    let (lost, reported) = (spec("lost", &["serve"]), spec("reported", &["serve"]));
+    let lost = spec("lost", &["serve"]);
+    let reported = spec("reported", &["serve"]);
     run(&runtime, &lost).await;
     run(&runtime, &reported).await;
     runtime.world().lose_events("i-1", true);
@@ -172,7 +173,8 @@ async fn crash_clears_only_that_host() {
 fn world_outlives_tokio_runtime() {
     let world = SimWorld::new();
     let process = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("tokio");
-    let (short, long) = (spec("short", &["exit", "5"]), spec("long", &["serve"]));
+    let short = spec("short", &["exit", "5"]);
+    let long = spec("long", &["serve"]);
     let first = process();
     first.block_on(async {
         let runtime = SimRuntime::in_world(config("i-1"), &world);

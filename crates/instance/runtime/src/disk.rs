@@ -21,7 +21,8 @@ impl Disk {
     pub fn containing(path: &Path, has_images: bool) -> Option<Self> {
         let stat = rustix::fs::statvfs(path).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-        let (free_bytes, total_bytes) = (bytes(stat.f_bavail), bytes(stat.f_blocks));
+        let free_bytes = bytes(stat.f_bavail);
+        let total_bytes = bytes(stat.f_blocks);
         (total_bytes > 0).then(|| Self { path: path.to_owned(), free_bytes, total_bytes, has_images })
     }
 }

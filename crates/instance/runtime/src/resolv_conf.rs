@@ -13,7 +13,8 @@ const SERVERS_MAX: usize = 3;
 pub fn for_containers() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     // systemd-resolved advertises a loopback stub, and lists its upstream servers in the second file.
-    let (resolv, upstream) = (read("/etc/resolv.conf"), read("/run/systemd/resolve/resolv.conf"));
+    let resolv = read("/etc/resolv.conf");
+    let upstream = read("/run/systemd/resolve/resolv.conf");
     remove_loopback_servers(if has_reachable(&resolv) || upstream.is_empty() { &resolv } else { &upstream })
 }
 

@@ -101,7 +101,9 @@ mod tests {
 
     #[test]
     fn backup_is_overdue_after_the_grace_period() {
-        let (mut attempts, start, day) = (Attempts::default(), Instant::now(), 24 * GRACE_MAX);
+        let mut attempts = Attempts::default();
+        let start = Instant::now();
+        let day = 24 * GRACE_MAX;
         attempts.begin_check(start);
         attempts.begin_check(start + GRACE_MIN);
         assert_eq!(attempts.overdue_by(day, start + GRACE_MIN), None);
@@ -112,7 +114,8 @@ mod tests {
 
     #[test]
     fn follower_notices_a_leader_without_a_schedule() {
-        let (mut attempts, start) = (Attempts::default(), Instant::now());
+        let mut attempts = Attempts::default();
+        let start = Instant::now();
         for (is_due, graces, is_overdue) in
             [(true, 0, false), (true, 1, true), (false, 2, false), (true, 3, false)]
         {

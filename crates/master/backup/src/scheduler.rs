@@ -120,7 +120,8 @@ impl Backups {
         origin: Origin,
     ) -> (Self, BackupScheduler) {
         let (requests, receiver) = mpsc::channel(QUEUED_REQUESTS_MAX);
-        let (replicated, cluster_id) = (replica.clone(), origin.cluster_id.clone());
+        let replicated = replica.clone();
+        let cluster_id = origin.cluster_id.clone();
         let backups = Self {
             requests,
             store: store.clone(),

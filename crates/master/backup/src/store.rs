@@ -161,7 +161,8 @@ mod tests {
     async fn list_excludes_drafts() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path().to_str().unwrap(), &S3::default()).unwrap();
-        let (draft, name) = (name::draft("barque-1-", "master-1"), name::name("barque-1-", Timestamp(0), 7));
+        let draft = name::draft("barque-1-", "master-1");
+        let name = name::name("barque-1-", Timestamp(0), 7);
         store.put(&draft, b"text".to_vec()).await.unwrap();
         assert_eq!(store.list("").await, Ok(Vec::new()));
         store.rename(&draft, &name).await.unwrap();

@@ -34,7 +34,8 @@ async fn start(
 async fn new_master_lists_existing_backups() {
     let dir = tempfile::tempdir().unwrap();
     let first = listening_node(1);
-    let (data_dir, predecessors) = (dir.path().join("1"), vec!["earlier".to_owned()]);
+    let data_dir = dir.path().join("1");
+    let predecessors = vec!["earlier".to_owned()];
     let seeded =
         StateCopy::default().create_cluster(&data_dir, Sealer::default(), (1, first.0.clone()), predecessors);
     let cluster_id = seeded.await.unwrap();

@@ -86,7 +86,8 @@ impl Copies {
 }
 
 async fn open_key(index: &BackupIndex, secret: &[u8]) -> io::Result<Sealer> {
-    let (wrapped, secret): (WrappedKey, _) = (serde_json::from_slice(&index.wrapped_key)?, secret.to_vec());
+    let wrapped: WrappedKey = serde_json::from_slice(&index.wrapped_key)?;
+    let secret = secret.to_vec();
     blocking(move || wrapped.open(&secret).map(Sealer::new).map_err(io::Error::other)).await
 }
 
@@ -194,10 +195,11 @@ impl BlobBackups {
         sealer: &Sealer,
         writer: BufWriter,
     ) -> io::Result<()> {
-        let (mut writer, mut encoder) =
-            (writer.with_max_concurrency(2), Encoder::new(sealer.clone(), &file.id));
+        let mut writer = writer.with_max_concurrency(2);
+        let mut encoder = Encoder::new(sealer.clone(), &file.id);
         let copied = async {
-            let (mut record, mut is_complete) = (Vec::new(), false);
+            let mut record = Vec::new();
+            let mut is_complete = false;
             while !is_complete {
                 let data = content.try_next().await?;
                 is_complete = data.is_none();
@@ -269,7 +271,8 @@ pub async fn restore(
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             index => index?,
         };
-        let (sealer, disk) = (open_key(&index, secret).await?, Disk::open(disk).await?);
+        let sealer = open_key(&index, secret).await?;
+        let disk = Disk::open(disk).await?;
         let mut restored = Restored::default();
         for file in &index.files {
             use io::ErrorKind::{InvalidData, NotFound};

@@ -58,7 +58,8 @@ struct Remote {
 impl Blobs {
     /// Returns the members in the order in which reads try them: this master, then the reachable ones.
     pub(crate) fn masters(&self) -> Vec<Arc<Master>> {
-        let (status, health) = (self.replica.consensus().status(), self.replica.consensus().member_health());
+        let status = self.replica.consensus().status();
+        let health = self.replica.consensus().member_health();
         self.pool.prune(|(id, address)| status.members.get(id).is_some_and(|it| it.control_addr == *address));
 
         let is_reachable = |id| health.get(&id).is_some_and(|member| member.is_reachable);
@@ -66,7 +67,8 @@ impl Blobs {
             let access = if id == status.node_id {
                 Access::Local(Arc::clone(&self.disk), Arc::clone(&self.repair_requested))
             } else {
-                let (security, address) = (self.security.clone(), node.control_addr);
+                let security = self.security.clone();
+                let address = node.control_addr;
                 Access::Remote(Remote {
                     security,
                     address,

@@ -58,14 +58,18 @@ impl Cluster {
         }
         let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
         let masters = Masters::bootstrap_at(addresses.collect(), |_| {}).await;
-        let (mut blobs, mut disks, mut servers) = (BTreeMap::new(), BTreeMap::new(), JoinSet::new());
+        let mut blobs = BTreeMap::new();
+        let mut disks = BTreeMap::new();
+        let mut servers = JoinSet::new();
         let ports: Arc<Mutex<BTreeMap<u64, Port>>> = Arc::default();
         let accepted: Arc<AtomicUsize> = Arc::default();
         for ((id, listener), quota_bytes) in (1..).zip(listeners).zip(quotas) {
             let disk = DiskConfig { quota_bytes: *quota_bytes, ..disk_config(&masters.data_dir(id)) };
             let store =
                 Blobs::open(masters.running[&id].clone(), Security::plain(), disk.clone()).await.unwrap();
-            let (ports, accepted, mut held) = (Arc::clone(&ports), Arc::clone(&accepted), Vec::new());
+            let ports = Arc::clone(&ports);
+            let accepted = Arc::clone(&accepted);
+            let mut held = Vec::new();
             let incoming = TcpListenerStream::new(listener).filter_map(move |socket| {
                 accepted.fetch_add(1, Ordering::Relaxed);
                 std::future::ready(match ports.lock().get(&id).unwrap_or(&Port::Serves) {
@@ -125,7 +129,8 @@ impl Cluster {
 }
 
 fn disk_config(data_dir: &Path) -> DiskConfig {
-    let (directory, sealer) = (data_dir.join("blobs"), Sealer::new(DataKey::generate()));
+    let directory = data_dir.join("blobs");
+    let sealer = Sealer::new(DataKey::generate());
     DiskConfig { directory, sealer, quota_bytes: None, free_percent_min: 0 }
 }
 
@@ -136,7 +141,8 @@ fn random(size_bytes: usize) -> Bytes {
 }
 
 fn flip_byte(path: &Path, offset: usize) {
-    let (file, mut byte) = (fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
+    let file = fs::File::options().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
     file.read_exact_at(&mut byte, offset as u64).unwrap();
     file.write_all_at(&[!byte[0]], offset as u64).unwrap();
 }

@@ -52,7 +52,8 @@ impl Write {
             voters.retain(|voter| voter.responds);
         }
 
-        let (mut queues, mut copies) = (Vec::new(), JoinSet::new());
+        let mut queues = Vec::new();
+        let mut copies = JoinSet::new();
         for voter in voters {
             let (queue, messages) = mpsc::channel(QUEUED_MESSAGES_MAX);
             queues.push(queue);
@@ -101,7 +102,9 @@ impl Write {
 
     /// Completes the file and makes it the content of the object `name`.
     pub(crate) async fn commit(mut self, name: &str, must_be_new: bool) -> io::Result<File> {
-        let (id, size_bytes, finishing_at) = (self.id.clone(), self.size_bytes, Instant::now());
+        let id = self.id.clone();
+        let size_bytes = self.size_bytes;
+        let finishing_at = Instant::now();
         self.send(WriteFileRequest { id: id.clone(), data: Bytes::new(), size_bytes: Some(size_bytes) })
             .await?;
         self.queues.clear();
@@ -135,7 +138,9 @@ async fn gather<T>(
     required: usize,
     grace: Duration,
 ) -> (Vec<T>, Duration) {
-    let (mut results, mut successes, mut majority_at) = (pin!(results), Vec::new(), None);
+    let mut results = pin!(results);
+    let mut successes = Vec::new();
+    let mut majority_at = None;
     let mut deadline = Instant::now() + MAJORITY_TIMEOUT;
     while let Ok(Some(result)) = timeout_at(deadline, results.next()).await {
         successes.extend(result);

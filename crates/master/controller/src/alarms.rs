@@ -77,7 +77,8 @@ async fn poll(replica: &Replica, source: &dyn AlarmSource) {
     // The other copies belong to alarms that were deleted or that no service monitors any more.
     let removal = |name| SetAlarmState { name, state: None, reason: String::new(), since: None };
     for command in copies.into_keys().map(removal).chain(changes) {
-        let (request, command) = (RequestId(rand::random()), Command::SetAlarmState(command));
+        let request = RequestId(rand::random());
+        let command = Command::SetAlarmState(command);
         if let Err(error) = replica.propose_under(&token, request, PRINCIPAL, command, PROPOSE_TIMEOUT).await
         {
             tracing::warn!(%error, "failed to propose an alarm state");

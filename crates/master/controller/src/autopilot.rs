@@ -22,7 +22,8 @@ impl Autopilot {
     #[must_use]
     pub fn start(replica: Replica, replace_after: Option<Duration>) -> Self {
         let autopilot = Self { stop: CancellationToken::new(), tasks: TaskTracker::new() };
-        let (watched, stop) = (replica.clone(), autopilot.stop.clone());
+        let watched = replica.clone();
+        let stop = autopilot.stop.clone();
         let watching = async move {
             // Cancelling is safe: a change in progress completes through the leader's log.
             tokio::select! {
@@ -79,7 +80,8 @@ async fn apply_change(replica: &Replica, change: Change) {
             (replica.consensus().promote(id).await, "barque:PromoteLearner", name, None, message)
         }
         Change::Replace { old, new } => {
-            let (silent, name) = (node(old).name, node(new).name);
+            let silent = node(old).name;
+            let name = node(new).name;
             let message = format!(
                 "master {name} has replaced master {silent} as a voter, because {silent} is unresponsive"
             );

@@ -259,7 +259,8 @@ impl Driver {
                 continue;
             }
             self.in_progress.insert(job.clone());
-            let (replica, traffic) = (self.replica.clone(), Arc::clone(&self.traffic));
+            let replica = self.replica.clone();
+            let traffic = Arc::clone(&self.traffic);
             let failures = self.failures.get(&job).copied().unwrap_or_default();
             self.plans.spawn(async move {
                 let wake_at = plan.wake_at;

@@ -63,7 +63,8 @@ pub(crate) async fn admit(
     }
     replica.ready(Consistency::Linearizable).await.map_err(|error| Status::unavailable(error.to_string()))?;
     prepare_cluster(inner, principal, &registration).await?;
-    let (id, own) = (registration.id, incarnation(&registration).map(str::to_owned));
+    let id = registration.id;
+    let own = incarnation(&registration).map(str::to_owned);
     let is_taken = |state: &State| is_owned_by_other(state, id, own.as_deref());
     let request = match replica.with_state(|state| (state.instance(id).cloned(), is_taken(state))) {
         (Some(known), true) if known.connected => {
@@ -103,7 +104,8 @@ async fn prepare_cluster(
     principal: &str,
     registration: &RegisterInstance,
 ) -> Result<(), Status> {
-    let (id, name) = (registration.id, &registration.cluster);
+    let id = registration.id;
+    let name = &registration.cluster;
     let exists = inner.replica.with_state(|state| {
         if let Some(known) = state.instance(id).filter(|known| known.cluster != *name) {
             let rejection = Rejection::InstanceInOtherCluster(id, known.cluster.clone());

@@ -112,8 +112,8 @@ impl SentAssignments {
             self.tasks.remove(id);
         }
         for assigned_task in sent {
-            let (generation, security_groups) =
-                (assigned_task.task.generation, assigned_task.security_groups());
+            let generation = assigned_task.task.generation;
+            let security_groups = assigned_task.security_groups();
             self.tasks.insert(assigned_task.task.id, SentTask { generation, security_groups });
         }
         if self.index.is_none() {
@@ -215,8 +215,8 @@ mod tests {
     #[test]
     fn sets_are_contiguous_and_contain_only_changes() {
         let mut world = Builder::new("default");
-        let (instance, other_instance) =
-            (world.instance(1, "a", 2048, 4096), world.instance(2, "a", 2048, 4096));
+        let instance = world.instance(1, "a", 2048, 4096);
+        let other_instance = world.instance(2, "a", 2048, 4096);
         let web = world.definition("web", 128, 64, &[]);
         let first = world.task(11, &web, instance);
         world.task(12, &web, other_instance);

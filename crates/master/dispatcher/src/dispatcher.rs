@@ -57,7 +57,8 @@ impl Dispatcher {
         let replica = inner.replica.clone();
         let routing = router::run(inner.replica.clone(), Arc::clone(&inner.sessions), inner.stop.clone());
         inner.tasks.spawn(async move { replica.supervise("assignment router", routing).await });
-        let (replica, reporting) = (inner.replica.clone(), liveness_report::run(Arc::clone(&inner)));
+        let replica = inner.replica.clone();
+        let reporting = liveness_report::run(Arc::clone(&inner));
         let weak = Arc::downgrade(&inner);
         let handler = move |report| {
             weak.upgrade()
@@ -75,9 +76,11 @@ impl Dispatcher {
             let probing = probed.replica.supervise("overload probe", probed.overload.probe());
             probed.stop.run_until_cancelled(probing).await;
         });
-        let (replica, naming) = (inner.replica.clone(), follow(Arc::clone(&inner), |inner| &inner.names));
+        let replica = inner.replica.clone();
+        let naming = follow(Arc::clone(&inner), |inner| &inner.names);
         inner.tasks.spawn(async move { replica.supervise("service name publisher", naming).await });
-        let (replica, grouping) = (inner.replica.clone(), follow(Arc::clone(&inner), |inner| &inner.members));
+        let replica = inner.replica.clone();
+        let grouping = follow(Arc::clone(&inner), |inner| &inner.members);
         inner.tasks.spawn(async move { replica.supervise("security group publisher", grouping).await });
         Self { inner }
     }

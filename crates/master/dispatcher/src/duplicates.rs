@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn alarm_is_raised_once_and_expires_after_last_detection() {
-        let (duplicates, start) = (Duplicates::default(), Instant::now());
+        let duplicates = Duplicates::default();
+        let start = Instant::now();
         assert!(duplicates.raise(InstanceId(1), "own", start));
         assert!(!duplicates.raise(InstanceId(1), "own", start + RELAYED_TTL));
         duplicates.relay(&["own".to_owned(), "relayed".to_owned()], start);

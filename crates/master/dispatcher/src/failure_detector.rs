@@ -144,7 +144,8 @@ fn log_changes(inner: &Inner, changes: &[(InstanceId, bool)]) {
 fn check_digest(inner: &Inner, node_id: u64, index: u64, digest: u64) -> bool {
     let replica = &inner.replica;
     let status = replica.consensus().status();
-    let (voters, master) = (status.voters, status.members.get(&node_id).map(|node| node.name.as_str()));
+    let voters = status.voters;
+    let master = status.members.get(&node_id).map(|node| node.name.as_str());
     let own = replica.digest_at(index);
     let outcome = inner.digest_check.lock().compare(node_id, index, own, digest, &voters);
     match outcome {

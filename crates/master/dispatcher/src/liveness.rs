@@ -132,7 +132,8 @@ impl Liveness {
         let correlated_after = heartbeat_timeout * CORRELATED_LOSS_PERCENT / 100;
         let factor = if self.is_strained(now, heartbeat_timeout / 2) { STRAINED_TIMEOUT_FACTOR } else { 1 };
         let mut silent_since = BTreeMap::new();
-        let (mut silences, mut stragglers) = (Vec::new(), 0);
+        let mut silences = Vec::new();
+        let mut stragglers = 0;
         for (instance, connected) in known {
             let last_seen = self.last_seen.get(&instance).map(|last_seen| last_seen.at);
             if connected {
@@ -326,7 +327,8 @@ mod tests {
         }
         assert_eq!(evaluate(&mut world, 17), []);
         assert_eq!(evaluate(&mut world, 18), [A, b]);
-        let (now, known) = (world.at(19), [(A, false), (b, false), (c, true)]);
+        let now = world.at(19);
+        let known = [(A, false), (b, false), (c, true)];
         let after = world.liveness.evaluate(known.into_iter(), now, HEARTBEAT_TIMEOUT);
         assert_eq!(after, ConnectivityChanges::default(), "no instance should reconnect without a heartbeat");
     }

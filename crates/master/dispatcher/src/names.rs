@@ -234,7 +234,8 @@ fn messages(services: Vec<NamedService>) -> Vec<NamedServices> {
 /// Splits a large service. Tasks that do not fit in the first part follow as changes.
 fn split_service(mut service: NamedService) -> Vec<NamedService> {
     let mut batches = batch::split(std::mem::take(&mut service.tasks), MESSAGE_BYTES_MAX).into_iter();
-    let (cluster, name) = (service.cluster.clone(), service.name.clone());
+    let cluster = service.cluster.clone();
+    let name = service.name.clone();
     let first = NamedService { tasks: batches.next().unwrap_or_default(), ..service };
     let change = |tasks| NamedService {
         cluster: cluster.clone(),

@@ -30,7 +30,8 @@ impl OverloadProbe {
     pub(crate) async fn probe(&self) {
         loop {
             tokio::time::sleep(self.interval).await;
-            let (mut probe, now) = (self.probe.lock(), Instant::now());
+            let mut probe = self.probe.lock();
+            let now = Instant::now();
             *probe = Probe { due_at: now + self.interval, lag: now.saturating_duration_since(probe.due_at) };
         }
     }

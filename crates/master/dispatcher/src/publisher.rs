@@ -22,7 +22,8 @@ const DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// Keeps a publisher up to date until the dispatcher stops.
 pub(crate) async fn follow<T: Publisher>(inner: Arc<Inner>, publisher: impl Fn(&Inner) -> &T + Send) {
-    let (replica, publisher) = (&inner.replica, publisher(&inner));
+    let replica = &inner.replica;
+    let publisher = publisher(&inner);
     let mut applied = replica.applied();
     let mut after = *applied.borrow_and_update();
     let publish_all = || replica.with_state(|state| publisher.publish(state, publisher.all_subjects(state)));

@@ -277,7 +277,8 @@ impl SentGroups {
                 let addresses = changes.iter().filter(move |(_, joined)| **joined == has_joined);
                 addresses.map(|(address, _)| *address).collect()
             };
-            let (joined, left) = (addresses_where(true), addresses_where(false));
+            let joined = addresses_where(true);
+            let left = addresses_where(false);
             members.push(SecurityGroupMembers { group: group.to_string(), complete: false, joined, left });
         }
         (!members.is_empty()).then(|| SecurityGroups { members, ..SecurityGroups::default() })

@@ -67,7 +67,8 @@ pub(crate) async fn accept(
         Ok(_) => return Err(Status::invalid_argument("the first message of a session must be a hello")),
         Err(_) => return Err(Status::deadline_exceeded("timed out waiting for the hello")),
     };
-    let (number, generation) = (hello.session_number, hello.generation);
+    let number = hello.session_number;
+    let generation = hello.generation;
     let tags = tags(&hello)?;
     let hello = bind_to_certificate(hello, owner)?;
     let origin = origin(&hello.name, address);
@@ -77,7 +78,8 @@ pub(crate) async fn accept(
         return Ok(reject_duplicate(inner, instance, &origin));
     }
     let registration = registration(hello)?;
-    let (instance, cluster) = (registration.id, registration.cluster.clone());
+    let instance = registration.id;
+    let cluster = registration.cluster.clone();
     let incarnation = admission::incarnation(&registration).map(str::to_owned);
     let principal = format!("barque:agent/{instance}");
     if admission::admit(inner, &principal, registration, generation).await? == Admission::Duplicate {
@@ -207,8 +209,11 @@ impl Drop for RegisteredSession {
 /// Serves a session until it ends. Uncommitted reports are then dropped, and the agent resends them.
 async fn serve(registered: RegisteredSession, principal: String, inbound: Streaming<AgentMessage>) {
     let (batches, rx) = mpsc::channel(BATCHES_MAX);
-    let (inner, instance, handle) = (&registered.inner, registered.instance, &registered.handle);
-    let (incarnation, set_sent) = (registered.incarnation.as_deref(), &*registered.set_sent);
+    let inner = &registered.inner;
+    let instance = registered.instance;
+    let handle = &registered.handle;
+    let incarnation = registered.incarnation.as_deref();
+    let set_sent = &*registered.set_sent;
     let session = Session { inner, instance, incarnation, handle, set_sent, batches };
     let committer = Committer { inner, instance, principal: &principal, handle };
     let end = tokio::select! {

@@ -101,7 +101,8 @@ impl Sessions {
         after: Option<InstanceId>,
         bytes_max: usize,
     ) -> (Vec<TaskUsage>, Option<InstanceId>) {
-        let (mut tasks, mut bytes) = (Vec::new(), 0);
+        let mut tasks = Vec::new();
+        let mut bytes = 0;
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         for (instance, session) in self.by_instance.lock().range((start, Bound::Unbounded)) {
             let usage = session.usage.lock();
@@ -155,7 +156,8 @@ mod tests {
     #[test]
     fn higher_session_number_wins() {
         let sessions = Sessions::default();
-        let (first, second) = (session(1), session(2));
+        let first = session(1);
+        let second = session(2);
         assert!(sessions.insert(A, first.clone()));
         assert!(sessions.insert(A, second.clone()));
         assert!(first.end.is_cancelled() && !second.end.is_cancelled());
@@ -165,7 +167,8 @@ mod tests {
     #[test]
     fn removing_session_keeps_its_replacement() {
         let sessions = Sessions::default();
-        let (first, second) = (session(7), session(7));
+        let first = session(7);
+        let second = session(7);
         sessions.insert(A, first.clone());
         sessions.insert(A, second.clone());
         sessions.remove(A, &first);

@@ -94,7 +94,8 @@ impl Streams for Dispatcher {
 
     async fn usage(&self) -> UsageReports {
         let status = self.inner.replica.consensus().status();
-        let (mut requests, mut unanswered) = (JoinSet::new(), 0_usize);
+        let mut requests = JoinSet::new();
+        let mut unanswered = 0_usize;
         for (_, node) in status.members.iter().filter(|(id, _)| **id != self.inner.config.node_id) {
             unanswered += 1;
             let Some(client) = self.inner.peers.client(&node.control_addr) else { continue };
@@ -133,7 +134,8 @@ impl Streams for Dispatcher {
 /// Reads all pages of another master's usage.
 async fn collect_usage(client: PeerServiceClient<Channel>) -> Result<Vec<TaskUsage>, Status> {
     let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let (mut tasks, mut request) = (Vec::new(), CollectUsageRequest::default());
+    let mut tasks = Vec::new();
+    let mut request = CollectUsageRequest::default();
     loop {
         let page = client.collect_usage(request).await?.into_inner();
         tasks.extend(page.tasks);
@@ -277,7 +279,8 @@ pub(crate) async fn attach(
     inner: &Inner,
     request: Request<Streaming<StreamFrame>>,
 ) -> Result<FrameStream, Status> {
-    let (address, mut inbound) = (remote_address(&request), request.into_inner());
+    let address = remote_address(&request);
+    let mut inbound = request.into_inner();
     let open = first_frame(&mut inbound).await?;
     let pending = inner.pending.waiting.lock().remove(&open.stream_id);
     let Some((attached, outbound)) = pending else {
@@ -293,7 +296,8 @@ pub(crate) async fn relay(
     inner: &Arc<Inner>,
     request: Request<Streaming<StreamFrame>>,
 ) -> Result<FrameStream, Status> {
-    let (address, mut inbound) = (remote_address(&request), request.into_inner());
+    let address = remote_address(&request);
+    let mut inbound = request.into_inner();
     let StreamOpen { instance, stream_request: request, .. } = first_frame(&mut inbound).await?;
     exempt_fault_stream(inner, request.as_ref(), address);
     let instance: InstanceId =

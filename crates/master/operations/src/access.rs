@@ -199,7 +199,8 @@ impl Operations {
         AccessRequest { action, resource, alias, facts }: &AccessRequest,
         resource_policy: Option<ResourcePolicy<'_>>,
     ) -> Result<(), OperationError> {
-        let (resource, alias) = (resource.as_deref(), alias.as_deref());
+        let resource = resource.as_deref();
+        let alias = alias.as_deref();
         let request = Request { action, resource, alias, context: facts, resource_policy };
         let Err(Denial { policy_type, is_explicit }) = permissions.evaluate(request) else { return Ok(()) };
         let reason = if is_explicit {

@@ -246,7 +246,8 @@ mod tests {
 
     #[test]
     fn coalesces_identical_failures_but_not_successes() {
-        let (mut pending, now) = (Pending::default(), Instant::now());
+        let mut pending = Pending::default();
+        let now = Instant::now();
         for _ in 0..3 {
             pending.add(finished_record("ann", "ecs:RunTask", "AccessDeniedException"), false, now);
             pending.add(finished_record("ann", "ecs:RunTask", OK), true, now);
@@ -260,7 +261,8 @@ mod tests {
     /// Each call uses a different action, as an attacker would to avoid coalescing.
     #[test]
     fn rejected_calls_do_not_evict_successful_ones() {
-        let (mut pending, now) = (Pending::default(), Instant::now());
+        let mut pending = Pending::default();
+        let now = Instant::now();
         for number in 0..2 * PENDING_MAX {
             pending.add(finished_record("", &number.to_string(), "InvalidSignatureException"), false, now);
         }
@@ -277,7 +279,8 @@ mod tests {
     /// The attacker exhausts its budget, then disconnects from the real call before the response.
     #[test]
     fn records_admitted_call_after_budget_is_exhausted() {
-        let (mut pending, now) = (Pending::default(), Instant::now());
+        let mut pending = Pending::default();
+        let now = Instant::now();
         for number in 0..2 * budget::BURST {
             pending.add(finished_record("ann", &number.to_string(), "AccessDeniedException"), false, now);
         }
@@ -289,7 +292,8 @@ mod tests {
 
     #[test]
     fn counts_records_dropped_when_queue_is_full() {
-        let (mut pending, now) = (Pending::default(), Instant::now());
+        let mut pending = Pending::default();
+        let now = Instant::now();
         for _ in 0..PENDING_MAX + 7 {
             pending.add(finished_record("ann", "ecs:RunTask", OK), true, now);
         }

@@ -90,7 +90,8 @@ impl Call {
         let is_restricted = self.operations.authorize(attempts, consistency).await?;
         let first = attempts.first().filter(|_| is_restricted && consistency == Consistency::Linearizable);
         if let Some(attempt) = first {
-            let (requester, facts) = (attempt.requester.clone(), self.operations.pass_role_facts(attempt)?);
+            let requester = attempt.requester.clone();
+            let facts = self.operations.pass_role_facts(attempt)?;
             // A second admission would store the same value.
             let _ = self.context.restricted.set(RestrictedCaller { requester, facts });
         }
@@ -134,7 +135,8 @@ impl Call {
 impl Call {
     /// Logs the audit records together with the request ID, which the audit trail does not store.
     fn log(&self) {
-        let (request_id, outcome) = (self.request_id.map(tracing::field::display), &self.outcome);
+        let request_id = self.request_id.map(tracing::field::display);
+        let outcome = &self.outcome;
         for AuditRecord { action, principal, source, resources, .. } in &self.context.records {
             // Rejected calls are not rate limited, so they must not be able to fill the log.
             if self.context.is_admitted.load(Ordering::Relaxed) {
@@ -209,7 +211,8 @@ impl Operations {
             is_admitted: AtomicBool::new(false),
             restricted: OnceLock::new(),
         };
-        let (outcome, request_id) = (ABANDONED.to_owned(), ApiRequest::current_id());
+        let outcome = ABANDONED.to_owned();
+        let request_id = ApiRequest::current_id();
         Call { operations: self.clone(), context: Arc::new(context), outcome, request_id }
     }
 

@@ -267,7 +267,9 @@ fn providers(state: &State, cluster: &Cluster) -> Vec<Arc<CapacityProvider>> {
 }
 
 fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> ClusterView {
-    let (mut instances, mut running, mut pending) = (0_u32, 0_u32, 0_u32);
+    let mut instances = 0_u32;
+    let mut running = 0_u32;
+    let mut pending = 0_u32;
     let mut fargate_counts = FargateCounts::default();
     for instance in state.instances_of(&cluster.name) {
         instances += 1;
@@ -285,7 +287,8 @@ fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> Clust
         pending += 1;
         fargate_counts.pending_tasks += u32::from(task.launch_type == LaunchType::Fargate);
     }
-    let (mut services, mut draining) = (0, 0);
+    let mut services = 0;
+    let mut draining = 0;
     for service in state.services_of(&cluster.name) {
         let (total, on_fargate) = match service.status {
             ServiceStatus::Active => (&mut services, &mut fargate_counts.active_services),

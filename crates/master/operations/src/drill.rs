@@ -96,7 +96,8 @@ impl Operations {
         drill: &Drill,
     ) -> Result<(DrillPlan, RunningDrill), OperationError> {
         let plan = self.plan_drill(drill).await?;
-        let (target, seconds) = (&plan.target, drill.duration.as_secs());
+        let target = &plan.target;
+        let seconds = drill.duration.as_secs();
         let effect = match drill.kind {
             DrillKind::LeaderLoss => format!("loss of the leader, master {target}"),
             DrillKind::ZoneLoss => format!("loss of zone {target}"),

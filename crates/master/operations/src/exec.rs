@@ -75,7 +75,8 @@ impl Operations {
         task: &Task,
         request: ContainerExecRequest,
     ) -> Result<AgentStream, OperationError> {
-        let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
+        let principal = &caller.principal;
+        let arn = self.scope().task(&task.cluster, task.id);
         let ContainerExecRequest { container, command, .. } = &request;
         tracing::info!(principal, task = arn, container, ?command, "running a command in a container");
         self.attach_as(caller, task, StreamRequest::Exec(request)).await
@@ -92,7 +93,8 @@ impl Operations {
         task: &Task,
         request: FilesRequest,
     ) -> Result<AgentStream, OperationError> {
-        let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
+        let principal = &caller.principal;
+        let arn = self.scope().task(&task.cluster, task.id);
         let FilesRequest { container, path, .. } = &request;
         match request.action() {
             Action::Write => {
@@ -119,7 +121,8 @@ impl Operations {
         task: &Task,
         request: PortForwardRequest,
     ) -> Result<AgentStream, OperationError> {
-        let (principal, arn) = (&caller.principal, self.scope().task(&task.cluster, task.id));
+        let principal = &caller.principal;
+        let arn = self.scope().task(&task.cluster, task.id);
         let PortForwardRequest { container, port, .. } = &request;
         // EKS polls the health of its tasks.
         if *caller != managed::caller() {

@@ -41,7 +41,8 @@ pub(crate) fn from_evaluation(
     instance: InstanceId,
     evaluation: &FilterFailure,
 ) -> Failure {
-    let (reason, detail) = (evaluation.reason().into(), evaluation.to_string());
+    let reason = evaluation.reason().into();
+    let detail = evaluation.to_string();
     Failure { arn: scope.instance(cluster, instance), reason, detail }
 }
 

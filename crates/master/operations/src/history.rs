@@ -46,7 +46,9 @@ impl Operations {
                 task.service.as_ref().is_some_and(|(name, _)| name == matches_filter)
             }) && family.as_ref().is_none_or(|family| task.definition.family == *family)
         };
-        let (before, limit, since) = (page.after(parse_sort_key)?, page.limit.max(1), filter.since);
+        let before = page.after(parse_sort_key)?;
+        let limit = page.limit.max(1);
+        let since = filter.since;
         let mut tasks = self
             .read(consistency, |state| {
                 if state.cluster(&cluster).is_none() {

@@ -205,7 +205,8 @@ impl Operations {
         force: bool,
     ) -> Result<InstanceView, OperationError> {
         let view = self.get_instance(cluster, text, Consistency::Linearizable).await?;
-        let (cluster, instance) = (view.instance.cluster.clone(), view.instance.id);
+        let cluster = view.instance.cluster.clone();
+        let instance = view.instance.id;
         let command = DeregisterInstance { cluster, instance, force };
         match self.propose(caller, Command::DeregisterInstance(command)).await? {
             Output::Instance(instance) => Ok(InstanceView { instance, ..view }),

@@ -44,7 +44,9 @@ impl Operations {
         view: &InstanceView,
         command: MachineCommand,
     ) -> Result<AgentStream, OperationError> {
-        let (instance, action, argv) = (&view.arn, command.action(), &command.command);
+        let instance = &view.arn;
+        let action = command.action();
+        let argv = &command.command;
         tracing::info!(caller, instance, ?action, command = ?argv, "running a command on a host");
         let request = MachineCommandRequest { caller: caller.to_owned(), command: Some(command) };
         Ok(self.streams().open(view.instance.id, StreamRequest::MachineCommand(request)).await?)
@@ -69,7 +71,8 @@ impl Operations {
         let opened = self.streams().open(view.instance.id, StreamRequest::AgentUpdate(request)).await?;
         let AgentStream { to_agent, mut from_agent } = opened;
         let mut sending = std::pin::pin!(upload(&to_agent, binary));
-        let (mut is_sent, mut version) = (false, String::new());
+        let mut is_sent = false;
+        let mut version = String::new();
         loop {
             let frame = tokio::select! {
                 biased;
@@ -117,7 +120,8 @@ impl Operations {
         text: &str,
     ) -> Result<InstanceView, OperationError> {
         let view = self.get_instance(cluster, text, Consistency::Linearizable).await?;
-        let (agent, master) = (&view.instance.agent_version, env!("CARGO_PKG_VERSION"));
+        let agent = &view.instance.agent_version;
+        let master = env!("CARGO_PKG_VERSION");
         if agent == master {
             let message = format!(
                 "The agent already runs release {agent}, the same as the masters: there is no update \

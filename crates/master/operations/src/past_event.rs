@@ -48,7 +48,8 @@ impl Operations {
                 })
                 && about.as_deref().is_none_or(|about| concerns(event, about))
         };
-        let (before, count_max) = (page.after(parse_position)?, page.limit.max(1));
+        let before = page.after(parse_position)?;
+        let count_max = page.limit.max(1);
         let search =
             PastEventSearch { since: filter.since, before, count_max, filter: Box::new(matches_filter) };
         let found = self.replica().archive().search_events(search).await?;

@@ -219,7 +219,8 @@ mod tests {
 
     #[test]
     fn bucket_allows_burst_then_refills() {
-        let (rates, now) = (aws_rates(), Instant::now());
+        let rates = aws_rates();
+        let now = Instant::now();
         assert_eq!(count_allowed(&rates, &user("ann"), "ecs:CreateCluster", now), 20);
         assert_eq!(
             count_allowed(&rates, &user("ann"), "ecs:CreateCluster", now + Duration::from_millis(999)),
@@ -234,7 +235,8 @@ mod tests {
 
     #[test]
     fn buckets_are_per_category_and_principal() {
-        let (rates, now) = (aws_rates(), Instant::now());
+        let rates = aws_rates();
+        let now = Instant::now();
         assert_eq!(count_allowed(&rates, &user("ann"), "ecs:ListClusters", now), 50);
         assert_eq!(count_allowed(&rates, &user("ann"), "ecs:DescribeClusters", now), 0);
         assert_eq!(count_allowed(&rates, &user("ann"), "ecs:RunTask", now), 100);
@@ -244,7 +246,8 @@ mod tests {
 
     #[test]
     fn tasks_share_role_buckets() {
-        let (rates, now) = (aws_rates(), Instant::now());
+        let rates = aws_rates();
+        let now = Instant::now();
         assert_eq!(count_allowed(&rates, &task("1"), "ecs:DescribeTasks", now), 100);
         assert_eq!(count_allowed(&rates, &task("2"), "ecs:DescribeTasks", now), 0);
     }
@@ -260,7 +263,8 @@ mod tests {
 
     #[test]
     fn evicts_full_buckets() {
-        let (rates, now) = (aws_rates(), Instant::now());
+        let rates = aws_rates();
+        let now = Instant::now();
         for number in 0..TRACKED_BUCKETS_MAX {
             rates.take(&user(&format!("u{number}")), "ecs:RunTask", false, now);
         }

@@ -183,7 +183,8 @@ impl Operations {
                 &request.launch,
                 &request.capacity,
             )?;
-            let (constraints, strategy) = (&request.placement_constraints, &request.placement_strategy);
+            let constraints = &request.placement_constraints;
+            let strategy = &request.placement_strategy;
             launch_type::check(&resolved.definition, resolved.launch.launch_type, constraints, strategy)?;
             launch_type::check_size(&resolved.definition, &resolved.launch)?;
             resolved.placement =
@@ -233,7 +234,8 @@ impl Operations {
                 let known = state.instance(id).filter(|instance| instance.cluster == resolved.cluster);
                 known.map(|instance| instance.has_full_disk())
             });
-            let (scope, cluster) = (self.scope(), &resolved.cluster);
+            let scope = self.scope();
+            let cluster = &resolved.cluster;
             match has_full_disk {
                 None => started.failures.push(Failure::missing(scope.instance(cluster, id))),
                 Some(true) => {
@@ -284,7 +286,8 @@ impl Operations {
         capacity: &Capacity,
     ) -> Result<ResolvedLaunch, OperationError> {
         let cluster = resolve::cluster(state, self.scope(), cluster)?;
-        let (strategy, cluster) = (capacity.strategy(cluster)?, cluster.name.clone());
+        let strategy = capacity.strategy(cluster)?;
+        let cluster = cluster.name.clone();
         let mut launch = launch.clone();
         launch.launch_type = fargate::launch_type(launch.launch_type, &strategy);
         let definition = Arc::clone(resolve::task_definition(state, self.scope(), task_definition)?);
@@ -385,7 +388,8 @@ impl Operations {
         token: Option<&ClientToken>,
     ) -> Result<Outcome, OperationError> {
         let mut started = Started { tasks: Vec::new(), failures: Vec::new() };
-        let (mut token_task_count, distinct_instance) = (0, request.distinct_instance);
+        let mut token_task_count = 0;
+        let distinct_instance = request.distinct_instance;
         for _ in 0..PLACEMENT_ROUNDS_MAX {
             // Only the first command that starts tasks carries the token.
             let token = token.filter(|_| token_task_count == 0);
@@ -463,7 +467,8 @@ impl Operations {
         started: &Started,
     ) -> BatchAssignment {
         let _timer = Scheduler::RunTask.timer();
-        let (launch_type, present) = (resolved.launch.launch_type, count_by_provider(&started.tasks));
+        let launch_type = resolved.launch.launch_type;
+        let present = count_by_provider(&started.tasks);
         let shares = ProviderShares { launch_type, strategy: &resolved.strategy, present: &present };
         let placement = assign(self.replica(), state, &resolved.cluster, request, shares, rand::random());
         let unplaced = placement.unplaced.as_ref().map_or(0, |failure| failure.count);

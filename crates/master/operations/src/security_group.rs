@@ -89,7 +89,8 @@ impl Operations {
         revoke: &[RuleInput],
     ) -> Result<Arc<SecurityGroup>, OperationError> {
         let rules = |rules: &[RuleInput]| rules.iter().map(parse_rule).collect::<Result<Vec<_>, _>>();
-        let (allowed, revoked) = (rules(allow)?, rules(revoke)?);
+        let allowed = rules(allow)?;
+        let revoked = rules(revoke)?;
         let group = self.read(Consistency::Linearizable, |state| resolve(state, group)).await?;
         let command = ChangeSecurityGroupRules { group, allowed, revoked };
         self.propose(caller, Command::ChangeSecurityGroupRules(command)).await?;

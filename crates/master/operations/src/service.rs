@@ -378,7 +378,8 @@ impl Operations {
         self.read(Consistency::Linearizable, |state| {
             let cluster = resolve::cluster(state, self.scope(), cluster)?;
             let routing = |definition| {
-                let (scope, network) = (self.scope(), request.network.as_ref());
+                let scope = self.scope();
+                let network = request.network.as_ref();
                 let context = RoutingRequest { state, scope, service: key, definition, network };
                 self.resolve_routing(&context, request.routing.clone(), rollout)
             };
@@ -386,7 +387,8 @@ impl Operations {
                 return Ok((None, Vec::new(), routing(None)?));
             }
             let definition = resolve::task_definition(state, self.scope(), &request.task_definition)?;
-            let (constraints, strategy) = (&request.placement_constraints, &request.placement_strategy);
+            let constraints = &request.placement_constraints;
+            let strategy = &request.placement_strategy;
             check_combined_constraints(constraints, definition)?;
             let providers = request.capacity.strategy(cluster)?;
             let launch_type = fargate::launch_type(request.launch_type, &providers);

@@ -81,15 +81,16 @@ impl Operations {
                 let cluster = resolve::cluster(state, self.scope(), cluster)?;
                 let service = resolve::service(state, self.scope(), &cluster.name, service)?;
                 let definition = resolve::task_definition(state, self.scope(), &request.task_definition)?;
-                let (constraints, preferences) =
-                    (&service.placement_constraints, &service.placement_strategy);
+                let constraints = &service.placement_constraints;
+                let preferences = &service.placement_strategy;
                 check_combined_constraints(constraints, definition)?;
                 let strategy = request.capacity.strategy(cluster)?;
                 let launch_type = fargate::launch_type(request.launch_type, &strategy);
                 launch_type::check(definition, launch_type, constraints, preferences)?;
                 let network = request.network.as_ref().or(service.network.as_ref());
                 network::check(state, definition, launch_type, network)?;
-                let (scope, spec) = (self.scope(), Some(&definition.spec));
+                let scope = self.scope();
+                let spec = Some(&definition.spec);
                 let context =
                     RoutingRequest { state, scope, service: &service.key, definition: spec, network };
                 let routing =

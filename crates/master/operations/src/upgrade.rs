@@ -166,7 +166,8 @@ async fn receive(
     let path = tempfile::Builder::new().prefix(".barque-").tempfile_in(directory);
     let path = path.map_err(write_error)?.into_temp_path();
     let mut file = tokio::fs::File::create(&path).await.map_err(write_error)?;
-    let (mut digest, mut binary) = (Sha256::new(), std::pin::pin!(binary));
+    let mut digest = Sha256::new();
+    let mut binary = std::pin::pin!(binary);
     while let Some(chunk) = binary.next().await {
         let chunk = chunk?;
         digest.update(&chunk);

@@ -44,7 +44,9 @@ mod tests {
 
     #[test]
     fn reservation_excludes_other_drills_until_it_expires() {
-        let (reservation, now, ttl) = (DrillReservation::default(), Instant::now(), Duration::from_secs(5));
+        let reservation = DrillReservation::default();
+        let now = Instant::now();
+        let ttl = Duration::from_secs(5);
         assert!(reservation.reserve(0, ttl, now) && !reservation.suspends_autopilot(now));
         assert!(reservation.reserve(1, ttl, now));
         assert!(!reservation.reserve(2, ttl, now) && !reservation.reserve(0, ttl, now));

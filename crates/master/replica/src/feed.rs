@@ -69,7 +69,9 @@ impl Feed {
         let services = self.services.get_or_insert_with(|| {
             state.services().map(|service| (service.key.clone(), Arc::clone(service))).collect()
         });
-        let (mut subjects, mut tasks, mut instances) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut subjects = Vec::new();
+        let mut tasks = BTreeSet::new();
+        let mut instances = BTreeSet::new();
         for event in events.iter().filter(|event| !matches!(event, Event::TagsChanged(_))) {
             if let Event::TaskStarted(task) | Event::TaskStopped(task) = event {
                 instances.extend(task.instance);

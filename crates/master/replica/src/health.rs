@@ -37,8 +37,9 @@ impl Replica {
     #[must_use]
     pub fn health(&self) -> Health {
         let consensus = self.consensus();
-        let (status, members, readiness) =
-            (consensus.status(), consensus.member_health(), consensus.readiness());
+        let status = consensus.status();
+        let members = consensus.member_health();
+        let readiness = consensus.readiness();
         let mut alarms = self.alarms().all();
         let mut raise = |kind, master: &str, message| {
             alarms.push(HealthAlarm { kind, master: master.to_owned(), message })

@@ -64,7 +64,8 @@ impl Shared {
     /// Announces that the state reflects `index`.
     fn publish(&self, index: u64) {
         self.applied.send_replace(index);
-        let (state, history) = (self.state.read(), self.history.read());
+        let state = self.state.read();
+        let history = self.history.read();
         self.subscriptions.lock().notify(index, &state, &history);
     }
 }

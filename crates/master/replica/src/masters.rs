@@ -36,7 +36,8 @@ impl Replica {
         self.consensus().add_learner(node_id, &node).await?;
         if is_new {
             let message = format!("master {} has joined in zone {} as a learner", node.name, node.zone);
-            let (action, master) = ("barque:AddLearner", node.name.as_str());
+            let action = "barque:AddLearner";
+            let master = node.name.as_str();
             self.record_action(MasterAction { action, master, others: &[], message: &message }).await;
         }
         Ok(())

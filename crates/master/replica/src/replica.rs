@@ -225,7 +225,8 @@ impl Replica {
         {
             return Err(ProposeError::DiskFull(self.disk_alarms().join(", ")));
         }
-        let (proposed_at, principal) = (self.now(), principal.to_owned());
+        let proposed_at = self.now();
+        let principal = principal.to_owned();
         Ok(encode_entry(&ProposedEntry { proposed_at, request, principal, calls, command }))
     }
 
@@ -360,7 +361,8 @@ impl Replica {
         let members = self.consensus.status().members;
         let alarm = |shortage: disk::DiskShortage| {
             let name = members.get(&shortage.node_id).map_or("a master", |node| node.name.as_str());
-            let (free_mib, total_mib) = (shortage.free_bytes >> 20, shortage.total_bytes >> 20);
+            let free_mib = shortage.free_bytes >> 20;
+            let total_mib = shortage.total_bytes >> 20;
             let message =
                 format!("the disk of {name} is nearly full ({free_mib} of {total_mib} MiB are free)");
             (name.to_owned(), message)

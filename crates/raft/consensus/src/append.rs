@@ -46,7 +46,9 @@ impl Core {
         if buggify!(DeniesLeadership) {
             return Submission::Rejected(None);
         }
-        let (mut submitted, mut combined, now) = (Vec::with_capacity(commands.len()), None, Instant::now());
+        let mut submitted = Vec::with_capacity(commands.len());
+        let mut combined = None;
+        let now = Instant::now();
         for command in commands {
             let request_id = request_id(&command);
             let is_new = self.forwarded.lock().insert(expected, request_id, now);

@@ -57,7 +57,8 @@ pub(crate) async fn run(core: Arc<Core>, policy: SnapshotPolicy) {
     let divisor = if buggify!(SnapshotsOften) { 8 } else { 1 };
     let is_due =
         |usage: &Usage| usage.log_bytes > policy.threshold_bytes(core.node_id, usage.state_bytes) / divisor;
-    let (mut watched, mut handled) = (core.usage.clone(), 0);
+    let mut watched = core.usage.clone();
+    let mut handled = 0;
     loop {
         let next = watched.wait_for(|usage| usage.built_snapshots > handled || is_due(usage));
         let Ok(usage) = next.await.map(|usage| *usage) else { return };
@@ -80,7 +81,8 @@ pub(crate) async fn run(core: Arc<Core>, policy: SnapshotPolicy) {
 async fn purge(core: &Core, usage: &Usage, policy: SnapshotPolicy) -> Option<()> {
     let Some(index) = policy.purge_index(usage) else { return Some(()) };
     // openraft purges only entries that it knows to be in a snapshot.
-    let (wait, newest) = (core.raft.wait(None), usage.snapshot_index);
+    let wait = core.raft.wait(None);
+    let newest = usage.snapshot_index;
     wait.metrics(|metrics| metrics.snapshot.map(|last| last.index) >= newest, "snapshot").await.ok()?;
     core.raft.trigger().purge_log(index).await.ok()
 }

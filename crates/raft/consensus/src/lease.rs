@@ -125,9 +125,11 @@ impl Core {
     /// Returns the read index if this node is the leader and holds a lease. Queries Raft directly, because
     /// the published metrics may predate a commit or a vote that other nodes already know about.
     pub(crate) async fn read_index_by_lease(&self) -> Option<LogId> {
-        let (peers, workers) = (Arc::clone(&self.peers), Arc::clone(&self.workers));
+        let peers = Arc::clone(&self.peers);
+        let workers = Arc::clone(&self.workers);
         let query = self.raft.with_raft_state(move |state| {
-            let (leader, committed) = (state.vote_ref().leader_id, *state.local_committed()?);
+            let leader = state.vote_ref().leader_id;
+            let committed = *state.local_committed()?;
             let members = state.membership_state.effective();
             let is_confirmed = state.server_state == ServerState::Leader
                 && committed.leader_id == leader

@@ -220,7 +220,8 @@ async fn probe(core: &Core, id: u64, node: &Node, lane: Lane) -> Result<PingResp
     let result = 'answered: {
         // On the other lanes a probe may queue behind megabytes of entries.
         if lane == Lane::Heartbeat {
-            let (limit, silence_max) = (core.timing.round_trip_limit(), core.timing.silence_max());
+            let limit = core.timing.round_trip_limit();
+            let silence_max = core.timing.silence_max();
             if let Ok(result) = timeout(limit, &mut call).await {
                 break 'answered result;
             }
@@ -281,7 +282,9 @@ impl LinkLog {
                 self.timeout_cause.clone_from(&problem);
             }
         }
-        let (master, address, probe_ms) = (&node.name, &node.raft_addr, elapsed.as_millis());
+        let master = &node.name;
+        let address = &node.raft_addr;
+        let probe_ms = elapsed.as_millis();
         let duration = self.degraded_since.map(|since| since.elapsed()).unwrap_or_default();
         let duration_s = duration.as_secs();
         if is_lasting {

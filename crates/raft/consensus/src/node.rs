@@ -100,7 +100,8 @@ impl<S: StateMachine> Consensus<S> {
         let usage = machine.usage();
         let cluster_id = config.cluster_id.parse::<AsciiMetadataValue>();
         let cluster_id = cluster_id.map_err(|_| StartError::Config("invalid cluster ID".to_owned()))?;
-        let (node_id, security) = (config.node_id, config.security.clone());
+        let node_id = config.node_id;
+        let security = config.security.clone();
         let peers = Peers::new(handle.clone(), cluster_id.clone(), node_id, security, config.timing);
         let peers = Arc::new(peers.with_leases(leases));
         let network = Network { peers: Arc::clone(&peers), node_id, workers: Arc::clone(&workers) };
@@ -303,7 +304,8 @@ async fn open_storage<F: FileSystem + 'static>(
         cluster_id: config.cluster_id.clone(),
         lock_timeout: config.lock_timeout,
     };
-    let (sealer, workers) = (config.sealer.clone(), Arc::clone(&config.workers));
+    let sealer = config.sealer.clone();
+    let workers = Arc::clone(&config.workers);
     let opened = config.workers.blocking(move || Storage::open_with(&storage_config, disk, sealer, workers));
     Ok(opened.await.map_err(|error| StartError::Recovery(error.to_string()))??)
 }

@@ -24,8 +24,10 @@ pub(crate) const FOLLOWER_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs until the node shuts down. Notifies `slow_disk` when this node is the leader and its disk is slow.
 pub(crate) async fn run(core: Arc<Core>, slow_disk: Arc<Notify>) {
-    let (mut leadership, mut lag) = (core.leadership.clone(), DiskLag::default());
-    let (mut readiness, mut badly_connected_since) = (Reporter::default(), None);
+    let mut leadership = core.leadership.clone();
+    let mut lag = DiskLag::default();
+    let mut readiness = Reporter::default();
+    let mut badly_connected_since = None;
     loop {
         let is_leader = core.raft.server_metrics().borrow_watched().state == ServerState::Leader;
         let is_badly_connected = is_leader && core.links.lock().should_step_down();

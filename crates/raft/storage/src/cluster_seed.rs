@@ -98,7 +98,8 @@ impl ClusterSeed {
 
 /// Swaps the staged directory into place.
 fn swap_into_place(staging: &Path, data_dir: &Path) -> Result<(), OpenError> {
-    let (new, target) = (staging.join("raft"), data_dir.join("raft"));
+    let new = staging.join("raft");
+    let target = data_dir.join("raft");
     sync_dir(&new)?;
     if let Some(previous) = Owner::from_data_dir(data_dir)? {
         let exchanged = renameat_with(CWD, &new, CWD, &target, RenameFlags::EXCHANGE);

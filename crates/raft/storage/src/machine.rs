@@ -119,7 +119,8 @@ impl RaftStateMachine<TypeConfig> for DurableMachine {
     async fn get_snapshot_builder(&mut self) -> Builder {
         let captured = Mutex::new(Some(self.worker.call(Job::Capture).await));
         self.usage.send_modify(|usage| usage.log_bytes = 0);
-        let (snapshots, workers) = (Arc::clone(&self.snapshots), Arc::clone(&self.workers));
+        let snapshots = Arc::clone(&self.snapshots);
+        let workers = Arc::clone(&self.workers);
         Builder { captured, snapshots, workers, usage: self.usage.clone() }
     }
 
@@ -164,7 +165,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             .unwrap_or_else(|| Err(io::Error::other("a snapshot builder can be used only once")));
         let (meta, mut encode) = captured?;
         loop {
-            let (snapshots, attempt_meta) = (Arc::clone(&self.snapshots), meta.clone());
+            let snapshots = Arc::clone(&self.snapshots);
+            let attempt_meta = meta.clone();
             let written = self
                 .workers
                 .blocking_in_background(move || (write(&snapshots, &attempt_meta, &encode), encode));

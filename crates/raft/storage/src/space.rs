@@ -199,7 +199,8 @@ mod tests {
     #[test]
     fn allocate_preserves_contents_and_position() {
         let dir = tempfile::tempdir().unwrap();
-        let (disk, path) = (ReservedDisk::for_data_dir(dir.path()), dir.path().join("log"));
+        let disk = ReservedDisk::for_data_dir(dir.path());
+        let path = dir.path().join("log");
         let mut writer = disk.new_writer(Arc::new(disk.create(&path).unwrap())).unwrap();
         writer.write_all(b"before").unwrap();
         writer.allocate(8, 5000).unwrap();

@@ -50,7 +50,8 @@ impl Mutation for op::ImportCertificate {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (now_ms, tags) = (tx.now().0, parse_tags(input.tags.as_deref().unwrap_or_default()));
+        let now_ms = tx.now().0;
+        let tags = parse_tags(input.tags.as_deref().unwrap_or_default());
         let (uuid, created_at_ms) = match &input.certificate_arn {
             Some(_) if !tags.is_empty() => {
                 return Err(Error::new(code::INVALID_PARAMETER, "Tagging is not permitted on re-import."));

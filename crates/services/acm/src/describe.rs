@@ -34,7 +34,9 @@ fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
 fn detail(view: &View<'_>, stored: &Certificate) -> Result<CertificateDetail, Error> {
     let der = pem::certificates("Certificate", stored.certificate_pem.as_bytes())?.swap_remove(0);
     let certificate = pem::parse(&der)?;
-    let (names, validity, issuer) = (names(&certificate), certificate.validity(), certificate.issuer());
+    let names = names(&certificate);
+    let validity = certificate.validity();
+    let issuer = certificate.issuer();
     let time = |time: ASN1Time| Some(Timestamp(time.timestamp() as f64));
     let is_expired = validity.not_after.timestamp() < (view.now().0 / 1000).cast_signed();
     let issuer_name = issuer.iter_organization().chain(issuer.iter_common_name()).next();

@@ -62,7 +62,8 @@ pub(crate) fn validate(
         ));
     };
     let parsed = parse(leaf)?;
-    let (not_before, not_after) = (parsed.validity().not_before, parsed.validity().not_after);
+    let not_before = parsed.validity().not_before;
+    let not_after = parsed.validity().not_after;
     if !(not_before.timestamp()..=not_after.timestamp()).contains(&now_s) {
         return Err(Error::invalid(format!(
             "The certificate is valid only from {not_before} to {not_after}."

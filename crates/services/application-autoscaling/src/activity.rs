@@ -87,7 +87,8 @@ impl ScalingActivity {
 impl ScalableTarget {
     /// Moves the desired count into the bounds.
     pub(crate) fn clamp(&mut self, tx: &mut Transaction<'_>, service: &Service) -> Result<(), Error> {
-        let (capacity, bounds) = (service.desired_count, self.bounds());
+        let capacity = service.desired_count;
+        let bounds = self.bounds();
         let desired = bounds.clamp(capacity);
         if desired == capacity {
             return Ok(());
@@ -182,7 +183,9 @@ impl ScalableTarget {
         if let Some(expired) = self.last_activity.checked_sub(ACTIVITIES_MAX.into()) {
             tx.delete::<ScalingActivity>(&id(&self.resource_id, expired))?;
         }
-        let (resource_id, activity_id, started_at_ms) = (self.resource_id.clone(), tx.uuid(), tx.now().0);
+        let resource_id = self.resource_id.clone();
+        let activity_id = tx.uuid();
+        let started_at_ms = tx.now().0;
         Ok(tx.put(&ScalingActivity {
             resource_id,
             sequence: self.last_activity,

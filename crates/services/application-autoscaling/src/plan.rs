@@ -52,7 +52,8 @@ impl Plan {
         if !actions.is_empty() {
             return Ok(Some(Self::RunActions(service, actions)));
         }
-        let (mut policies, mut toggled) = (Vec::new(), Vec::new());
+        let mut policies = Vec::new();
+        let mut toggled = Vec::new();
         for policy in ScalingPolicy::of(view, &target.resource_id)? {
             let configuration = policy.configuration()?;
             if policy.detects_demand != (service.desired_count == 0 && configuration.tracks_custom_metric()) {
@@ -106,7 +107,9 @@ fn resize(
     policies: &[(ScalingPolicy, Configuration)],
     now_ms: u64,
 ) -> Result<Option<Plan>, Error> {
-    let (mut inputs, mut causes, mut triggers) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    let mut inputs = Vec::new();
+    let mut causes = BTreeMap::new();
+    let mut triggers = BTreeMap::new();
     for (policy, configuration) in policies {
         let mut input = configuration.to_policy()?;
         let is_tracking = matches!(configuration, Configuration::Tracking(_));

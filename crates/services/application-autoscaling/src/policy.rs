@@ -72,12 +72,14 @@ impl ScalingPolicy {
 }
 
 fn create(tx: &mut Transaction<'_>, resource_id: &str, name: &str) -> ScalingPolicy {
-    let (uuid, scope) = (tx.uuid(), tx.scope());
+    let uuid = tx.uuid();
+    let scope = tx.scope();
     let arn = format!(
         "arn:aws:autoscaling:{}:{}:scalingPolicy:{uuid}:resource/ecs/{resource_id}:policyName/{name}",
         scope.region, scope.account
     );
-    let (resource_id, name) = (resource_id.to_owned(), name.to_owned());
+    let resource_id = resource_id.to_owned();
+    let name = name.to_owned();
     ScalingPolicy { resource_id, name, arn, created_at_ms: tx.now().0, ..ScalingPolicy::default() }
 }
 
@@ -104,7 +106,8 @@ impl Mutation for op::PutScalingPolicy {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (resource_id, name) = (&input.resource_id, &input.policy_name);
+        let resource_id = &input.resource_id;
+        let name = &input.policy_name;
         let service = target::find(tx, resource_id)?.service(tx)?;
         let service =
             service.ok_or_else(|| Error::invalid(format!("ECS service doesn't exist: {resource_id}")))?;
@@ -136,7 +139,8 @@ impl Mutation for op::DeleteScalingPolicy {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (resource_id, name) = (&input.resource_id, &input.policy_name);
+        let resource_id = &input.resource_id;
+        let name = &input.policy_name;
         let policy = tx.get::<ScalingPolicy>(&id(resource_id, name))?.ok_or_else(|| {
             let message =
                 format!("No scaling policy named {name} was found for the resource ID {resource_id}.");

@@ -85,12 +85,14 @@ fn create(tx: &mut Transaction<'_>, resource_id: &str, name: &str) -> Result<Sch
         let message = format!("A scalable target can have at most {ACTIONS_MAX} scheduled actions.");
         return Err(Error::new(code::LIMIT_EXCEEDED, message));
     }
-    let (uuid, scope) = (tx.uuid(), tx.scope());
+    let uuid = tx.uuid();
+    let scope = tx.scope();
     let arn = format!(
         "arn:aws:autoscaling:{}:{}:scheduledAction:{uuid}:resource/ecs/{resource_id}:scheduledActionName/{name}",
         scope.region, scope.account
     );
-    let (resource_id, name) = (resource_id.to_owned(), name.to_owned());
+    let resource_id = resource_id.to_owned();
+    let name = name.to_owned();
     Ok(ScheduledAction { resource_id, name, arn, created_at_ms: tx.now().0, ..ScheduledAction::default() })
 }
 
@@ -126,7 +128,8 @@ impl Mutation for op::PutScheduledAction {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (resource_id, name) = (&input.resource_id, &input.scheduled_action_name);
+        let resource_id = &input.resource_id;
+        let name = &input.scheduled_action_name;
         target::find(tx, resource_id)?;
         let mut action = match tx.get::<ScheduledAction>(&id(resource_id, name))? {
             Some(action) => action.value,
@@ -171,7 +174,8 @@ impl Mutation for op::DeleteScheduledAction {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (resource_id, name) = (&input.resource_id, &input.scheduled_action_name);
+        let resource_id = &input.resource_id;
+        let name = &input.scheduled_action_name;
         if !tx.delete::<ScheduledAction>(&id(resource_id, name))? {
             let message =
                 format!("No scheduled action named {name} was found for the resource ID {resource_id}.");

@@ -176,8 +176,8 @@ impl Mutation for op::RegisterScalableTarget {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         let id = &input.resource_id;
-        let (min, max) =
-            (capacity("MinCapacity", input.min_capacity)?, capacity("MaxCapacity", input.max_capacity)?);
+        let min = capacity("MinCapacity", input.min_capacity)?;
+        let max = capacity("MaxCapacity", input.max_capacity)?;
         let service = active_service(tx, &parse_resource_id(id)?)
             .ok_or_else(|| Error::invalid(format!("ECS service doesn't exist: {id}")))?;
         if barque_model::managed::is_managed_service(&service) {
@@ -188,7 +188,8 @@ impl Mutation for op::RegisterScalableTarget {
         if service.scheduling_strategy == SchedulingStrategy::Daemon {
             return Err(Error::invalid("A service with the DAEMON scheduling strategy cannot be scaled."));
         }
-        let (tags, mut existing) = (tagging::from_map(input.tags.as_ref()), tx.get::<ScalableTarget>(id)?);
+        let tags = tagging::from_map(input.tags.as_ref());
+        let mut existing = tx.get::<ScalableTarget>(id)?;
         if let Some(obsolete) =
             existing.take_if(|target| target.service_created_at_ms != service.created_at.0)
         {

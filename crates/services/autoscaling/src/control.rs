@@ -63,7 +63,8 @@ impl Leader<'_> {
     /// Runs a loop for each group. Returns when the replica stops.
     async fn lead(&self) {
         let mut groups = self.operations.replica().subscribe_rows(&[Group::KIND]);
-        let (mut names, mut loops) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut names = BTreeSet::new();
+        let mut loops = FuturesUnordered::new();
         let all = barque_state::store::Selector::Prefix(Group::key(""));
         loop {
             self.operations.replica().with_state(|state| {

@@ -83,7 +83,8 @@ pub(crate) fn check_sizes(min: Option<u32>, max: Option<u32>, desired: Option<u3
             format!("A group can have at most {SIZE_MAX} instances."),
         ));
     }
-    let (min, max) = (min.unwrap_or(0), max.unwrap_or(SIZE_MAX));
+    let min = min.unwrap_or(0);
+    let max = max.unwrap_or(SIZE_MAX);
     if max < min {
         return Err(Error::invalid(format!(
             "Max bound, {max}, must be greater than or equal to min bound, {min}"
@@ -112,7 +113,8 @@ impl Group {
 
     /// Moves the desired capacity to `desired`, within the bounds. `actor` is the subject of the recorded cause.
     pub(crate) fn resize(&mut self, desired: u32, actor: &str, now_ms: u64) {
-        let (from, to) = (self.desired, self.bounds().clamp(desired));
+        let from = self.desired;
+        let to = self.bounds().clamp(desired);
         if from != to {
             self.cause =
                 format!("At {} {actor} changed the desired capacity from {from} to {to}.", time_text(now_ms));

@@ -92,7 +92,9 @@ pub(crate) fn start(
     } else {
         ("EC2 Instance-launch Lifecycle Action", "EC2", "AutoScalingGroup")
     };
-    let (hooks, now, mut actions) = (stored::of_group::<Hook>(tx, &group.name)?, tx.now(), Vec::new());
+    let hooks = stored::of_group::<Hook>(tx, &group.name)?;
+    let now = tx.now();
+    let mut actions = Vec::new();
     for hook in hooks.into_iter().filter(|hook| hook.is_terminating == is_terminating) {
         let token = tx.uuid();
         let mut detail = json!({
@@ -135,7 +137,8 @@ fn change_action(
     let Some(named) = instance_id.or(token) else {
         return Err(Error::invalid("Specify a LifecycleActionToken or an InstanceId."));
     };
-    let (now_ms, instances) = (tx.now().0, instance::of_group(tx, &group::find(tx, group)?.name)?);
+    let now_ms = tx.now().0;
+    let instances = instance::of_group(tx, &group::find(tx, group)?.name)?;
     for mut instance in instances.into_iter().filter(|each| instance_id.is_none_or(|id| *id == each.id)) {
         let is_named = |action: &&mut LifecycleAction| {
             action.hook == hook
@@ -185,8 +188,8 @@ impl Mutation for op::DeleteLifecycleHook {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (group, name) =
-            (group::find(tx, &input.auto_scaling_group_name)?.name, &input.lifecycle_hook_name);
+        let group = group::find(tx, &input.auto_scaling_group_name)?.name;
+        let name = &input.lifecycle_hook_name;
         if !tx.delete::<Hook>(&child_id(&group, name))? {
             return Err(Error::invalid(format!(
                 "No Lifecycle Hook found with name '{name}' for group '{group}'"

@@ -101,7 +101,8 @@ impl Mutation for op::TerminateInstanceInAutoScalingGroup {
         if !is_live(&instance) {
             return Err(Error::invalid(format!("The instance {id} is already terminating.")));
         }
-        let (mut group, mut earlier_cause) = (group::find(tx, &instance.group)?, String::new());
+        let mut group = group::find(tx, &instance.group)?;
+        let mut earlier_cause = String::new();
         if input.should_decrement_desired_capacity {
             if group.desired <= group.min {
                 return Err(Error::invalid(format!(

@@ -60,7 +60,8 @@ impl Mutation for op::CreateLaunchConfiguration {
         if spec.image_id.is_empty() || spec.instance_type.is_empty() {
             return Err(Error::invalid("A launch configuration needs an ImageId and an InstanceType."));
         }
-        let (uuid, created_at_ms) = (tx.uuid(), tx.now().0);
+        let uuid = tx.uuid();
+        let created_at_ms = tx.now().0;
         tx.put(&LaunchConfiguration { name: name.to_owned(), uuid, created_at_ms, spec: Some(spec) })?;
         tx.set_secret::<LaunchConfiguration>(name, user_data.as_deref().map(str::as_bytes))?;
         Ok(Empty {})

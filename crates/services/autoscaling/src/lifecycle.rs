@@ -37,8 +37,8 @@ pub(crate) fn launch(
         activity: activity.id(),
         ..Instance::default()
     };
-    let (user_data, tags) =
-        (user_data(tx, resolved.user_data.as_ref())?, instance_tags(tx, group, resolved)?);
+    let user_data = user_data(tx, resolved.user_data.as_ref())?;
+    let tags = instance_tags(tx, group, resolved)?;
     tx.put(&instance)?;
     tx.set_tags::<Instance>(&instance.id, tags)?;
     tx.set_secret::<Instance>(&instance.id, user_data.as_deref().map(str::as_bytes))?;
@@ -47,8 +47,8 @@ pub(crate) fn launch(
 
 /// Returns the tags of a new instance. The group's tags override those of the template.
 fn instance_tags(tx: &Transaction<'_>, group: &Group, resolved: &Resolved) -> Result<Vec<Tag>, Error> {
-    let (settings, text) =
-        (resolved.spec.to_json(), |value: &Value| value.as_str().unwrap_or_default().to_owned());
+    let settings = resolved.spec.to_json();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let specifications = settings["TagSpecifications"].as_array().into_iter().flatten();
     let of_template = specifications.filter(|each| each["ResourceType"] == "instance");
     let of_template = of_template.filter_map(|each| each["Tags"].as_array()).flatten();
@@ -114,7 +114,8 @@ pub(crate) fn terminate(
         let message = format!("The instance did not enter service because {reason}.");
         end(tx, group, &instance, (unfinished, Some(&message)), "EC2 Instance Launch Unsuccessful")?;
     }
-    let (id, now) = (&instance.id, time_text(tx.now().0));
+    let id = &instance.id;
+    let now = time_text(tx.now().0);
     let cause = format!("{earlier_cause} At {now} instance {id} was taken out of service because {reason}.");
     let cause = cause.trim_start().to_owned();
     let activity = activity::begin(tx, group, format!("Terminating EC2 instance: {id}"), cause.clone())?;

@@ -215,7 +215,8 @@ impl Mutation for op::ExecutePolicy {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
         let policy = find(tx, names(input.auto_scaling_group_name.as_ref(), &input.policy_name)?)?;
-        let (mut group, now_ms) = (group::find_active(tx, &policy.group)?, tx.now().0);
+        let mut group = group::find_active(tx, &policy.group)?;
+        let now_ms = tx.now().0;
         let instances = instance::of_group(tx, &group.name)?;
         let inputs = evaluate::Inputs { group: &group, instances: &instances, now_ms };
         let resize = match (policy.r#type.as_str(), input.metric_value, input.breach_threshold) {
@@ -275,8 +276,8 @@ impl Query for op::DescribePolicies {
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
         let page = page("policies", input.next_token.as_ref(), input.max_records)?;
-        let (prefix, names) =
-            (stored::prefix(input.auto_scaling_group_name.as_deref()), input.policy_names.as_ref());
+        let prefix = stored::prefix(input.auto_scaling_group_name.as_deref());
+        let names = input.policy_names.as_ref();
         let (policies, next_token) = page.collect(view.list::<Policy>(&prefix, page.after()), |policy| {
             let is_named = selects(names, &policy.name) || selects(names, &policy.arn(view));
             (is_named && selects(input.policy_types.as_ref(), &policy.r#type))

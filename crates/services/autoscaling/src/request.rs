@@ -41,7 +41,8 @@ pub(crate) fn one_of(member: &str, value: &str, supported: &[&str]) -> Result<()
     if supported.contains(&value) {
         return Ok(());
     }
-    let (value, supported) = (shorten(value), supported.join(", "));
+    let value = shorten(value);
+    let supported = supported.join(", ");
     Err(Error::invalid(format!(
         "The value '{value}' of {member} is not supported. Specify one of: {supported}."
     )))

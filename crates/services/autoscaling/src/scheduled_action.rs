@@ -31,7 +31,8 @@ impl ScheduledAction {
 
 /// Returns the due action whose latest slot is the earliest, so that the most recent action prevails.
 pub(crate) fn due(view: &View<'_>, group: &str) -> Result<Option<ScheduledAction>, Error> {
-    let (actions, now_ms) = (stored::of_group::<ScheduledAction>(view, group)?, view.now().0);
+    let actions = stored::of_group::<ScheduledAction>(view, group)?;
+    let now_ms = view.now().0;
     let latest_slot = |action: &ScheduledAction| {
         let slot = action.schedule().ok().flatten().and_then(|schedule| schedule.latest_at_or_before(now_ms));
         slot.unwrap_or_default().max(action.next_at_ms)
@@ -78,10 +79,11 @@ impl Mutation for op::PutScheduledUpdateGroupAction {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
-        let (group, name) =
-            (group::find_active(tx, &input.auto_scaling_group_name)?.name, &input.scheduled_action_name);
+        let group = group::find_active(tx, &input.auto_scaling_group_name)?.name;
+        let name = &input.scheduled_action_name;
         check_room::<ScheduledAction>(tx, (&group, name), (ACTIONS_MAX, "scheduled actions"))?;
-        let (old, now_ms) = (stored::get::<ScheduledAction>(tx, &child_id(&group, name))?, tx.now().0);
+        let old = stored::get::<ScheduledAction>(tx, &child_id(&group, name))?;
+        let now_ms = tx.now().0;
         let mut action = ScheduledAction {
             group,
             name: name.clone(),
@@ -122,8 +124,8 @@ impl Mutation for op::DeleteScheduledAction {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
-        let (group, name) =
-            (group::find(tx, &input.auto_scaling_group_name)?.name, &input.scheduled_action_name);
+        let group = group::find(tx, &input.auto_scaling_group_name)?.name;
+        let name = &input.scheduled_action_name;
         let existed = tx.delete::<ScheduledAction>(&child_id(&group, name))?;
         let message = || format!("Scheduled Update Group Action name not found - {}", shorten(name));
         existed.then_some(Empty {}).ok_or_else(|| Error::invalid(message()))

@@ -70,7 +70,8 @@ impl Requested<'_> {
 
 /// Describes a source that [`resolve`] does not find.
 pub(crate) fn not_found(source: &Source) -> String {
-    let (name, version) = (shorten(&source.name), shorten(&source.version));
+    let name = shorten(&source.name);
+    let version = shorten(&source.version);
     if source.template.is_empty() {
         format!("Launch configuration name not found - {name}")
     } else {

@@ -88,7 +88,8 @@ impl Builder {
 
 /// Encodes records of one partition that are sorted by start. There must be at least one.
 fn encode(family: &str, sealer: &Sealer, records: &[Record]) -> Result<(BlockInfo, Bytes), ChunkError> {
-    let (partition, start_ms) = (records[0].partition.clone(), records[0].start_ms);
+    let partition = records[0].partition.clone();
+    let start_ms = records[0].start_ms;
     let item = |record: &Record| Item {
         key: record.key,
         start_ms: record.start_ms,
@@ -108,7 +109,8 @@ fn encode(family: &str, sealer: &Sealer, records: &[Record]) -> Result<(BlockInf
     }
     let span_ms =
         records.iter().map(|record| record.end_ms.saturating_sub(start_ms)).max().unwrap_or_default();
-    let (size_bytes, raw_bytes) = (sealed.len() as u64, raw.len() as u64);
+    let size_bytes = sealed.len() as u64;
+    let raw_bytes = raw.len() as u64;
     Ok((BlockInfo { partition, start_ms, span_ms, size_bytes, raw_bytes, key_filter }, sealed.into()))
 }
 

@@ -61,7 +61,8 @@ impl Entry {
             size_bytes += block.size_bytes;
             size_bytes
         });
-        let (ends, index_bytes) = (ends.collect(), row.body.len() as u64 + ROW_OVERHEAD_BYTES);
+        let ends = ends.collect();
+        let index_bytes = row.body.len() as u64 + ROW_OVERHEAD_BYTES;
         Ok(Self { chunk, version: *version, size_bytes, index_bytes, ends })
     }
 
@@ -90,7 +91,8 @@ impl Index {
         let mut cached = local.index.lock();
         let store = operations.replica().with_state(|state| state.store().clone());
         let mut known = cached.entries.iter().peekable();
-        let (known_count, mut kept_count) = (cached.entries.len(), 0);
+        let known_count = cached.entries.len();
+        let mut kept_count = 0;
         let rows = store.select(&Selector::Prefix(Chunk::key(&format!("{family}/"))), None);
         let entries = rows.map(|found| {
             let id = &found.row.key.id;

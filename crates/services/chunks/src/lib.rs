@@ -143,7 +143,8 @@ pub fn set_budget(operations: &Operations, family: &'static str, budget_bytes: u
 /// Returns the state of the family with this name, without contacting other masters.
 #[must_use]
 pub fn usage(operations: &Operations, family: &'static str) -> Usage {
-    let (local, index) = (Local::of(operations, family), index::Index::load(operations, family));
+    let local = Local::of(operations, family);
+    let index = index::Index::load(operations, family);
     let index = index.unwrap_or_default();
     Usage {
         chunks: index.entries.len() as u64,

@@ -67,7 +67,9 @@ impl<'a> Maintenance<'a> {
 
     async fn run(mut self) -> Infallible {
         let mut chunks = self.operations.replica().subscribe_rows(&[Chunk::KIND, Retired::KIND]);
-        let (mut expiry_due_at, mut sweep_due_at, mut is_checked) = (Instant::now(), Instant::now(), false);
+        let mut expiry_due_at = Instant::now();
+        let mut sweep_due_at = Instant::now();
+        let mut is_checked = false;
         loop {
             while self.is_unused() {
                 if chunks.changed().await.is_err() {
@@ -142,7 +144,9 @@ impl<'a> Maintenance<'a> {
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn expire(&mut self, now_ms: u64) -> Result<(), ChunkError> {
         let entries = self.entries()?;
-        let (cutoffs, mut expired, mut partial) = (self.cutoffs(&entries).await?, Vec::new(), Vec::new());
+        let cutoffs = self.cutoffs(&entries).await?;
+        let mut expired = Vec::new();
+        let mut partial = Vec::new();
         for entry in entries {
             let blocks = entry.chunk.blocks.iter().filter(|info| info.end_ms() < cutoffs[&info.partition]);
             let expired_bytes: u64 = blocks.map(|info| info.size_bytes).sum();

@@ -37,7 +37,8 @@ pub(crate) async fn write(
     index: &Index,
     mut builder: Builder,
 ) -> Result<Chunk, ChunkError> {
-    let (prefix, now_ms) = (own_prefix(operations, family), operations.replica().now().0);
+    let prefix = own_prefix(operations, family);
+    let now_ms = operations.replica().now().0;
     let directory = match index.entries.iter().find(|entry| entry.chunk.id.starts_with(&prefix)) {
         Some(entry) => entry.directory().to_owned(),
         None => format!("{prefix}{:08x}", rand::random::<u32>()),
@@ -46,7 +47,8 @@ pub(crate) async fn write(
     builder.blocks.sort_by(|(a, _), (b, _)| a.partition.cmp(&b.partition));
     let (blocks, content): (Vec<_>, Vec<Bytes>) = builder.blocks.into_iter().unzip();
     // One buffer, because the embedded store sends each part of a payload as a message.
-    let (store, content) = (operations.blobs_for_write().await?, content.concat());
+    let store = operations.blobs_for_write().await?;
+    let content = content.concat();
     access(&id, store.put(&path(&id), content.into())).await?;
     Ok(Chunk { id, level: 0, created_at_ms: now_ms, appended_at_ms: now_ms, appended_version: 0, blocks })
 }

@@ -100,7 +100,8 @@ impl Block {
             return Ok(records);
         }
         let sealed = object::read(operations, &self.entry.chunk.id, self.entry.range(self.position)).await?;
-        let (block, operations) = (self.clone(), operations.clone());
+        let block = self.clone();
+        let operations = operations.clone();
         let decode =
             move || block::decode(&block.entry.chunk.id, operations.sealer()?, block.info(), &sealed);
         let records: Arc<[Record]> = blocking(decode).await?.into();
@@ -122,7 +123,8 @@ impl Family {
         selection: &Selection<'_>,
     ) -> Result<Vec<Block>, ChunkError> {
         operations.ready(consistency).await.map_err(OperationError::from)?;
-        let (Selection { partition, keys, .. }, mut blocks) = (selection, Vec::new());
+        let Selection { partition, keys, .. } = selection;
+        let mut blocks = Vec::new();
         for entry in Index::load(operations, self.name)?.entries.iter() {
             let first = entry.chunk.blocks.partition_point(|info| info.partition.as_str() < *partition);
             let infos = entry.chunk.blocks[first..].iter().take_while(|info| info.partition == *partition);
@@ -153,7 +155,8 @@ impl Family {
             return Err(ChunkError::TooLarge);
         }
         let loads = stream::iter(blocks).map(|block| async move { block.load(operations).await });
-        let (mut loads, mut records) = (loads.buffered(CONCURRENT_LOADS).boxed(), Vec::new());
+        let mut loads = loads.buffered(CONCURRENT_LOADS).boxed();
+        let mut records = Vec::new();
         while let Some(loaded) = loads.next().await {
             records.extend(loaded?.iter().filter(|record| selection.contains(record)).cloned());
         }
@@ -197,7 +200,8 @@ impl Follower {
         operations: &Operations,
         wants: impl Fn(&str) -> bool,
     ) -> Result<Vec<Block>, ChunkError> {
-        let (index, mut blocks) = (Index::load(operations, self.family)?, Vec::new());
+        let index = Index::load(operations, self.family)?;
+        let mut blocks = Vec::new();
         self.has_missed = index.entries.iter().any(|entry| entry.chunk.appended_version > self.version);
         for entry in
             index.entries.iter().filter(|entry| entry.chunk.level == 0 && entry.version > self.version)

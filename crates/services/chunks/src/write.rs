@@ -68,12 +68,14 @@ impl Family {
         if records.is_empty() {
             return Ok(());
         }
-        let (size_bytes, row_bytes) = (records.iter().map(Record::size_bytes).sum(), row_bytes(&records));
+        let size_bytes = records.iter().map(Record::size_bytes).sum();
+        let row_bytes = row_bytes(&records);
         let has_long_partition = records.iter().any(|record| record.partition.len() > PARTITION_BYTES_MAX);
         if size_bytes > APPEND_BYTES_MAX || row_bytes > ROW_BYTES_MAX || has_long_partition {
             return Err(ChunkError::TooLarge);
         }
-        let (local, (outcome, receiver)) = (Local::of(operations, self.name), oneshot::channel());
+        let local = Local::of(operations, self.name);
+        let (outcome, receiver) = oneshot::channel();
         let outcome =
             match self.enqueue(operations, &local, Append { records, size_bytes, row_bytes, outcome }) {
                 Ok(()) => receiver.await.unwrap_or(Err(ChunkError::Interrupted)),
@@ -92,7 +94,8 @@ impl Family {
         local: &Arc<Local>,
         append: Append,
     ) -> Result<(), ChunkError> {
-        let (mut queue, mut task) = (local.writer.queue.lock(), local.writer.task.lock());
+        let mut queue = local.writer.queue.lock();
+        let mut task = local.writer.task.lock();
         while let Some(ended) = task.try_join_next() {
             if let Err(error) = ended {
                 tracing::error!(family = self.name, %error, "the writer of chunks failed; restarting it");
@@ -184,7 +187,8 @@ impl Queue {
 
     /// Removes the oldest appends that fit in one chunk.
     fn take_chunk(&mut self) -> Vec<Append> {
-        let (mut size_bytes, mut row_bytes) = (0, 0);
+        let mut size_bytes = 0;
+        let mut row_bytes = 0;
         let fitting = self.appends.iter().take_while(|append| {
             size_bytes += append.size_bytes;
             row_bytes += append.row_bytes;

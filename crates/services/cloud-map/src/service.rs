@@ -118,7 +118,8 @@ impl Query for op::ListServices {
         let filters = input.filters.iter().flatten();
         let filters =
             filters.map(|ServiceFilter { name, condition, values }| Filter::new(*name, *condition, values));
-        let (filters, registrations) = (filters.collect::<Result<Vec<_>, _>>()?, registrations(view));
+        let filters = filters.collect::<Result<Vec<_>, _>>()?;
+        let registrations = registrations(view);
         let page =
             Page::new("services", input.next_token.as_deref(), input.max_results.unwrap_or(PAGE_SIZE))?;
         let (services, next_token) = page.collect(view.list::<Service>("", page.after()), |service| {

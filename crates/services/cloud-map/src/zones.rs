@@ -70,8 +70,9 @@ impl ZoneServer {
 impl Shared {
     /// Brings the zones up to date with the local state.
     fn refresh(&self) {
-        let (mut progress, replica, started) =
-            (self.progress.lock(), self.operations.replica(), Instant::now());
+        let mut progress = self.progress.lock();
+        let replica = self.operations.replica();
+        let started = Instant::now();
         if let Some((index, _)) = progress.as_mut()
             && let Ok(changes) = replica.changes_after(*index, CHANGES_MAX)
             && changes.len() < CHANGES_MAX
@@ -82,7 +83,8 @@ impl Shared {
             *index = changes.last().map_or(*index, |change| change.index);
             return;
         }
-        let (now, scope) = (replica.now(), self.operations.scope());
+        let now = replica.now();
+        let scope = self.operations.scope();
         let (index, view, workloads) = replica.with_state(|state| {
             (state.last_applied(), View::new(state, now, scope, None), Workloads::of(state))
         });
@@ -164,7 +166,8 @@ impl Subscription {
     /// Waits until a subscribed zone differs from what was sent, and returns the difference.
     async fn next(&mut self) -> Zones {
         loop {
-            let (current, mut update) = (self.changes.borrow_and_update().clone(), Zones::default());
+            let current = self.changes.borrow_and_update().clone();
+            let mut update = Zones::default();
             for (id, sent) in &mut self.sent {
                 let zone = current.get(id).cloned().unwrap_or_default();
                 let change = match sent.replace(Arc::clone(&zone)) {

@@ -24,7 +24,8 @@ impl AlarmSource for DeploymentAlarms {
 }
 
 fn state_of(alarm: Alarm) -> barque_model::Alarm {
-    let (state, status) = (alarm.state(), alarm.status.unwrap_or_default());
+    let state = alarm.state();
+    let status = alarm.status.unwrap_or_default();
     barque_model::Alarm {
         name: alarm.name,
         state,

@@ -72,7 +72,8 @@ fn has_class(view: &View<'_>, class: Class) -> bool {
 fn plan(view: &View<'_>, end_ms: u64) -> Result<Option<(EvaluatorProgress, Vec<Alarm>)>, StoreError> {
     let last = view.get::<EvaluatorProgress>(EvaluatorProgress::ID)?.map(|last| last.value);
     let mut progress = last.unwrap_or_default();
-    let (is_frequent, last_end_ms) = (has_class(view, Class::HighResolution), progress.evaluated_until_ms);
+    let is_frequent = has_class(view, Class::HighResolution);
+    let last_end_ms = progress.evaluated_until_ms;
     if end_ms <= last_end_ms || (end_ms < progress.next_window_end_ms && !is_frequent) {
         return Ok(None);
     }

@@ -86,7 +86,8 @@ fn labels(metric: &Metric, unit: &str) -> String {
 }
 
 fn snake_case(name: &str) -> String {
-    let (mut text, mut previous) = (String::new(), '_');
+    let mut text = String::new();
+    let mut previous = '_';
     for next in name.chars() {
         if next.is_ascii_uppercase() && previous.is_ascii_lowercase() {
             text.push('_');

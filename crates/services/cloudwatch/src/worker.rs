@@ -49,7 +49,8 @@ async fn metric_alarms(operations: &Operations) -> Infallible {
 }
 
 async fn composite_alarms(operations: &Operations) -> Infallible {
-    let (mut evaluated, mut alarms) = (None, operations.replica().subscribe_rows(&[Alarm::KIND]));
+    let mut evaluated = None;
+    let mut alarms = operations.replica().subscribe_rows(&[Alarm::KIND]);
     loop {
         alarms.mark_unchanged();
         wait_until(operations, |store| has_class(store, Class::Composite)).await;

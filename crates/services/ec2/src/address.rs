@@ -100,11 +100,13 @@ impl Query for op::DescribeAddressesAttribute {
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
         let describe_one = |Address { id, public_ip }| {
-            let (allocation_id, public_ip) = (Some(id.clone()), Some(public_ip));
+            let allocation_id = Some(id.clone());
+            let public_ip = Some(public_ip);
             (id, shapes::AddressAttribute { allocation_id, public_ip, ..Default::default() })
         };
         let items: Items<_> = stored::all(view)?.into_iter().map(describe_one).collect();
-        let (ids, next_token) = (input.allocation_ids.as_deref(), input.next_token.as_deref());
+        let ids = input.allocation_ids.as_deref();
+        let next_token = input.next_token.as_deref();
         let selection = Selection { ids, filters: None, next_token, max_results: input.max_results };
         let (addresses, next_token) = selection.resources(Type::Address, &[], items)?;
         Ok(shapes::DescribeAddressesAttributeResult { addresses: Some(addresses), next_token })

@@ -106,7 +106,8 @@ fn any_at(value: &Value, path: &str, predicate: &dyn Fn(&Value) -> bool) -> bool
 /// Translates a filter value to a regular expression. As in EC2, `*` matches any text, `?` matches at most one
 /// character, and a backslash escapes the next character.
 fn translate(value: &str) -> String {
-    let (mut characters, mut expression) = (value.chars(), String::new());
+    let mut characters = value.chars();
+    let mut expression = String::new();
     while let Some(character) = characters.next() {
         match character {
             '*' => expression.push_str(".*"),

@@ -13,7 +13,8 @@ use crate::shapes::DescribeImagesRequest;
 use crate::subnet;
 
 fn reservation(view: &View<'_>, instance: &Stored<Instance>) -> Value {
-    let (spec, account) = (instance.spec.clone().unwrap_or_default(), &view.scope().account);
+    let spec = instance.spec.clone().unwrap_or_default();
+    let account = &view.scope().account;
     let (code, name) = match instance.phase() {
         Phase::Unspecified | Phase::Pending => (0, "pending"),
         Phase::PendingWait | Phase::PendingProceed | Phase::InService | Phase::TerminatingWait => {

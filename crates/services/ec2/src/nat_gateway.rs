@@ -105,7 +105,8 @@ impl Mutation for op::CreateNatGateway {
             tx.put(&gateway)?;
             tag::initialize(tx, Type::NatGateway, &gateway.id, input.tag_specifications.as_deref())?;
         }
-        let (client_token, nat_gateway) = (input.client_token.clone(), Some(describe_one(tx, gateway)?));
+        let client_token = input.client_token.clone();
+        let nat_gateway = Some(describe_one(tx, gateway)?);
         Ok(shapes::CreateNatGatewayResult { client_token, nat_gateway })
     }
 }

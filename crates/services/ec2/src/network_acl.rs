@@ -137,7 +137,9 @@ impl Mutation for op::CreateNetworkAclEntry {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
         let mut settings = vpc::settings(tx, find(tx, &input.network_acl_id)?)?;
-        let (is_egress, number, is_ipv6) = (input.egress, input.rule_number, input.ipv6_cidr_block.is_some());
+        let is_egress = input.egress;
+        let number = input.rule_number;
+        let is_ipv6 = input.ipv6_cidr_block.is_some();
         if input.cidr_block.is_some() == is_ipv6 {
             let message = "The request must contain exactly one of cidrBlock and ipv6CidrBlock.";
             return Err(error("InvalidParameterCombination", message));
@@ -177,7 +179,9 @@ impl Mutation for op::DeleteNetworkAclEntry {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
-        let (vpc, is_egress, number) = (find(tx, &input.network_acl_id)?, input.egress, input.rule_number);
+        let vpc = find(tx, &input.network_acl_id)?;
+        let is_egress = input.egress;
+        let number = input.rule_number;
         let mut settings = vpc::settings(tx, vpc)?;
         let mut remaining = effective(settings.acl_entries.clone());
         let not_found =

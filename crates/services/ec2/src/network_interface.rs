@@ -59,7 +59,9 @@ fn common(
 }
 
 fn of_task(view: &View<'_>, task: &Task) -> Option<(String, shapes::NetworkInterface)> {
-    let (id, interface, scope) = (interface_id(task.id), task.interface?, view.scope());
+    let id = interface_id(task.id);
+    let interface = task.interface?;
+    let scope = view.scope();
     let attachment = attachment_id(task.id);
     let described = shapes::NetworkInterface {
         description: Some(format!("arn:aws:ecs:{}:{}:attachment/{attachment}", scope.region, scope.account)),

@@ -146,7 +146,8 @@ impl Mutation for op::CreateRouteTable {
                 table
             }
         };
-        let (client_token, route_table) = (input.client_token.clone(), Some(describe_one(tx, table)?));
+        let client_token = input.client_token.clone();
+        let route_table = Some(describe_one(tx, table)?);
         Ok(shapes::CreateRouteTableResult { client_token, route_table })
     }
 }

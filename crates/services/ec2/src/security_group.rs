@@ -139,7 +139,8 @@ impl Mutation for op::CreateSecurityGroup {
     }
 
     fn run(tx: &mut Transaction<'_>, caller: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (vpc, name) = (vpc::find(tx, &vpc_of(input))?.id, input.group_name.clone());
+        let vpc = vpc::find(tx, &vpc_of(input))?.id;
+        let name = input.group_name.clone();
         // EKS finds its groups by their names.
         if name.starts_with(NAME_PREFIX) && caller.arn != PRINCIPAL {
             return Err(Error::invalid(format!(

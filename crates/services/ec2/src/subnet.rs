@@ -23,7 +23,8 @@ pub(crate) fn find(view: &View<'_>, id: &str) -> Result<Subnet, Error> {
 }
 
 fn describe_one(view: &View<'_>, subnet: &Subnet) -> Result<shapes::Subnet, Error> {
-    let (id, is_default) = (subnet.id.to_string(), subnet.vpc == VpcId::DEFAULT);
+    let id = subnet.id.to_string();
+    let is_default = subnet.vpc == VpcId::DEFAULT;
     let settings = stored::get::<SubnetSettings>(view, &id)?;
     let size = subnet.range.last().to_bits() - subnet.range.first().to_bits() + 1;
     let allocated = view.with_state(|state| state.allocated_address_count(subnet)).unwrap_or_default();
@@ -121,7 +122,8 @@ impl Mutation for op::DeleteSubnet {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
-        let (id, subnet) = (&input.subnet_id, find(tx, &input.subnet_id)?);
+        let id = &input.subnet_id;
+        let subnet = find(tx, &input.subnet_id)?;
         let vpc = subnet.vpc.to_string();
         if let Some(gateway) = nat_gateway::of_vpc(tx, &vpc)?.iter().find(|gateway| gateway.subnet == *id) {
             return Err(in_use("subnet", id, &format!("the NAT gateway {}", gateway.id)));

@@ -81,7 +81,8 @@ fn specified(kind: Type, specifications: Option<&[TagSpecification]>) -> Result<
 
 fn parse(tags: &[shapes::Tag]) -> Result<Vec<Tag>, Error> {
     let parse = |tag: &shapes::Tag| {
-        let (key, value) = (tag.key.clone().unwrap_or_default(), tag.value.clone().unwrap_or_default());
+        let key = tag.key.clone().unwrap_or_default();
+        let value = tag.value.clone().unwrap_or_default();
         if !(1..=KEY_LENGTH_MAX).contains(&key.chars().count()) {
             return Err(invalid_value("key", &key, "A tag key must have 1 to 128 characters."));
         }
@@ -176,10 +177,12 @@ impl Query for op::DescribeTags {
     }
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (rules, mut items) = (crate::security_group::rule_ids(view), Items::new());
+        let rules = crate::security_group::rule_ids(view);
+        let mut items = Items::new();
         for set in view.list::<TagSet>("", None) {
             let set = set?;
-            let (id, kind) = (&set.value.resource, Type::of(&set.value.resource)?);
+            let id = &set.value.resource;
+            let kind = Type::of(&set.value.resource)?;
             // The native API deletes security groups and rules without their tags.
             let exists = if kind == Type::SecurityGroupRule {
                 rules.contains(id)
@@ -187,13 +190,16 @@ impl Query for op::DescribeTags {
                 kind.locate(view, id).is_ok()
             };
             for Tag { key, value } in set.tags.into_iter().filter(|_| exists) {
-                let (resource_id, resource_type) = (Some(id.clone()), ResourceType::parse(kind.name()));
+                let resource_id = Some(id.clone());
+                let resource_type = ResourceType::parse(kind.name());
                 let position = format!("{id} {key}");
-                let (key, value) = (Some(key), Some(value));
+                let key = Some(key);
+                let value = Some(value);
                 items.insert(position, shapes::TagDescription { key, value, resource_id, resource_type });
             }
         }
-        let (filters, next_token) = (input.filters.as_deref(), input.next_token.as_deref());
+        let filters = input.filters.as_deref();
+        let next_token = input.next_token.as_deref();
         let selection = Selection { ids: None, filters, next_token, max_results: input.max_results };
         let (tags, next_token) = selection.page("tag", FILTERS, items)?;
         Ok(shapes::DescribeTagsResult { tags: Some(tags), next_token })

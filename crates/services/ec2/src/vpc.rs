@@ -114,7 +114,8 @@ impl Mutation for op::DeleteVpc {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
-        let (id, vpc) = (&input.vpc_id, find_created(tx, &input.vpc_id)?.id);
+        let id = &input.vpc_id;
+        let vpc = find_created(tx, &input.vpc_id)?.id;
         if let Some(gateway) = internet_gateway::attached_to(tx, id)? {
             return Err(in_use("vpc", id, &format!("the internet gateway {}", gateway.id)));
         }

@@ -72,7 +72,8 @@ impl Query for op::DescribeAvailabilityZones {
     }
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (region, populated) = (&view.scope().region, populated(view));
+        let region = &view.scope().region;
+        let populated = populated(view);
         let describe_one = |name: String| {
             let message = Some("This zone has no container instances.".to_owned());
             let message =

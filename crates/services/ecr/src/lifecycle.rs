@@ -81,7 +81,8 @@ impl LifecycleRules {
             .iter()
             .map(|(image, tags)| (now_ms.saturating_sub(image.pushed_at_ms), tags.as_slice()))
             .collect();
-        let (priorities, mut expiries) = (self.select(&ages), BTreeMap::new());
+        let priorities = self.select(&ages);
+        let mut expiries = BTreeMap::new();
         for ((image, tags), priority) in images.into_iter().zip(priorities) {
             let is_kept = || image.leased_until_ms > now_ms || is_needed(view, &image, in_use);
             let Some(rule_priority) = priority.filter(|_| !is_kept()) else { continue };

@@ -60,7 +60,8 @@ async fn write_object(
     mut parts: Parts<'_>,
 ) -> Result<(Vec<Chunk>, Digest), EcrError> {
     let mut chunk = Chunk { object: name, size_bytes: 0 };
-    let (first, path) = (parts.next().await?, chunk.path());
+    let first = parts.next().await?;
+    let path = chunk.path();
     if first.is_empty() {
         return Ok((Vec::new(), Digest::of(&[])));
     }
@@ -88,7 +89,8 @@ async fn write_parts(
     mut part: Bytes,
     mut parts: Parts<'_>,
 ) -> Result<(Context, u64), EcrError> {
-    let (mut hasher, mut size_bytes) = (Context::new(&SHA256), 0);
+    let mut hasher = Context::new(&SHA256);
+    let mut size_bytes = 0;
     while !part.is_empty() {
         size_bytes += part.len() as u64;
         let limit = PARTS_MAX * PART_BYTES as u64;
@@ -140,7 +142,8 @@ pub(crate) async fn read(
     chunks: &[Chunk],
     range: Range<u64>,
 ) -> Result<BoxStream<'static, Result<Bytes, EcrError>>, EcrError> {
-    let (mut offset, mut pieces) = (0, Vec::new());
+    let mut offset = 0;
+    let mut pieces = Vec::new();
     for chunk in chunks {
         let piece =
             range.start.saturating_sub(offset)..range.end.saturating_sub(offset).min(chunk.size_bytes);
@@ -165,7 +168,8 @@ async fn open(
 
 /// Computes the digest of stored content.
 pub(crate) async fn digest(operations: &Operations, chunks: &[Chunk]) -> Result<Digest, EcrError> {
-    let (mut content, mut hasher) = (read(operations, chunks, 0..u64::MAX).await?, Context::new(&SHA256));
+    let mut content = read(operations, chunks, 0..u64::MAX).await?;
+    let mut hasher = Context::new(&SHA256);
     while let Some(frame) = content.try_next().await? {
         hasher = hash(hasher, frame).await?;
     }

@@ -86,7 +86,8 @@ async fn handle(State(registry): State<Arc<Registry>>, request: Request) -> Resp
         Err(failure) => {
             let (status, code) = failure.status_and_code();
             if status.is_server_error() {
-                let (request_id, cause) = (observed.id(), &failure.0.message);
+                let request_id = observed.id();
+                let cause = &failure.0.message;
                 tracing::warn!(%request_id, cause, "failed to serve a registry request");
             }
             observed.end(

@@ -58,7 +58,8 @@ pub(crate) async fn run(operations: Operations, services: fn() -> Services) -> I
 /// Runs a driver for each cluster. Returns when the replica stops.
 async fn lead(operations: &Operations, services: fn() -> Services) {
     let mut clusters = operations.replica().subscribe_rows(&[Cluster::KIND]);
-    let (mut names, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut names = BTreeSet::new();
+    let mut drivers = FuturesUnordered::new();
     let all = Selector::Prefix(Cluster::key(""));
     loop {
         operations.replica().with_state(|state| {

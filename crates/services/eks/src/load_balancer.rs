@@ -55,7 +55,8 @@ pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, Driv
     let nodes = if services.is_empty() { Vec::new() } else { list(&client, "/api/v1/nodes").await? };
     let network = ClusterNetwork::of(context)?;
     let pass = Pass { context, client, network, targets: plan::targets(&nodes) };
-    let (mut changes, mut failure) = (0, None);
+    let mut changes = 0;
+    let mut failure = None;
     for step in steps {
         match pass.execute(step).await {
             Ok(Progress::Idle) => continue,

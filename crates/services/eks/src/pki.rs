@@ -108,7 +108,8 @@ impl Pki {
 
     /// Returns a self-contained kubeconfig for a certificate and key in one PEM text.
     pub(crate) fn kubeconfig_with(&self, server: &str, credentials: &str) -> String {
-        let (authority, credentials) = (STANDARD.encode(self.ca_certificate()), STANDARD.encode(credentials));
+        let authority = STANDARD.encode(self.ca_certificate());
+        let credentials = STANDARD.encode(credentials);
         kubeconfig(
             &json!({"server": server, "certificate-authority-data": authority}),
             &json!({"client-certificate-data": credentials, "client-key-data": credentials}),
@@ -146,7 +147,8 @@ impl Authority {
         lifetime: Duration,
     ) -> Result<String, PkiError> {
         let issuer = Issuer::from_ca_cert_pem(&self.certificate, KeyPair::from_pem(&self.key)?)?;
-        let (key, mut params) = (KeyPair::generate()?, params(subject, now, lifetime)?);
+        let key = KeyPair::generate()?;
+        let mut params = params(subject, now, lifetime)?;
         params.use_authority_key_identifier_extension = true;
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         if !subject.hosts.is_empty() {

@@ -26,7 +26,8 @@ struct Request {
 }
 
 fn access(view: &View<'_>, input: &Request) -> Result<Vec<Access>, Error> {
-    let (scope, name) = (view.scope(), &input.cluster_name);
+    let scope = view.scope();
+    let name = &input.cluster_name;
     let arn = format!("arn:aws:eks:{}:{}:cluster/{name}", scope.region, scope.account);
     Ok(vec![Access::on(arn).resource_tags(tags::of::<Cluster>(view, name)?)])
 }
@@ -127,7 +128,8 @@ impl Mutation for RestoreOne {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Request) -> Result<Empty, Error> {
-        let (name, id) = (&input.cluster_name, &input.snapshot_id);
+        let name = &input.cluster_name;
+        let id = &input.snapshot_id;
         let mut row = find_active(tx, name)?;
         if row.snapshots.iter().all(|snapshot| snapshot.id != *id) {
             return Err(Error::new(

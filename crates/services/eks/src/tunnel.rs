@@ -132,8 +132,8 @@ async fn successful(response: Response<Incoming>) -> Result<Incoming, Error> {
         return Ok(response.into_body());
     }
     let body = collect(response.into_body()).await?;
-    let (text, json) =
-        (String::from_utf8_lossy(&body), serde_json::from_slice::<Value>(&body).unwrap_or_default());
+    let text = String::from_utf8_lossy(&body);
+    let json = serde_json::from_slice::<Value>(&body).unwrap_or_default();
     let message = json["message"].as_str().unwrap_or(&text).chars().take(MESSAGE_CHARACTERS_MAX).collect();
     Err(Error::Status { status: status.as_u16(), message })
 }

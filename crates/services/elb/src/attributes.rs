@@ -17,7 +17,8 @@ pub(crate) fn modified<'a>(
     noun: &str,
     changes: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Result<BTreeMap<String, String>, Error> {
-    let (definitions, mut stored) = (resource.definitions(), resource.overrides().clone());
+    let definitions = resource.definitions();
+    let mut stored = resource.overrides().clone();
     for (key, value) in changes {
         let unknown = || Error::invalid(format!("{noun} attribute key '{}' is not recognized", shorten(key)));
         let definition = definitions.iter().find(|each| each.key == key).ok_or_else(unknown)?;

@@ -52,7 +52,8 @@ pub(crate) const fn scheme(is_internal: bool) -> &'static str {
 
 /// Sets the subnets of `balancer`, and its VPC if it has none yet.
 pub(crate) fn set_subnets(view: &View<'_>, balancer: &mut LoadBalancer, ids: &[String]) -> Result<(), Error> {
-    let (network, mut zones) = (view.network(), Vec::new());
+    let network = view.network();
+    let mut zones = Vec::new();
     let misconfigured = |message: &str| Error::new(code::INVALID_CONFIGURATION_REQUEST, message);
     for id in ids {
         let missing =
@@ -94,7 +95,8 @@ pub(crate) fn set_security_groups(
     balancer: &mut LoadBalancer,
     ids: &[String],
 ) -> Result<(), Error> {
-    let (vpc, mut groups) = (vpc_of(balancer)?, Vec::new());
+    let vpc = vpc_of(balancer)?;
+    let mut groups = Vec::new();
     for id in ids {
         let group = id.parse().ok().and_then(|id| view.security_group(id)).filter(|group| group.vpc == vpc);
         let message = || format!("The security group '{}' does not exist in the VPC '{vpc}'", shorten(id));
@@ -139,8 +141,8 @@ pub(crate) fn create(
     if balancer.name.to_ascii_lowercase().starts_with("internal-") {
         return Err(Error::invalid("The load balancer name cannot begin with 'internal-'"));
     }
-    let (prefix, digits) =
-        (if balancer.is_internal { "internal-" } else { "" }, tx.random_string(b"0123456789", 10));
+    let prefix = if balancer.is_internal { "internal-" } else { "" };
+    let digits = tx.random_string(b"0123456789", 10);
     let dns_name = format!("{prefix}{}-{digits}.elb.{}", balancer.name, tx.load_balancer_domain());
     (balancer.dns_name, balancer.created_at_ms) = (dns_name.to_ascii_lowercase(), tx.now().0);
     let cookie_key = tx.random_string(COOKIE_KEY_ALPHABET, 32);

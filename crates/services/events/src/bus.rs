@@ -53,7 +53,8 @@ impl Mutation for op::CreateEventBus {
                 format!("Event bus {name} already exists."),
             ));
         }
-        let (description, now_ms) = (input.description.clone().unwrap_or_default(), tx.now().0);
+        let description = input.description.clone().unwrap_or_default();
+        let now_ms = tx.now().0;
         tx.put(&EventBus { name: name.clone(), description, created_at_ms: now_ms, modified_at_ms: now_ms })?;
         tags::add::<EventBus>(tx, name, tagging::from_shapes(input.tags.as_deref()))?;
         Ok(shapes::CreateEventBusResponse {

@@ -49,7 +49,8 @@ impl Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let (name, status) = (error.code.json_name(), error.code.json_status());
+        let name = error.code.json_name();
+        let status = error.code.json_status();
         let is_transient = error.code.is_fault()
             || matches!(status.as_u16(), 409 | 429)
             || matches!(error.code, Code::Overloaded | Code::TimedOut)
@@ -121,7 +122,8 @@ impl Call<'_> {
     /// Starts one task. The log entry that starts it also counts it in the delivery, or deletes the delivery after
     /// the last one, on the condition that the delivery is unchanged.
     async fn run_task(&self) -> Result<(), Failure> {
-        let (replica, mut request) = (self.operations.replica(), self.parameters.clone());
+        let replica = self.operations.replica();
+        let mut request = self.parameters.clone();
         let count = std::mem::replace(&mut request["count"], 1.into()).as_u64().unwrap_or(1);
         if !self.payload.is_empty() {
             request["overrides"] = serde_json::from_slice(&self.payload)

@@ -160,7 +160,8 @@ impl Mutation for op::UpdateConnection {
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         let stored = find(tx, &input.name)?;
         // Each member is replaced as a whole, so a stored secret cannot be directed to another authorization endpoint.
-        let (old, new) = (open(tx, &stored)?, input.auth_parameters.clone().unwrap_or_default());
+        let old = open(tx, &stored)?;
+        let new = input.auth_parameters.clone().unwrap_or_default();
         let members = [old, new].into_iter().flat_map(|each| each.as_object().cloned().unwrap_or_default());
         let parameters = members.filter(|(_, member)| !member.is_null()).collect();
         let mut connection = stored.value;

@@ -60,8 +60,8 @@ pub(crate) fn of(ecs: &dyn EcsApi, scope: &Scope, item: &FeedItem) -> Vec<Value>
             ecs.task(task),
         ),
         FeedSubject::Instance(instance) => {
-            let (arn, detail) =
-                (scope.instance(&instance.cluster, instance.id), ecs.container_instance(instance));
+            let arn = scope.instance(&instance.cluster, instance.id);
+            let detail = ecs.container_instance(instance);
             state_change("ECS Container Instance State Change", arn, &instance.cluster, detail)
         }
         FeedSubject::Service { before, after } => of_service(scope, before.as_deref(), after, item.at),
@@ -89,8 +89,9 @@ fn of_service(
     after: &Service,
     at: Timestamp,
 ) -> Vec<Event<'static>> {
-    let (arn, cluster, time) =
-        (scope.service(&after.key), scope.cluster(&after.key.cluster), format_time(at.0));
+    let arn = scope.service(&after.key);
+    let cluster = scope.cluster(&after.key.cluster);
+    let time = format_time(at.0);
     let mut events = Vec::new();
     // Deployments and messages are stored newest first.
     for deployment in after.deployments.iter().rev().filter(|_| after.controller == DeploymentController::Ecs)

@@ -81,7 +81,8 @@ async fn commit_batch(
     events: &[Parsed<'_>],
     entries: &mut [PutEventsResultEntry],
 ) -> Result<usize, StoreError> {
-    let (mut batch, mut count) = (Batch::new(&context.operations), 0);
+    let mut batch = Batch::new(&context.operations);
+    let mut count = 0;
     while let Some(event) = events.get(count).filter(|_| !batch.is_full()) {
         if let Ok((bus, event)) = event {
             batch.add_event(bus, event).await?;
@@ -114,8 +115,8 @@ fn parse<'a>(view: &View<'_>, entry: &'a PutEventsRequestEntry) -> Parsed<'a> {
         let message = || format!("Parameter {name} is not valid. Reason: {name} is a required argument.");
         member.as_deref().filter(|text| !text.is_empty()).ok_or_else(|| ("InvalidArgument", message()))
     };
-    let (source, detail_type) =
-        (required("Source", &entry.source)?, required("DetailType", &entry.detail_type)?);
+    let source = required("Source", &entry.source)?;
+    let detail_type = required("DetailType", &entry.detail_type)?;
     let detail = serde_json::from_str(required("Detail", &entry.detail)?).ok().filter(Value::is_object);
     let detail = detail.ok_or_else(|| ("MalformedDetail", "Detail is malformed.".to_owned()))?;
     // Patterns can ignore case.

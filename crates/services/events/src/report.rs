@@ -50,7 +50,8 @@ impl Reporter {
     }
 
     pub(crate) fn record(operations: &Operations, queue: &str, outcome: Outcome<'_>) {
-        let (reporter, now_ms) = (operations.local::<Self>(), operations.replica().now().0);
+        let reporter = operations.local::<Self>();
+        let now_ms = operations.replica().now().0;
         let mut update = TargetStatus { owner: queue.to_owned(), ..TargetStatus::default() };
         let (of_rule, of_schedule): (&[_], &[_]) = match outcome {
             Outcome::Succeeded => {
@@ -136,8 +137,8 @@ impl Reporter {
     async fn write_metrics(&self, operations: &Operations) -> Infallible {
         loop {
             self.has_counters.notified().await;
-            let (counters, now_ms) =
-                (std::mem::take(&mut *self.counters.lock()), operations.replica().now().0);
+            let counters = std::mem::take(&mut *self.counters.lock());
+            let now_ms = operations.replica().now().0;
             let mut points = Vec::new();
             for ((namespace, name, subject), count) in &counters {
                 let dimensions = match subject.split_once('/') {

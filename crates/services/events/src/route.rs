@@ -117,11 +117,13 @@ impl<'a> Batch<'a> {
     /// Adds the deliveries of an event to the targets of one rule.
     pub(crate) async fn add_rule(&mut self, rule_id: &str, event: &Value) -> Result<(), StoreError> {
         self.triggered.push(rule_id.to_owned());
-        let (scope, now_ms) = (self.operations.scope(), self.operations.replica().now().0);
+        let scope = self.operations.scope();
+        let now_ms = self.operations.replica().now().0;
         for stored in self.targets(rule_id).await? {
-            let (queue, definition) =
-                (Target::key(&stored.id()).to_string(), Definition::parse(&stored.definition));
-            let (source_arn, arn) = (rule::arn(scope, rule_id), definition.text("Arn"));
+            let queue = Target::key(&stored.id()).to_string();
+            let definition = Definition::parse(&stored.definition);
+            let source_arn = rule::arn(scope, rule_id);
+            let arn = definition.text("Arn");
             let input = match definition.input(event, &source_arn, now_ms) {
                 Ok(input) => input,
                 Err(error) => {
@@ -143,7 +145,9 @@ impl<'a> Batch<'a> {
                 "" => Authority::Service { name: rule::SERVICE, source_arn },
                 role => Authority::Role { service: rule::SERVICE, role_arn: role.to_owned(), source_arn },
             };
-            let (arn, retry, parameters) = (arn.to_owned(), definition.retry(), parameters.to_string());
+            let arn = arn.to_owned();
+            let retry = definition.retry();
+            let parameters = parameters.to_string();
             self.add(barque_outbox::Target { arn, queue, authority, retry, parameters, delay_ms: 0 }, input)
                 .await?;
         }
@@ -235,8 +239,8 @@ impl<'a> Batch<'a> {
 /// Returns the timestamp, as parameters, and the message of the log event for an input.
 fn log_event(input: Option<String>, event: &Value, now_ms: u64) -> (Value, String) {
     let input: Value = input.and_then(|input| serde_json::from_str(&input).ok()).unwrap_or_default();
-    let (time, message) =
-        (input.get("timestamp").unwrap_or(&event["time"]), input.get("message").unwrap_or(event));
+    let time = input.get("timestamp").unwrap_or(&event["time"]);
+    let message = input.get("message").unwrap_or(event);
     let parse = |text: &str| text.parse::<jiff::Timestamp>().ok()?.as_millisecond().try_into().ok();
     let time_ms = time.as_u64().or_else(|| parse(time.as_str()?)).unwrap_or(now_ms);
     (json!({"timestamp": time_ms}), to_text(message))

@@ -52,7 +52,8 @@ fn save(tx: &mut Transaction<'_>, rule: &Rule) -> Result<(), Error> {
     if rule.schedule_expression.is_empty() {
         tx.delete::<Timer>(&owner)?;
     } else {
-        let (expression, time_zone) = (rule.schedule_expression.clone(), "UTC".to_owned());
+        let expression = rule.schedule_expression.clone();
+        let time_zone = "UTC".to_owned();
         timer::set(
             tx,
             Timer { owner, expression, time_zone, is_enabled: rule.is_enabled, ..Timer::default() },

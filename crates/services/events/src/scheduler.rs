@@ -48,8 +48,9 @@ pub fn service() -> Service {
 
 /// Returns the target and the input of the run of a schedule for one slot.
 pub(crate) fn invocation(scope: &Scope, schedule: &Schedule, slot_ms: u64) -> (Target<'static>, String) {
-    let (definition, arn, id) =
-        (Definition::parse(&schedule.target), schedule::arn(scope, &schedule.id()), uuid());
+    let definition = Definition::parse(&schedule.target);
+    let arn = schedule::arn(scope, &schedule.id());
+    let id = uuid();
     let input = definition
         .text("Input")
         .replace("<aws.scheduler.schedule-arn>", &arn)
@@ -79,7 +80,8 @@ pub(crate) fn invocation(scope: &Scope, schedule: &Schedule, slot_ms: u64) -> (T
             (Value::Null, event.into_document(scope, &id, Timestamp(slot_ms)).to_string())
         }
     };
-    let (role_arn, source_arn) = (definition.text("RoleArn").to_owned(), group::arn(scope, &schedule.group));
+    let role_arn = definition.text("RoleArn").to_owned();
+    let source_arn = group::arn(scope, &schedule.group);
     let target = Target {
         arn: definition.text("Arn").to_owned(),
         queue: Schedule::key(&schedule.id()).to_string(),

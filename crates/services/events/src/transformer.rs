@@ -37,7 +37,8 @@ pub(crate) struct Path(Vec<String>);
 impl Path {
     pub(crate) fn parse(text: &str) -> Result<Self, TransformError> {
         let invalid = || TransformError::Path(text.to_owned());
-        let (mut rest, mut steps) = (text.strip_prefix('$').ok_or_else(invalid)?, Vec::new());
+        let mut rest = text.strip_prefix('$').ok_or_else(invalid)?;
+        let mut steps = Vec::new();
         while !rest.is_empty() {
             let step;
             (step, rest) = if let Some(member) = rest.strip_prefix('.') {
@@ -126,8 +127,10 @@ impl Transformer {
     }
 
     fn substitute(&self, value_of: impl Fn(&str) -> Value) -> Result<String, TransformError> {
-        let (mut output, mut rest) = (String::new(), self.template.chars());
-        let (mut is_in_string, mut values) = (false, BTreeMap::new());
+        let mut output = String::new();
+        let mut rest = self.template.chars();
+        let mut is_in_string = false;
+        let mut values = BTreeMap::new();
         while let Some(character) = rest.next() {
             let variable = (character == '<').then(|| rest.as_str().split_once('>')).flatten();
             match variable.filter(|(name, _)| self.paths.contains_key(*name) || RESERVED.contains(name)) {

@@ -89,7 +89,8 @@ pub(crate) fn find<E: Entity>(view: &View<'_>, reference: &str) -> Result<Stored
         parse_arn::<E>(reference)?;
     }
     get(view, reference)?.ok_or_else(|| {
-        let (noun, by) = (noun::<E>(), if E::IS_ADDRESSED_BY_ARN { "ARN" } else { "name" });
+        let noun = noun::<E>();
+        let by = if E::IS_ADDRESSED_BY_ARN { "ARN" } else { "name" };
         Error::new(code::NO_SUCH_ENTITY, format!("The {noun} with {by} {reference} cannot be found."))
     })
 }

@@ -166,7 +166,8 @@ impl Mutation for op::UpdateGroup {
     const FIELDS: &'static [&'static str] = &["GroupName", "NewGroupName", "NewPath"];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        let (new_path, new_name) = (input.new_path.as_deref(), input.new_group_name.as_deref());
+        let new_path = input.new_path.as_deref();
+        let new_name = input.new_group_name.as_deref();
         entity::access_to_rename::<Group>(view, &input.group_name, new_path, new_name)
     }
 

@@ -61,7 +61,8 @@ impl Entity for Policy {
 impl Policy {
     /// Returns a policy without versions.
     pub(crate) fn new(tx: &mut Transaction<'_>, name: &str, path: Option<&str>) -> Self {
-        let (unique_id, created_at_ms) = (entity::unique_id(tx, "ANPA"), tx.now().0);
+        let unique_id = entity::unique_id(tx, "ANPA");
+        let created_at_ms = tx.now().0;
         Self { name: name.to_owned(), path: entity::path(path), unique_id, created_at_ms, ..Self::default() }
     }
 
@@ -135,7 +136,8 @@ impl Policy {
 }
 
 fn to_shape(view: &View<'_>, policy: &Stored<Policy>) -> Result<Option<shapes::Policy>, Error> {
-    let (description, tags) = (entity::non_empty(&policy.description), tags::to_shapes(&policy.tags));
+    let description = entity::non_empty(&policy.description);
+    let tags = tags::to_shapes(&policy.tags);
     Ok(Some(shapes::Policy { description, tags, ..policy.to_summary(view)? }))
 }
 

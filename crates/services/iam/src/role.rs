@@ -116,7 +116,8 @@ impl Role {
 }
 
 fn to_shape(view: &View<'_>, role: &Stored<Role>) -> Result<shapes::Role, Error> {
-    let (permissions_boundary, tags) = (boundary::to_shape(role.policies()), tags::to_shapes(&role.tags));
+    let permissions_boundary = boundary::to_shape(role.policies());
+    let tags = tags::to_shapes(&role.tags);
     Ok(shapes::Role { permissions_boundary, tags, ..role.to_summary(view)? })
 }
 

@@ -111,7 +111,8 @@ impl User {
 }
 
 fn to_shape(user: &Stored<User>, scope: &Scope) -> shapes::User {
-    let (permissions_boundary, tags) = (boundary::to_shape(user.policies()), tags::to_shapes(&user.tags));
+    let permissions_boundary = boundary::to_shape(user.policies());
+    let tags = tags::to_shapes(&user.tags);
     shapes::User { permissions_boundary, tags, ..user.to_summary(scope) }
 }
 
@@ -206,7 +207,8 @@ impl Mutation for op::UpdateUser {
     const FIELDS: &'static [&'static str] = &["UserName", "NewUserName", "NewPath"];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        let (new_path, new_name) = (input.new_path.as_deref(), input.new_user_name.as_deref());
+        let new_path = input.new_path.as_deref();
+        let new_name = input.new_user_name.as_deref();
         entity::access_to_rename::<User>(view, &input.user_name, new_path, new_name)
     }
 

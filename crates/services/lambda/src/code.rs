@@ -106,7 +106,8 @@ fn check_zip(content: &[u8]) -> Result<String, Error> {
 
 /// Returns the repository and the tag or digest of an image in the built-in registry.
 pub(crate) fn parse_builtin<'a>(operations: &Operations, image: &'a str) -> Option<(&'a str, &'a str)> {
-    let ((host, path), scope) = (image.split_once('/')?, operations.scope());
+    let (host, path) = image.split_once('/')?;
+    let scope = operations.scope();
     let hosts =
         [operations.registry_address(), &format!("{}.dkr.ecr.{}.amazonaws.com", scope.account, scope.region)];
     let (name, digest) = path.split_once('@').map_or((path, None), |(name, digest)| (name, Some(digest)));

@@ -66,7 +66,8 @@ pub(crate) fn parse_name<'a>(
         .split_once("function:")
         .filter(|(prefix, _)| prefix.ends_with(':'))
         .unwrap_or(("", reference));
-    let (region, account) = (&view.scope().region, &view.scope().account);
+    let region = &view.scope().region;
+    let account = &view.scope().account;
     let own = [String::new(), format!("{account}:"), format!("arn:aws:lambda:{region}:{account}:")];
     if !own.iter().any(|own| own == prefix) {
         return Err(not_found(reference));
@@ -127,7 +128,8 @@ pub(crate) fn configuration(
     view: &View<'_>,
     function: &Stored<Function>,
 ) -> Result<FunctionConfiguration, Error> {
-    let (code, variables) = (function.code(), environment(view, function)?);
+    let code = function.code();
+    let variables = environment(view, function)?;
     let text = |text: &String| (!text.is_empty()).then(|| text.clone());
     let list = |list: &Vec<String>| (!list.is_empty()).then(|| list.clone());
     let image = ImageConfig {

@@ -30,9 +30,11 @@ pub(crate) async fn run(operations: Operations, services: fn() -> Services) -> I
 
 /// Keeps one call running for each service whose deployment waits for a function.
 async fn lead(operations: &Operations, services: fn() -> Services) -> Infallible {
-    let (replica, mut calls) = (operations.replica(), JoinSet::new());
+    let replica = operations.replica();
+    let mut calls = JoinSet::new();
     let mut running: BTreeMap<ServiceKey, (Hook, AbortHandle)> = BTreeMap::new();
-    let (mut applied, mut cursor) = (replica.subscribe(|_, event| service_of(event).is_some()), None);
+    let mut applied = replica.subscribe(|_, event| service_of(event).is_some());
+    let mut cursor = None;
     loop {
         let changes = cursor.and_then(|cursor| replica.changes_after(cursor, CHANGES_MAX).ok());
         let keys: BTreeSet<ServiceKey> = if let Some(changes) = changes {

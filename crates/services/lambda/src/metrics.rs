@@ -37,8 +37,8 @@ pub(crate) fn record(operations: &Operations, function: &str, outcome: &Result<F
         Err(error) if error.code == code::TOO_MANY_REQUESTS => vec![("Throttles", 1.0)],
         Err(_) => vec![("Invocations", 1.0), ("Errors", 1.0)],
     };
-    let (pending, minute_ms) =
-        (operations.local::<Pending>(), operations.replica().now().0 / MINUTE_MS * MINUTE_MS);
+    let pending = operations.local::<Pending>();
+    let minute_ms = operations.replica().now().0 / MINUTE_MS * MINUTE_MS;
     for (metric, value) in values {
         pending.values.lock().entry((function.to_owned(), metric, minute_ms)).or_default().add(value, 1.0);
     }

@@ -185,7 +185,8 @@ impl Search {
 
     /// Returns a lease, and whether its task is new.
     async fn lease_or_start(&self, function: &Function, may_start: bool) -> Result<(Lease, bool), Error> {
-        let (operations, concurrency) = (&self.operations, self.concurrency(function));
+        let operations = &self.operations;
+        let concurrency = self.concurrency(function);
         let _starting = self.pool.starting.lock().await;
         let tasks = self.tasks(function, true);
         let is_full = tasks.len() >= concurrency || self.pool.busy.lock().len() >= CONCURRENCY_MAX;
@@ -231,7 +232,8 @@ fn tasks_of<'s>(state: &'s State, name: &str) -> impl Iterator<Item = &'s Arc<Ta
 }
 
 async fn stop(operations: &Operations, task: &Task, reason: &str) {
-    let (cluster, id) = (Some(task.cluster.as_str()), task.id.to_string());
+    let cluster = Some(task.cluster.as_str());
+    let id = task.id.to_string();
     if let Err(error) = operations.stop_task(&caller(), cluster, &id, Some(reason)).await {
         tracing::warn!(task = id, %error, "failed to stop a function's task");
     }

@@ -69,7 +69,8 @@ impl Default for Rates {
 
 impl Rates {
     fn take(&mut self, group: &Group, size_bytes: usize) -> Result<(), Error> {
-        let (now, mib_per_s) = (Instant::now(), self.mib_per_s);
+        let now = Instant::now();
+        let mib_per_s = self.mib_per_s;
         if self.used_until.len() >= TRACKED_GROUPS_MAX {
             self.used_until.retain(|_, until| *until > now);
         }
@@ -112,7 +113,8 @@ impl Destination {
     pub(crate) async fn find(operations: &Operations, group: &str, stream: &str) -> Result<Self, Error> {
         read(operations, Consistency::Linearizable, |view| {
             let group = Group::find(view, group)?;
-            let (stream, has_filters) = (Stream::find(view, &group, stream)?, filter::exists(view, &group));
+            let stream = Stream::find(view, &group, stream)?;
+            let has_filters = filter::exists(view, &group);
             Ok(Self { group, stream, has_filters, now_ms: view.now().0 })
         })
         .await
@@ -137,7 +139,8 @@ impl Destination {
         source: u64,
         mut inputs: Vec<Input<'_>>,
     ) -> Result<(), Error> {
-        let (offered, name) = (inputs.len(), &self.group.name);
+        let offered = inputs.len();
+        let name = &self.group.name;
         inputs.retain(|input| !self.is_too_old(input) && !self.is_expired(input) && !self.is_too_new(input));
         report(
             operations,
@@ -155,7 +158,8 @@ impl Destination {
             ..Events::default()
         };
         let events = events.with(start_ms, &inputs);
-        let (partition, data) = (self.group.uid.clone(), events.encode_to_vec().into());
+        let partition = self.group.uid.clone();
+        let data = events.encode_to_vec().into();
         let record = Record { partition, key: self.stream.uid, start_ms, end_ms, data };
         self.store(operations, record, size_bytes(&inputs)).await.inspect_err(|error| {
             if error.code == Code::Throttled {

@@ -82,7 +82,8 @@ impl Events {
 
     /// Returns the ID and the message of each event. `start_ms` is the start of the record.
     pub(crate) fn iter(&self, start_ms: u64) -> impl Iterator<Item = (EventId, &str)> {
-        let (mut position, mut rest) = (0_u64, self.text.as_str());
+        let mut position = 0_u64;
+        let mut rest = self.text.as_str();
         let columns = self.offsets_ms.iter().zip(&self.position_steps).zip(&self.sizes_bytes);
         columns.map_while(move |((offset_ms, step), size_bytes)| {
             let (message, after) = rest.split_at_checked(*size_bytes as usize)?;

@@ -106,7 +106,8 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
     let export = operations.local::<Export>();
     loop {
         export.queue.wait().await;
-        let (batches, master) = (export.queue.take(REQUEST_BYTES), operations.clone());
+        let batches = export.queue.take(REQUEST_BYTES);
+        let master = operations.clone();
         let events: usize = batches.iter().map(|batch| batch.events.len()).sum();
         let body = blocking(move || {
             let resource_logs = batches.iter().map(|batch| encode(&master, batch)).collect();

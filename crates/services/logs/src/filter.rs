@@ -62,7 +62,8 @@ fn delete<R: Resource>(tx: &mut Transaction<'_>, group: &str, name: &str) -> Res
 }
 
 pub(crate) async fn run(operations: Operations) -> Infallible {
-    let (backlog, mut pending) = (operations.local::<Backlog>(), Pending::default());
+    let backlog = operations.local::<Backlog>();
+    let mut pending = Pending::default();
     let mut passes = interval(PASS_INTERVAL);
     passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -76,8 +77,8 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
         }
         let mut points = Points::default();
         for batches in groups.into_values() {
-            let (name, events) =
-                (batches[0].group.name.clone(), batches.iter().map(|batch| batch.events.len()).sum());
+            let name = batches[0].group.name.clone();
+            let events = batches.iter().map(|batch| batch.events.len()).sum();
             match apply(&operations, batches).await {
                 Ok((new_points, matched)) => {
                     points.extend(new_points);
@@ -103,7 +104,8 @@ async fn apply(
     });
     let (metric_filters, subscriptions) = filters.await?;
     blocking(move || {
-        let (mut points, mut matched) = (Points::default(), Vec::new());
+        let mut points = Points::default();
+        let mut matched = Vec::new();
         let since =
             |created_at_ms| batches.iter().filter(move |batch| batch.events.ingested_at_ms >= created_at_ms);
         for filter in &metric_filters {

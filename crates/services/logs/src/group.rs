@@ -55,7 +55,8 @@ impl Group {
                 "A logGroupName has 1 to 512 letters, digits and characters of ._-/#, and does not begin with aws/.",
             ));
         }
-        let (uid, created_at_ms) = (tx.random_string(UID_ALPHABET, UID_LENGTH), tx.now().0);
+        let uid = tx.random_string(UID_ALPHABET, UID_LENGTH);
+        let created_at_ms = tx.now().0;
         Ok(tx.put(&Self { name: name.to_owned(), uid, created_at_ms, retention_days: 0, is_protected })?)
     }
 
@@ -225,7 +226,8 @@ impl Action<op::DescribeLogGroups> for Api {
 type Listed = (Vec<(Group, LogGroup)>, Option<String>);
 
 fn list(view: &View<'_>, input: &DescribeLogGroupsRequest) -> Result<Listed, Error> {
-    let (prefix, pattern) = (input.log_group_name_prefix.as_deref(), input.log_group_name_pattern.as_deref());
+    let prefix = input.log_group_name_prefix.as_deref();
+    let pattern = input.log_group_name_pattern.as_deref();
     if prefix.is_some() && pattern.is_some() {
         return Err(Error::invalid("logGroupNamePrefix and logGroupNamePattern are mutually exclusive."));
     }

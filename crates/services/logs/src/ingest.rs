@@ -94,8 +94,8 @@ pub async fn ingest(operations: &Operations, requester: &Requester, batch: Batch
     };
     let put = async {
         let destination = Destination::find(operations, group, stream).await?;
-        let (source, positions) =
-            (source_id(destination.stream.uid, source), operations.local::<Positions>());
+        let source = source_id(destination.stream.uid, source);
+        let positions = operations.local::<Positions>();
         if let Some(stored) = positions.0.lock().get(&source) {
             inputs.retain(|input| !stored.contains(&input.position));
         }

@@ -42,7 +42,8 @@ impl Queue {
     /// Removes the oldest batches until their size reaches `bytes_max`.
     pub(crate) fn take(&self, bytes_max: usize) -> Vec<Arc<Appended>> {
         let (batches, size_bytes) = &mut *self.state.lock();
-        let (mut taken, rest_bytes) = (Vec::new(), size_bytes.saturating_sub(bytes_max));
+        let mut taken = Vec::new();
+        let rest_bytes = size_bytes.saturating_sub(bytes_max);
         while *size_bytes > rest_bytes
             && let Some(batch) = batches.pop_front()
         {

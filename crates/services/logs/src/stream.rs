@@ -56,7 +56,9 @@ impl Stream {
             return Err(Error::invalid("A logStreamName has 1 to 512 characters other than ':' and '*'."));
         }
         let uid = u64::from_str_radix(&tx.random_string(b"0123456789abcdef", 16), 16).unwrap_or_default();
-        let (group_uid, name, created_at_ms) = (group.uid.clone(), name.to_owned(), tx.now().0);
+        let group_uid = group.uid.clone();
+        let name = name.to_owned();
+        let created_at_ms = tx.now().0;
         let stream = Self { group_uid, name, uid, created_at_ms, is_automatic, activity: None };
         tx.put(&stream)?;
         Ok(stream)
@@ -128,8 +130,8 @@ fn list(
     unsaved: &Unsaved,
     input: &DescribeLogStreamsRequest,
 ) -> Result<DescribeLogStreamsResponse, Error> {
-    let (is_by_time, is_descending) =
-        (input.order_by == Some(OrderBy::LastEventTime), input.descending == Some(true));
+    let is_by_time = input.order_by == Some(OrderBy::LastEventTime);
+    let is_descending = input.descending == Some(true);
     if is_by_time && input.log_stream_name_prefix.is_some() {
         return Err(Error::invalid("Cannot order by LastEventTime with a logStreamNamePrefix."));
     }

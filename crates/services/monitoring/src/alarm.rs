@@ -126,7 +126,8 @@ pub fn arn(scope: &Scope, name: &str) -> String {
 /// Returns a validation error for an invalid configuration, and an error if the quota of 5,000 alarms is exceeded.
 pub fn put(tx: &mut Transaction<'_>, alarm: Alarm) -> Result<(), Error> {
     definition::validate(&alarm)?;
-    let (now_ms, old) = (tx.now().0, tx.get::<Alarm>(&alarm.name)?.map(|old| old.value));
+    let now_ms = tx.now().0;
+    let old = tx.get::<Alarm>(&alarm.name)?.map(|old| old.value);
     if old.as_ref().is_some_and(|old| old.type_name() != alarm.type_name()) {
         return Err(Error::invalid(format!("An alarm of another type is already named '{}'.", alarm.name)));
     }
@@ -143,7 +144,9 @@ pub fn put(tx: &mut Transaction<'_>, alarm: Alarm) -> Result<(), Error> {
         changed_at_ms: now_ms,
     });
     // The old trigger was computed from another metric or threshold, and may not have named the new actions.
-    let (status, trigger, evaluated_until_ms) = (Some(status), None, old.evaluated_until_ms);
+    let status = Some(status);
+    let trigger = None;
+    let evaluated_until_ms = old.evaluated_until_ms;
     let alarm = Alarm { configured_at_ms: now_ms, status, trigger, evaluated_until_ms, ..alarm };
     tx.put(&alarm)?;
     let data = json!({"version": "1.0", "type": change, member: configuration(&alarm)});

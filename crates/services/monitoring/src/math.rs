@@ -81,7 +81,9 @@ impl Plan {
     ///
     /// Returns an error for an invalid ID, metric, period, statistic or expression, and for a cycle.
     pub fn new(queries: Vec<MetricQuery>) -> Result<Self, MathError> {
-        let (mut metrics, mut pending, mut ids) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut metrics = Vec::new();
+        let mut pending = Vec::new();
+        let mut ids = BTreeSet::new();
         for (index, query) in queries.iter().enumerate() {
             let error = |problem| MathError { id: query.id.clone(), problem };
             let is_word = query.id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');

@@ -33,7 +33,8 @@ impl Metric {
     #[must_use]
     pub fn from_id(id: &str) -> Self {
         let mut parts = id.split_terminator('\n');
-        let (namespace, name) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        let namespace = parts.next().unwrap_or_default();
+        let name = parts.next().unwrap_or_default();
         Self::new(namespace, name, std::iter::from_fn(|| parts.next().zip(parts.next())))
     }
 

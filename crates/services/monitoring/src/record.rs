@@ -59,7 +59,8 @@ impl Batch {
             let mut points = points.into_iter().peekable();
             while let Some(&(start_ms, _)) = points.peek() {
                 let mut series = SeriesPoints { id: id.clone(), unit: unit.clone(), points: Vec::new() };
-                let (mut end_ms, mut size_bytes) = (start_ms, 0);
+                let mut end_ms = start_ms;
+                let mut size_bytes = 0;
                 while let Some((at_ms, statistics)) = points
                     .next_if(|(at_ms, _)| at_ms / span_ms == start_ms / span_ms && size_bytes < RECORD_BYTES)
                 {
@@ -67,7 +68,8 @@ impl Batch {
                     (end_ms, size_bytes) = (at_ms, size_bytes + point.encoded_len());
                     series.points.push(point);
                 }
-                let (partition, data) = (partition.to_owned(), series.encode_to_vec().into());
+                let partition = partition.to_owned();
+                let data = series.encode_to_vec().into();
                 records.push(Record { partition, key: key(&id), start_ms, end_ms, data });
             }
         }
@@ -78,7 +80,8 @@ impl Batch {
 /// Merges the records of each series, at the resolution for their age.
 fn roll_up(records: Vec<Record>, now_ms: u64) -> Vec<Record> {
     let age_ms = now_ms.saturating_sub(records.iter().map(|record| record.end_ms).max().unwrap_or_default());
-    let (mut batch, mut undecodable) = (Batch::default(), Vec::new());
+    let mut batch = Batch::default();
+    let mut undecodable = Vec::new();
     for record in records {
         // A shorter encoding means fields from a later release, which merging would drop.
         let decoded = SeriesPoints::decode(record.data.clone()).ok();

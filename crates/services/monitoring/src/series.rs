@@ -74,7 +74,8 @@ pub(crate) async fn activate<'a>(
 }
 
 fn put_rows<'a>(tx: &mut Transaction<'_>, ids: &[&'a str]) -> Result<Vec<&'a str>, StoreError> {
-    let (mut usage, mut rejected) = (SeriesUsage::load(tx)?, Vec::new());
+    let mut usage = SeriesUsage::load(tx)?;
+    let mut rejected = Vec::new();
     for id in ids {
         if tx.get::<Series>(id)?.is_none() {
             let (count, quota) = usage.of(id);

@@ -84,7 +84,8 @@ impl Statistics {
         if self.is_empty() {
             return self.clone_from(other);
         }
-        let (minimum, maximum) = (self.minimum.min(other.minimum), self.maximum.max(other.maximum));
+        let minimum = self.minimum.min(other.minimum);
+        let maximum = self.maximum.max(other.maximum);
         if self.has_percentiles() && other.has_percentiles() && minimum < maximum {
             self.sketch.extend(self.only_bucket());
             for (bucket, count) in other.buckets() {

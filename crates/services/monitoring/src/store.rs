@@ -60,7 +60,8 @@ pub async fn put(operations: &Operations, points: Vec<Point>) -> Result<PutOutco
     let valid: Vec<_> = points.into_iter().filter(is_valid).map(|point| (point.metric.id(), point)).collect();
     let over_quota = series::activate(operations, valid.iter().map(|(id, _)| id.as_str()).collect()).await?;
 
-    let (mut batch, mut rejected) = (Batch::default(), total - valid.len());
+    let mut batch = Batch::default();
+    let mut rejected = total - valid.len();
     for (id, point) in &valid {
         if over_quota.contains(id.as_str()) {
             rejected += 1;
@@ -161,7 +162,8 @@ pub async fn query(
             let SeriesPoints { id, unit, points } = SeriesPoints::decode(record.data)?;
             let indexes = wanted.get(&id).map_or(&[][..], Vec::as_slice);
             for point in points.into_iter().filter(|point| (start_ms..end_ms).contains(&point.at_ms)) {
-                let (at_ms, statistics) = (point.at_ms, Statistics::from(point));
+                let at_ms = point.at_ms;
+                let statistics = Statistics::from(point);
                 for &index in indexes {
                     let selection = &selections[index];
                     if selection.unit.as_ref().is_none_or(|wanted| *wanted == unit) {

@@ -59,9 +59,12 @@ pub fn publish(tx: &mut Transaction<'_>, event: Event<'_>) -> Result<(), StoreEr
     if tx.total::<Subscription>() == 0 {
         return Ok(());
     }
-    let (source, detail_type, id) = (event.source, event.detail_type, tx.uuid());
+    let source = event.source;
+    let detail_type = event.detail_type;
+    let id = tx.uuid();
     let document = event.into_document(tx.scope(), &id, tx.now()).to_string();
-    let (size_bytes, waiting) = (document.len(), tx.total::<PendingEvent>());
+    let size_bytes = document.len();
+    let waiting = tx.total::<PendingEvent>();
     if size_bytes > EVENT_BYTES_MAX || waiting >= PendingEvent::QUOTA.into() {
         tracing::warn!(source, detail_type, size_bytes, waiting, "dropped an event that exceeds a limit");
         return Ok(());

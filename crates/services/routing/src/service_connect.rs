@@ -96,7 +96,8 @@ impl Endpoints {
     fn add(&mut self, connect: &ServiceConnect, spec: &TaskDefinitionSpec, task: Option<&PlacedTask>) {
         for offer in &connect.services {
             let Some((container, mapping)) = find_port(spec, &offer.port_name) else { continue };
-            let (name, port) = (offer.effective_discovery_name(), mapping.container_span().0);
+            let name = offer.effective_discovery_name();
+            let port = mapping.container_span().0;
             for alias in aliases(offer, port, &self.domain) {
                 self.aliases.entry(alias).or_insert_with(|| name.to_owned());
             }
@@ -162,7 +163,8 @@ pub(crate) fn check_conflicts(
     namespace: &Namespace,
     connect: &ServiceConnect,
 ) -> Result<(), OperationError> {
-    let (state, domain) = (request.state, namespace.domain());
+    let state = request.state;
+    let domain = namespace.domain();
     let claims = |connect: &ServiceConnect, spec: Option<&TaskDefinitionSpec>| {
         let mut claims = Vec::new();
         for offer in &connect.services {

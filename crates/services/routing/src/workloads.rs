@@ -37,7 +37,8 @@ impl Workloads {
             Some((Arc::clone(service), Arc::clone(state.task_definition(service.definition.as_ref()?)?)))
         };
         let task = |task: &Arc<Task>| {
-            let (host, definition) = (state.instance_of(task)?, state.task_definition(&task.definition)?);
+            let host = state.instance_of(task)?;
+            let definition = state.task_definition(&task.definition)?;
             Some(PlacedTask {
                 task: Arc::clone(task),
                 host: Arc::clone(host),

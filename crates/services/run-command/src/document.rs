@@ -56,7 +56,8 @@ impl Arguments {
         let invalid = |message: String| Error::new(code::INVALID_PARAMETERS, message);
         for (name, values) in &self.parameters {
             if !PARAMETERS.contains(&name.as_str()) {
-                let (name, known) = (shorten(name), PARAMETERS.join(", "));
+                let name = shorten(name);
+                let known = PARAMETERS.join(", ");
                 return Err(invalid(format!(
                     "{NAME} has no parameter '{name}'. Its parameters are {known}."
                 )));

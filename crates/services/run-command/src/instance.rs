@@ -82,7 +82,8 @@ impl Node<'_> {
 
     /// Returns whether the target or filter `key` has one of `values` for this instance.
     pub(crate) fn matches(&self, key: &str, values: &[String]) -> bool {
-        let (is_listed, tags) = (|text: &str| values.iter().any(|value| value == text), &self.instance.tags);
+        let is_listed = |text: &str| values.iter().any(|value| value == text);
+        let tags = &self.instance.tags;
         match key {
             "InstanceIds" => is_listed(&self.id),
             "AgentVersion" => is_listed(&self.instance.agent_version),
@@ -126,7 +127,8 @@ fn parse_filters(input: &DescribeInstanceInformationRequest) -> Result<Vec<(&str
         return Err(Error::invalid(format!("A request can contain at most {FILTERS_MAX} filters.")));
     }
     if let Some((key, _)) = filters.iter().find(|(key, _)| !is_target_key(key) && !KEYS.contains(key)) {
-        let (key, keys) = (shorten(key), KEYS.join(", "));
+        let key = shorten(key);
+        let keys = KEYS.join(", ");
         let message =
             format!("The filter key '{key}' is not supported. Use InstanceIds, {keys}, tag-key or tag:KEY.");
         return Err(Error::new(code::INVALID_FILTER_KEY, message));

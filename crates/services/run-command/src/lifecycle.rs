@@ -83,7 +83,8 @@ fn is_error(state: State) -> bool {
 
 /// Returns the state of a command whose invocations are in `states`.
 fn summarize(states: &[State], has_too_many_errors: bool) -> State {
-    let (any, all) = (|state| states.contains(&state), |state| states.iter().all(|each| *each == state));
+    let any = |state| states.contains(&state);
+    let all = |state| states.iter().all(|each| *each == state);
     let unfinished = || states.iter().filter(|state| !state.is_final());
     if states.is_empty() {
         State::NoInstancesInTag

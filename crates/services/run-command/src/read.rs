@@ -222,7 +222,8 @@ impl Query for op::GetCommandInvocation {
             let message = "The command does not exist or was not sent to this instance.";
             return Err(Error::new(code::INVOCATION_DOES_NOT_EXIST, message));
         };
-        let (command, output) = (Command::find(view, &input.command_id)?, invocation.output(view)?);
+        let command = Command::find(view, &input.command_id)?;
+        let output = invocation.output(view)?;
         let (status, details) = invocation.state().names();
         let elapsed_ms = invocation.ended_at_ms.saturating_sub(invocation.started_at_ms);
         let elapsed = (invocation.ended_at_ms > 0)

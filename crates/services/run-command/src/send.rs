@@ -29,7 +29,8 @@ fn select<'a>(view: &'a View<'_>, input: &'a SendCommandRequest) -> Result<Selec
     let ids = input.instance_ids.as_deref().unwrap_or_default();
     let mut targets: Vec<(&str, &[String])> = Vec::new();
     for Target { key, values } in input.targets.iter().flatten() {
-        let (key, values) = (key.as_deref().unwrap_or_default(), values.as_deref().unwrap_or_default());
+        let key = key.as_deref().unwrap_or_default();
+        let values = values.as_deref().unwrap_or_default();
         // The console and AWS's examples also write this key in lower case.
         let key = if key.eq_ignore_ascii_case("InstanceIds") { "InstanceIds" } else { key };
         if !is_target_key(key) || values.is_empty() {
@@ -43,7 +44,8 @@ fn select<'a>(view: &'a View<'_>, input: &'a SendCommandRequest) -> Result<Selec
         return Err(Error::invalid("Specify either InstanceIds or Targets."));
     }
     targets.extend((!ids.is_empty()).then_some(("InstanceIds", ids)));
-    let (mut nodes, mut unknown) = (instance::nodes(view), Vec::new());
+    let mut nodes = instance::nodes(view);
+    let mut unknown = Vec::new();
     for (_, ids) in targets.iter().filter(|(key, _)| *key == "InstanceIds") {
         check_distinct(ids)?;
         unknown.extend(ids.iter().map(String::as_str).filter(|id| nodes.iter().all(|node| node.id != *id)));
@@ -122,7 +124,8 @@ impl Mutation for op::SendCommand {
             let message = format!("The parameters and targets exceed {ARGUMENTS_BYTES_MAX} bytes.");
             return Err(Error::new(code::MAX_DOCUMENT_SIZE_EXCEEDED, message));
         }
-        let (script, invocations) = (arguments.script()?, invocations(tx, input)?);
+        let script = arguments.script()?;
+        let invocations = invocations(tx, input)?;
         let command_id = command_id(tx);
         let command = Command {
             command_id: command_id.clone(),

@@ -119,7 +119,9 @@ impl<'a> Worker<'a> {
         let active = read(self.operations, Consistency::Stale, |view| {
             view.list::<ActiveCommand>("", None).collect::<Result<Vec<_>, StoreError>>()
         });
-        let (active, mut reports, mut pollable) = (active.await?, self.take_reports(), Vec::new());
+        let active = active.await?;
+        let mut reports = self.take_reports();
+        let mut pollable = Vec::new();
         for command in active.iter().rev() {
             let reports = reports.remove(&command.command_id).unwrap_or_default();
             match self.step(&command.command_id, &reports).await {
@@ -133,7 +135,8 @@ impl<'a> Worker<'a> {
     /// Removes the oldest reports, and returns them by command ID. If they are not stored, the agents are
     /// polled for them again.
     fn take_reports(&mut self) -> BTreeMap<String, Reports> {
-        let (mut taken, mut size_bytes) = (BTreeMap::<String, Reports>::new(), 0);
+        let mut taken = BTreeMap::<String, Reports>::new();
+        let mut size_bytes = 0;
         let fitting = self.reports.iter().take_while(|(_, report)| {
             size_bytes += report.output.encoded_len();
             size_bytes <= REPORTS_BYTES_MAX
@@ -162,7 +165,9 @@ impl<'a> Worker<'a> {
 
     /// Polls the invocations that are due, beginning with those that have waited longest.
     async fn start_polls(&mut self, pollable: Vec<Invocation>) -> Result<(), Error> {
-        let (now, previous, mut due) = (Instant::now(), std::mem::take(&mut self.polled_at), Vec::new());
+        let now = Instant::now();
+        let previous = std::mem::take(&mut self.polled_at);
+        let mut due = Vec::new();
         for invocation in pollable {
             let key = (invocation.id(), invocation.state());
             let polled_at = previous.get(&key).copied();
@@ -181,7 +186,8 @@ impl<'a> Worker<'a> {
             let wait_ms = if is_awaited { SHORT_WAIT_MS } else { POLL_INTERVAL_MS };
             let request =
                 read(self.operations, Consistency::Stale, |view| poll::request(view, &invocation, wait_ms));
-            let (request, operations) = (request.await?, self.operations.clone());
+            let request = request.await?;
+            let operations = self.operations.clone();
             self.busy.insert(invocation.id());
             self.polled_at.insert((invocation.id(), invocation.state()), now);
             self.polls.spawn(async move {

@@ -37,7 +37,8 @@ impl Query for op::GetRandomPassword {
         ];
         let mut alphabet = classes.concat();
         alphabet.extend(class(Some(input.include_space != Some(true)), char::is_ascii_whitespace));
-        let (mut rng, mut password) = (rand::rng(), Vec::<char>::new());
+        let mut rng = rand::rng();
+        let mut password = Vec::<char>::new();
         if input.require_each_included_type != Some(false) {
             password.extend(classes.iter().filter_map(|class| class.choose(&mut rng)));
         }

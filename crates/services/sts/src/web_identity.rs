@@ -34,8 +34,8 @@ impl Action<op::AssumeRoleWithWebIdentity> for AssumeRoleWithWebIdentity {
     }
 
     async fn run(&self, context: &Context, input: &Input) -> Result<Output, Error> {
-        let (name, policy_arns) =
-            (session_name(input)?.to_owned(), policy_arns(input.policy_arns.as_deref())?);
+        let name = session_name(input)?.to_owned();
+        let policy_arns = policy_arns(input.policy_arns.as_deref())?;
         let token = Token::parse(&input.web_identity_token)?;
         let claims = Claims::parse(token.payload())?;
         let (issuer, provider) = find_provider(context, claims.issuer()).await?;

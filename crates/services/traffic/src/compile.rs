@@ -102,7 +102,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 impl Traffic {
     /// Publishes a new model after every change that affects it.
     pub(crate) async fn follow_state(&self) -> Infallible {
-        let (replica, mut cursor) = (self.operations.replica(), None);
+        let replica = self.operations.replica();
+        let mut cursor = None;
         let mut changes = replica.subscribe(|state, event| {
             let mut invalidated = Invalidated::default();
             invalidated.record(state, event);
@@ -234,7 +235,8 @@ mod tests {
 
     #[test]
     fn registration_causes_no_compilation_while_nothing_is_routed() {
-        let (mut world, mut invalidated) = (Builder::new("default"), Invalidated::default());
+        let mut world = Builder::new("default");
+        let mut invalidated = Invalidated::default();
         let event = Event::InstanceRegistered(world.instance(1, "a", 1024, 1024));
         invalidated.record(world.state(), &event);
         assert!(invalidated.is_empty());

@@ -61,8 +61,10 @@ impl Traffic {
         action: &str,
         run: impl Fn(Pass) -> F,
     ) -> Infallible {
-        let (mut models, mut reports) = (self.model.subscribe(), self.reports.changed.subscribe());
-        let (replica, mut term) = (self.operations.replica(), None);
+        let mut models = self.model.subscribe();
+        let mut reports = self.reports.changed.subscribe();
+        let replica = self.operations.replica();
+        let mut term = None;
         loop {
             if let Some(token) = replica.consensus().leader_token() {
                 // A new leader must first apply the decisions of its predecessor.
@@ -72,10 +74,11 @@ impl Traffic {
                     term = Some((token.term, Instant::now()));
                 }
                 if let Some((_, leader_since)) = term.filter(|(term, _)| *term == token.term) {
-                    let (started, applied) = (Instant::now(), *replica.applied().borrow());
+                    let started = Instant::now();
+                    let applied = *replica.applied().borrow();
                     self.compiled(applied).await;
-                    let (model, statuses) =
-                        (Arc::clone(&models.borrow_and_update()), self.reports.statuses());
+                    let model = Arc::clone(&models.borrow_and_update());
+                    let statuses = self.reports.statuses();
                     let result =
                         run(Pass { traffic: self.clone(), token, leader_since, model, statuses }).await;
                     if let Err(error) = &result {
@@ -105,7 +108,8 @@ impl Traffic {
 impl Pass {
     /// Proposes an idempotent command under this pass's leadership.
     async fn propose(&self, command: Command) -> Result<(), StoreError> {
-        let (replica, request) = (self.traffic.operations.replica(), RequestId(rand::random()));
+        let replica = self.traffic.operations.replica();
+        let request = RequestId(rand::random());
         let applied = replica.propose_under(&self.token, request, PRINCIPAL, command, PROPOSE_TIMEOUT).await;
         applied.map_err(OperationError::from)?.outcome.map_err(OperationError::from)?;
         Ok(())

@@ -53,7 +53,8 @@ pub struct Hosts {
 
 impl Traffic {
     pub(crate) async fn publish_metrics(&self) -> Infallible {
-        let (replica, mut models) = (self.operations.replica(), self.model.subscribe());
+        let replica = self.operations.replica();
+        let mut models = self.model.subscribe();
         let mut previous: (u64, BTreeMap<String, Reading>) = Default::default();
         loop {
             // The sender is a part of `self`.
@@ -78,7 +79,8 @@ impl Traffic {
     }
 
     fn read_balancers(&self) -> BTreeMap<String, Reading> {
-        let (model, statuses) = (self.model.borrow().clone(), self.reports.statuses());
+        let model = self.model.borrow().clone();
+        let statuses = self.reports.statuses();
         let mut readings = BTreeMap::new();
         for (id, balancer) in &model.balancers {
             let node = |instance: InstanceId| match statuses

@@ -189,7 +189,8 @@ impl Model {
         let is_usable = |it: &GroupMember| it.is_healthy() && !it.member.is_draining && is_local(&it.member);
         let uses_all = group.is_cross_zone || !group.members.iter().any(is_usable);
         // A loopback address denotes the target only on its own machine.
-        let (own, is_one_host) = (node.instance.parse().ok(), is_on_loopback(node));
+        let own = node.instance.parse().ok();
+        let is_one_host = is_on_loopback(node);
         let is_reachable = move |member: &Member| {
             is_one_host || member.instance == own || !member.address.is_some_and(|it| it.is_loopback())
         };

@@ -112,8 +112,8 @@ impl Traffic {
 
     /// Returns after a failed call, so that the next one uses a new connection and the leader's current address.
     async fn forward_to(&self, channel: Channel) {
-        let (mut client, mut changed) =
-            (ProxyReportServiceClient::new(channel), self.reports.changed.subscribe());
+        let mut client = ProxyReportServiceClient::new(channel);
+        let mut changed = self.reports.changed.subscribe();
         self.reports.mark_all_unsent();
         loop {
             let statuses = self.reports.take_unsent();

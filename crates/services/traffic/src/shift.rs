@@ -52,10 +52,12 @@ impl Traffic {
         let key = Rule::key(&rule.id());
         let version =
             self.operations.replica().with_state(|state| state.store().get(&key).map(|row| row.version));
-        let (version, mut reports) = (version.unwrap_or_default(), self.reports.changed.subscribe());
+        let version = version.unwrap_or_default();
+        let mut reports = self.reports.changed.subscribe();
         self.compiled(version).await;
         loop {
-            let (model, statuses) = (self.model.borrow().clone(), self.reports.statuses());
+            let model = self.model.borrow().clone();
+            let statuses = self.reports.statuses();
             let mut hosts =
                 model.balancers.get(rule.load_balancer()).into_iter().flat_map(|it| it.nodes.keys());
             let has_applied =

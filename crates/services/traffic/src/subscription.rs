@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn instance_without_nodes_is_not_woken_until_the_hosts_change() {
-        let (hosts, models) = (Hosts::default(), watch::Sender::<Arc<Model>>::default());
+        let hosts = Hosts::default();
+        let models = watch::Sender::<Arc<Model>>::default();
         let publish = |index: u64, host: u128| {
             let nodes = [(InstanceId(host), barque_routing::elb::Node::default())].into();
             let balancers = [("web".to_owned(), Arc::new(Balancer { nodes, ..Balancer::default() }))].into();
@@ -79,7 +80,8 @@ mod tests {
         };
         publish(1, 1);
         let mut subscription = hosts.subscribe(InstanceId(2), models.subscribe());
-        let (wakeups, mut next) = (Arc::new(Wakeups::default()), subscription.next(false).boxed());
+        let wakeups = Arc::new(Wakeups::default());
+        let mut next = subscription.next(false).boxed();
         let waker = Waker::from(Arc::clone(&wakeups));
         assert!(next.poll_unpin(&mut Context::from_waker(&waker)).is_pending());
         publish(2, 1);

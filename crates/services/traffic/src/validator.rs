@@ -76,7 +76,8 @@ fn check_group(
         )));
     }
     let Some(mode) = request.definition.map(|definition| definition.network_mode) else { return Ok(group) };
-    let (is_ip, is_awsvpc) = (group.target_type() == TargetType::Ip, mode == NetworkMode::Awsvpc);
+    let is_ip = group.target_type() == TargetType::Ip;
+    let is_awsvpc = mode == NetworkMode::Awsvpc;
     if is_ip != is_awsvpc {
         return Err(OperationError::invalid(format!(
             "The provided target group {arn} has target type {}, which is incompatible with the {} network mode \
@@ -103,8 +104,8 @@ fn is_alternate_active(
     (primary_arn, primary): (&str, &TargetGroup),
     advanced: &AdvancedConfiguration,
 ) -> Result<bool, OperationError> {
-    let (alternate_arn, production_arn) =
-        (&advanced.alternate_target_group_arn, &advanced.production_listener_rule);
+    let alternate_arn = &advanced.alternate_target_group_arn;
+    let production_arn = &advanced.production_listener_rule;
     let alternate = check_group(view, request, alternate_arn)?;
     let existing_rule = |arn: &str| {
         find_rule(view, arn)?

@@ -80,14 +80,16 @@ impl Reader<'_> {
                 Ok(blob.to_base64().into())
             }
             Type::Array | Type::ArrayIndef => {
-                let (mut remaining, mut elements) = (decoder.array()?, Vec::new());
+                let mut remaining = decoder.array()?;
+                let mut elements = Vec::new();
                 while self.has_next(&mut remaining)? {
                     elements.push(self.value(depth + 1)?);
                 }
                 Ok(Value::Array(elements))
             }
             Type::Map | Type::MapIndef => {
-                let (mut remaining, mut object) = (decoder.map()?, Map::new());
+                let mut remaining = decoder.map()?;
+                let mut object = Map::new();
                 while self.has_next(&mut remaining)? {
                     if object.insert(self.text()?, self.value(depth + 1)?).is_some() {
                         return Err(DecodeError::message("duplicate key"));

@@ -45,7 +45,9 @@ pub(super) fn document(body: &[u8]) -> Result<Value, Error> {
 
 /// Returns an upper bound of the number of array elements and object members, without allocating.
 fn count_values(body: &[u8]) -> usize {
-    let (mut bytes, mut count, mut is_in_string) = (body.iter(), 0, false);
+    let mut bytes = body.iter();
+    let mut count = 0;
+    let mut is_in_string = false;
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,

@@ -33,10 +33,12 @@ pub(super) fn malformed(message: impl Into<String>) -> Error {
 
 pub(super) fn decode(body: &[u8]) -> Result<Call, Error> {
     let text = std::str::from_utf8(body).map_err(|_| malformed("The form is not valid UTF-8."))?;
-    let (mut root, mut nodes) = (Node::default(), 0);
+    let mut root = Node::default();
+    let mut nodes = 0;
     for pair in text.trim_end().split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let (name, value) = (unescape(name)?, unescape(value)?);
+        let name = unescape(name)?;
+        let value = unescape(value)?;
         let mut node = &mut root;
         for (depth, component) in name.split('.').enumerate() {
             nodes += usize::from(!node.children.contains_key(component));

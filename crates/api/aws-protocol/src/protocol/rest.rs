@@ -40,7 +40,8 @@ fn try_match<'a>(operation: &'a str, route: &'a Route, parts: &'a Parts) -> Opti
     let (pattern, constants) = route.request_uri.split_once('?').unwrap_or((&route.request_uri, ""));
     // Older models end some paths with a slash.
     let segments = |path: &'a str| path.strip_suffix('/').unwrap_or(path).split('/');
-    let (mut actual, mut labels) = (segments(parts.uri.path()), Vec::new());
+    let mut actual = segments(parts.uri.path());
+    let mut labels = Vec::new();
     for expected in segments(pattern) {
         let segment = actual.next()?;
         match expected.strip_prefix('{').and_then(|label| label.strip_suffix('}')) {
@@ -129,7 +130,8 @@ fn bind(
         parameters.entry(unescape(name)?).or_default().push(unescape(value)?);
     }
     for (name, member) in members {
-        let (wire, path) = (member.xml_name.as_deref().unwrap_or(name), Path::ROOT.name(name));
+        let wire = member.xml_name.as_deref().unwrap_or(name);
+        let path = Path::ROOT.name(name);
         let texts: Option<Vec<String>> = match member.location {
             Location::Uri => {
                 let values = found.labels.iter().filter(|(label, _)| *label == wire);
@@ -173,7 +175,8 @@ pub(super) fn success(schema: &Schema, operation: &str, output: &Value) -> Respo
     let members = members(schema, operation.and_then(|operation| operation.output));
     let has_payload = members.values().any(|member| member.location == Location::Payload);
     let mut response = respond(StatusCode::OK, CONTENT_TYPE, Vec::new());
-    let (mut object, mut body) = (BTreeMap::new(), Vec::new());
+    let mut object = BTreeMap::new();
+    let mut body = Vec::new();
     for (name, member) in members {
         let Some(value) = output.get(name).filter(|value| !value.is_null()) else { continue };
         match member.location {

@@ -25,7 +25,8 @@ pub(super) fn success(schema: &Schema, operation: &str, output: &Value, id: &str
 }
 
 pub(super) fn ec2_success(schema: &Schema, operation: &str, output: &Value, id: &str) -> Response<Bytes> {
-    let (namespace, id) = (schema.xml_namespace(), escape(id));
+    let namespace = schema.xml_namespace();
+    let id = escape(id);
     let mut xml = format!("<{operation}Response xmlns=\"{namespace}\"><requestId>{id}</requestId>");
     match schema.operation(operation).and_then(|operation| operation.output) {
         Some(shape) => content(&mut xml, schema, shape, output),
@@ -84,19 +85,22 @@ fn entries(xml: &mut String, schema: &Schema, name: &str, shape: ShapeId, value:
 
 pub(super) fn query_failure(error: &Error, id: &str) -> Vec<u8> {
     let kind = if error.code.is_fault() { "Receiver" } else { "Sender" };
-    let (fields, id) = (fields(error.code.query_name(), error), escape(id));
+    let fields = fields(error.code.query_name(), error);
+    let id = escape(id);
     format!("<ErrorResponse><Error><Type>{kind}</Type>{fields}</Error><RequestId>{id}</RequestId></ErrorResponse>\n")
         .into_bytes()
 }
 
 pub(super) fn ec2_failure(error: &Error, id: &str) -> Vec<u8> {
-    let (fields, id) = (fields(error.code.ec2_name(), error), escape(id));
+    let fields = fields(error.code.ec2_name(), error);
+    let id = escape(id);
     format!("<Response><Errors><Error>{fields}</Error></Errors><RequestID>{id}</RequestID></Response>\n")
         .into_bytes()
 }
 
 pub(super) fn s3_failure(error: &Error, id: &str) -> Vec<u8> {
-    let (fields, id) = (fields(error.code.query_name(), error), escape(id));
+    let fields = fields(error.code.query_name(), error);
+    let id = escape(id);
     format!("<Error>{fields}<RequestId>{id}</RequestId></Error>\n").into_bytes()
 }
 

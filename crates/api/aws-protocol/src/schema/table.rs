@@ -13,7 +13,8 @@ use super::{
 /// Returns a schema without its definitions.
 pub(super) fn parse_head(text: &str) -> Result<Schema, SchemaError> {
     let Head { signing_name, version, protocols, target_prefix, xml_namespace } = serde_json::from_str(text)?;
-    let (table, definitions) = ("", OnceLock::new());
+    let table = "";
+    let definitions = OnceLock::new();
     Ok(Schema { signing_name, version, protocols, target_prefix, xml_namespace, table, definitions })
 }
 

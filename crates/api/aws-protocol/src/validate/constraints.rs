@@ -19,7 +19,8 @@ const OPEN_ENUMS: [&str; 1] = ["TransportProtocol"];
 pub fn check(schema: &Schema, shape: ShapeId, document: &Value) -> Option<String> {
     let mut walk = Walk { schema, messages: Vec::new(), count: 0 };
     walk.value(shape, document, &Path::ROOT, false);
-    let (count, plural) = (walk.count, if walk.count == 1 { "" } else { "s" });
+    let count = walk.count;
+    let plural = if walk.count == 1 { "" } else { "s" };
     (count > 0).then(|| format!("{count} validation error{plural} detected: {}", walk.messages.join("; ")))
 }
 

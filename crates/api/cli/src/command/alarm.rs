@@ -31,7 +31,8 @@ pub enum Alarm {
 impl Alarm {
     pub(super) async fn run(self) -> Result<(), Error> {
         let (Self::Ls { scope } | Self::Show { scope, .. }) = &self;
-        let (invoker, output) = (Invoker::connect(&scope.target).await?, scope.output);
+        let invoker = Invoker::connect(&scope.target).await?;
+        let output = scope.output;
         match self {
             Self::Ls { .. } => {
                 let alarms = describe(&invoker, json!({"MaxRecords": 100})).await?;
@@ -86,7 +87,8 @@ fn condition(alarm: &Value) -> String {
     let period = items(&alarm["Metrics"])
         .find_map(|query| query["MetricStat"].get("Period"))
         .unwrap_or(&alarm["Period"]);
-    let (threshold, periods) = (alarm["Threshold"].as_f64().unwrap_or_default(), &alarm["EvaluationPeriods"]);
+    let threshold = alarm["Threshold"].as_f64().unwrap_or_default();
+    let periods = &alarm["EvaluationPeriods"];
     let needed = alarm.get("DatapointsToAlarm").unwrap_or(periods);
     format!("{subject} {sign}{equal} {threshold} for {needed} of {periods} periods of {period} s")
 }

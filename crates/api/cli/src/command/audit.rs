@@ -128,7 +128,8 @@ impl Chain {
     fn add(&mut self, call: &ChainedRecord) -> Result<(), Error> {
         if let Some(last) = self.last {
             if call.number != last.count + 1 {
-                let (after, before) = (last.count, call.number);
+                let after = last.count;
+                let before = call.number;
                 return Err(Error::CheckFailed(format!("calls are missing between {after} and {before}")));
             }
             if call.previous != last.digest {
@@ -181,7 +182,8 @@ impl ExportedRecord {
     fn from_record(call: &ChainedRecord) -> Self {
         let AuditRecord { at, principal, source, action, resources, outcome, master, count } =
             call.record.clone();
-        let (number, previous) = (call.number, hex::encode(call.previous));
+        let number = call.number;
+        let previous = hex::encode(call.previous);
         Self { number, previous, at_ms: at.0, principal, source, action, resources, outcome, master, count }
     }
 

@@ -30,9 +30,10 @@ pub enum Group {
 impl Group {
     pub(super) async fn run(self) -> Result<(), Error> {
         let (Self::Ls { scope } | Self::Show { scope, .. }) = &self;
-        let (client, output) = (Invoker::connect(&scope.target).await?, scope.output);
-        let (describe, members) =
-            ("autoscaling:DescribeAutoScalingGroups", ("AutoScalingGroups", "NextToken"));
+        let client = Invoker::connect(&scope.target).await?;
+        let output = scope.output;
+        let describe = "autoscaling:DescribeAutoScalingGroups";
+        let members = ("AutoScalingGroups", "NextToken");
         let Self::Show { name, .. } = self else {
             let groups = client.list(describe, json!({}), members).await?;
             return print_document(output, &json!({"AutoScalingGroups": groups}), |_| render_list(&groups));

@@ -184,7 +184,8 @@ async fn attributes(
 
 /// Shows the instance profile after setting it to `new`, where an empty name removes it.
 async fn profile(InstanceArgs { instance, scope }: InstanceArgs, new: Option<String>) -> Result<(), Error> {
-    let (mut client, cluster) = (InstancesClient::new(scope.target.connect().await?), scope.cluster);
+    let mut client = InstancesClient::new(scope.target.connect().await?);
+    let cluster = scope.cluster;
     if let Some(instance_profile) = new {
         let request = SetInstanceProfileRequest {
             cluster: cluster.clone(),
@@ -204,8 +205,8 @@ async fn profile(InstanceArgs { instance, scope }: InstanceArgs, new: Option<Str
 fn render_table(instances: &[InstanceView]) -> String {
     let rows = instances.iter().map(|view| {
         let instance = view.instance.clone().unwrap_or_default();
-        let (registered, remaining) =
-            (instance.registered.unwrap_or_default(), view.remaining.unwrap_or_default());
+        let registered = instance.registered.unwrap_or_default();
+        let remaining = view.remaining.unwrap_or_default();
         vec![
             short(&instance.id),
             instance.name.clone(),

@@ -44,7 +44,8 @@ pub enum Lb {
 impl Lb {
     pub(super) async fn run(self) -> Result<(), Error> {
         let (Self::Ls { scope } | Self::Show { scope, .. } | Self::Delete { scope, .. }) = &self;
-        let (channel, output) = (scope.target.connect().await?, scope.output);
+        let channel = scope.target.connect().await?;
+        let output = scope.output;
         let invoker = Invoker::new(channel.clone());
         match self {
             Self::Ls { .. } => {

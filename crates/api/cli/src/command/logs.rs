@@ -192,7 +192,8 @@ impl Logs {
         if let Some(group) = self.group.clone().filter(|_| self.tasks.is_empty()) {
             return Ok(vec![Source { group, streams: Streams::All }]);
         }
-        let (mut client, invoker) = (TasksClient::new(channel.clone()), Invoker::new(channel.clone()));
+        let mut client = TasksClient::new(channel.clone());
+        let invoker = Invoker::new(channel.clone());
         let mut all = Vec::new();
         for ContainerName { task, container } in &self.tasks {
             let container = if container.is_empty() { &self.container } else { container };
@@ -244,7 +245,8 @@ impl Logs {
             tasks = super::task::list_service_tasks(client, &self.cluster, service).await?;
         }
         for family in self.families.iter().cloned() {
-            let (cluster, desired_status) = (self.cluster.clone(), "ALL".into());
+            let cluster = self.cluster.clone();
+            let desired_status = "ALL".into();
             let request = ListTasksRequest { cluster, family, desired_status, ..ListTasksRequest::default() };
             tasks.extend(super::task::list(client, request).await?.tasks);
         }

@@ -119,7 +119,8 @@ fn stop_message(task: &Task) -> Option<String> {
 impl Container {
     async fn task(&self) -> Result<Task, Error> {
         let mut client = TasksClient::new(self.target.connect().await?);
-        let (cluster, task) = (self.cluster.clone(), self.name.task.clone());
+        let cluster = self.cluster.clone();
+        let task = self.name.task.clone();
         let found = client.get_task(GetTaskRequest { cluster, task, stale: true }).await?.into_inner();
         Ok(found.task.and_then(|view| view.task).unwrap_or_default())
     }
@@ -172,7 +173,8 @@ async fn forward(listener: TcpListener, container: Arc<Container>, port: u16) ->
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (container, permit) = (Arc::clone(&container), Arc::clone(&slots).try_acquire_owned());
+        let container = Arc::clone(&container);
+        let permit = Arc::clone(&slots).try_acquire_owned();
         connections.spawn(async move {
             let _permit = permit;
             match container.relay(port, peer).await {

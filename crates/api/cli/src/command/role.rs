@@ -110,7 +110,8 @@ impl Role {
         | Self::Ls { scope }
         | Self::Show { scope, .. }
         | Self::Delete { scope, .. }) = &self;
-        let (client, output) = (Invoker::connect(&scope.target).await?, scope.output);
+        let client = Invoker::connect(&scope.target).await?;
+        let output = scope.output;
         let name = match self {
             Self::Create { name, purpose, trust, grants, .. } => {
                 let trust =

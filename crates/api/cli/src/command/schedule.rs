@@ -28,7 +28,8 @@ type Resources = BTreeMap<String, Value>;
 impl Schedule {
     pub(super) async fn run(self) -> Result<(), Error> {
         let Self::Ls { target, output } = self;
-        let (mut client, mut resources) = (ResourcesClient::new(target.connect().await?), Resources::new());
+        let mut client = ResourcesClient::new(target.connect().await?);
+        let mut resources = Resources::new();
         for kind in ["events:rule", "events:timer", "events:target-status"] {
             let mut request =
                 ListResourcesRequest { kind: kind.to_owned(), ..ListResourcesRequest::default() };

@@ -76,7 +76,8 @@ impl Secret {
         | Self::Get { scope, .. }
         | Self::Delete { scope, .. }
         | Self::Restore { scope, .. }) = &self;
-        let (client, output) = (Invoker::connect(&scope.target).await?, scope.output);
+        let client = Invoker::connect(&scope.target).await?;
+        let output = scope.output;
         match self {
             Self::Put { name, file, generate, .. } => {
                 let value = if generate { generate_value(&client).await? } else { read_value(file)? };

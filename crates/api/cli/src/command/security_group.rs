@@ -193,7 +193,8 @@ fn render_table(groups: &[v1::SecurityGroup]) -> String {
     let rows = groups.iter().map(|group| {
         let count = |egress| group.rules.iter().filter(|rule| rule.egress == egress).count().to_string();
         let created = if group.created_at_ms == 0 { "-".to_owned() } else { age(group.created_at_ms) };
-        let (name, id) = (group.name.clone(), group.id.clone());
+        let name = group.name.clone();
+        let id = group.id.clone();
         let vpc = if group.vpc.is_empty() { "default".to_owned() } else { group.vpc.clone() };
         vec![name, id, count(false), count(true), created, vpc, group.description.clone()]
     });

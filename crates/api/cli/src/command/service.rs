@@ -298,8 +298,9 @@ async fn create(
     waiting: &WaitArgs,
 ) -> Result<(), Error> {
     let channel = one.scope.target.connect().await?;
-    let (mut client, cluster, name) =
-        (ServicesClient::new(channel.clone()), &one.scope.cluster, &one.service);
+    let mut client = ServicesClient::new(channel.clone());
+    let cluster = &one.scope.cluster;
+    let name = &one.service;
     if publishing.publish.is_none() {
         let view = client.create_service(request).await?.into_inner().service;
         return finish(&mut client, one, view, waiting).await;
@@ -350,8 +351,10 @@ async fn create(
 
 async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(), Error> {
     let channel = one.scope.target.connect().await?;
-    let (mut client, invoker) = (ServicesClient::new(channel.clone()), Invoker::new(channel));
-    let (cluster, service) = (one.scope.cluster.clone(), one.service.clone());
+    let mut client = ServicesClient::new(channel.clone());
+    let invoker = Invoker::new(channel);
+    let cluster = one.scope.cluster.clone();
+    let service = one.service.clone();
     let view =
         client.delete_service(DeleteServiceRequest { cluster, service, force }).await?.into_inner().service;
     let deleted = view.as_ref().and_then(|view| view.service.clone()).unwrap_or_default();

@@ -101,7 +101,8 @@ impl Taskset {
             }
             Self::Scale { one: TaskSetArgs { of, task_set }, scale } => {
                 let mut client = TaskSetsClient::new(of.target.connect().await?);
-                let (cluster, service) = (of.cluster, of.service);
+                let cluster = of.cluster;
+                let service = of.service;
                 let scale_thousandths = thousandths(scale)?;
                 let request = ScaleTaskSetRequest { cluster, service, task_set, scale_thousandths };
                 let scaled = client.scale_task_set(request).await?.into_inner();

@@ -59,7 +59,8 @@ impl Volume {
         let mut client = MachinesClient::new(location.target.connect().await?);
         for name in names {
             let done = format!("{} {name} on {instance}", if is_creation { "created" } else { "deleted" });
-            let (cluster, instance) = (location.cluster.clone(), instance.clone());
+            let cluster = location.cluster.clone();
+            let instance = instance.clone();
             if is_creation {
                 client.create_volume(CreateVolumeRequest { cluster, instance, name }).await?;
             } else {
@@ -72,7 +73,8 @@ impl Volume {
 }
 
 async fn list(instance: Option<String>, location: Location, output: Output) -> Result<(), Error> {
-    let (channel, cluster) = (location.target.connect().await?, location.cluster);
+    let channel = location.target.connect().await?;
+    let cluster = location.cluster;
     let mut client = MachinesClient::new(channel.clone());
     if let Some(instance) = instance {
         let found = client.list_volumes(ListVolumesRequest { cluster, instance: instance.clone() }).await?;

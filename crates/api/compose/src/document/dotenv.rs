@@ -12,7 +12,8 @@ pub(crate) fn parse(
     report: &mut Report,
 ) {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-    let (mut rest, mut location) = (text.as_str(), file.at_line(1));
+    let mut rest = text.as_str();
+    let mut location = file.at_line(1);
     while !rest.is_empty() {
         let Some((entry, after)) = statement(rest) else {
             let message = "expected NAME=VALUE, with matching quotes".to_owned();
@@ -75,7 +76,8 @@ fn statement(text: &str) -> Option<(Entry<'_>, &str)> {
 
 /// Returns the value up to the closing quote, which may be on a later line, and the text after it.
 fn quoted(text: &str, quote: char) -> Option<(String, &str)> {
-    let (mut value, mut characters) = (String::new(), text.chars());
+    let mut value = String::new();
+    let mut characters = text.chars();
     loop {
         match characters.next()? {
             character if character == quote => return Some((value, characters.as_str())),

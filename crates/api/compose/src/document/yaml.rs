@@ -89,7 +89,9 @@ impl Builder<'_> {
     }
 
     fn mapping(&mut self, depth: usize) -> Result<Vec<(String, Node)>, Error> {
-        let (mut entries, mut inherited, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut entries = Vec::new();
+        let mut inherited = Vec::new();
+        let mut names = BTreeSet::new();
         while let Some(key) = self.node(depth)? {
             let name = key.as_str().ok_or(Error::Key)?.to_owned();
             if name != "<<" && !names.insert(name.clone()) {

@@ -152,7 +152,9 @@ impl Translator<'_> {
 
 /// Splits a command line as Docker Compose does. Also returns the shell operator at which it ends, if any.
 fn split(line: &str) -> Option<(Vec<String>, Option<char>)> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match (quote, character) {

@@ -198,7 +198,8 @@ impl Translator<'_> {
         service.settings["deploymentConfiguration"] = json!({"minimumHealthyPercent": minimum, "maximumPercent": maximum,
             "deploymentCircuitBreaker": {"enable": action != "continue", "rollback": action == "rollback"}});
         let mut seconds = |key: &str, text: Option<String>| units::seconds(&text?, node.at(key), self.report);
-        let (monitor_s, delay_s) = (seconds("monitor", config.monitor), seconds("delay", config.delay));
+        let monitor_s = seconds("monitor", config.monitor);
+        let delay_s = seconds("delay", config.delay);
         service.healthy_after_s = monitor_s.unwrap_or(MONITOR_S).max(delay_s.unwrap_or(0)).min(3600);
         if delay_s > Some(0) && (service.container.get("healthCheck").is_some() || !starts_first) {
             self.report

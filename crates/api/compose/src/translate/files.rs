@@ -47,7 +47,9 @@ impl Translator<'_> {
     /// Returns the name in Secrets Manager of a top-level secret or config.
     fn declared_file(&mut self, section: &str, key: &str, reference: &Node) -> Option<String> {
         let Declaration { mut node, name, is_external } = self.declaration(section, key, reference)?;
-        let (path, variable, text) = (node.take("file"), node.take("environment"), node.take("content"));
+        let path = node.take("file");
+        let variable = node.take("environment");
+        let text = node.take("content");
         self.report.reject_rest(node.clone());
         let content = match (is_external, path, variable, text) {
             (true, None, None, None) => {
@@ -170,7 +172,9 @@ fn looks_like_file(target: &str) -> bool {
 
 /// Returns the regular files below a directory, except those that only keep it in version control.
 fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let (mut files, mut pending, mut count) = (Vec::new(), vec![directory.to_owned()], 0);
+    let mut files = Vec::new();
+    let mut pending = vec![directory.to_owned()];
+    let mut count = 0;
     while let Some(directory) = pending.pop() {
         for entry in directory.read_dir()? {
             let path = entry?.path();

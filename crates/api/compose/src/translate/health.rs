@@ -35,8 +35,9 @@ impl Translator<'_> {
         let retries = u64::try_from(check.retries).ok().filter(|count| *count > 0).unwrap_or(3);
         let requested = [interval_s, timeout_s, retries, start_period_s];
         let tolerance_s = interval_s.saturating_mul(retries).saturating_add(start_period_s);
-        let (interval_s, timeout_s, retries) =
-            (interval_s.clamp(5, 300), timeout_s.clamp(2, 60), retries.min(10));
+        let interval_s = interval_s.clamp(5, 300);
+        let timeout_s = timeout_s.clamp(2, 60);
+        let retries = retries.min(10);
         // ECS replaces an unhealthy task, so the start period makes up for the retries that it does not allow.
         let start_period_s = tolerance_s.saturating_sub(interval_s * retries).max(start_period_s).min(300);
         if requested != [interval_s, timeout_s, retries, start_period_s] {

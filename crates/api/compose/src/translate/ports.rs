@@ -70,7 +70,9 @@ impl Translator<'_> {
         let (address, published, target, protocol) = if let Some(text) = item.as_str() {
             let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
             let mut parts = ports.rsplitn(3, ':').map(str::to_owned);
-            let (target, published, address) = (parts.next()?, parts.next(), parts.next());
+            let target = parts.next()?;
+            let published = parts.next();
+            let address = parts.next();
             (address, published, target, protocol.to_ascii_lowercase())
         } else {
             // These only describe the port.

@@ -12,15 +12,15 @@ const RESERVATION_MIB: u32 = 64;
 
 impl Translator<'_> {
     pub(super) fn resources(&mut self, node: &mut Node, mut resources: Node, service: &mut Service) {
-        let (mut limits, mut reservations) =
-            (resources.take_map("limits"), resources.take_map("reservations"));
+        let mut limits = resources.take_map("limits");
+        let mut reservations = resources.take_map("reservations");
         let container = &mut service.container;
         let mut memory = |modern: &mut Node, legacy: &str| {
             let legacy = node.read_mebibytes(legacy, self.report);
             modern.read_mebibytes("memory", self.report).or(legacy).filter(|mib| *mib > 0)
         };
-        let (limit_mib, reserved_mib) =
-            (memory(&mut limits, "mem_limit"), memory(&mut reservations, "mem_reservation"));
+        let limit_mib = memory(&mut limits, "mem_limit");
+        let reserved_mib = memory(&mut reservations, "mem_reservation");
         let default_mib = limit_mib.map_or(RESERVATION_MIB, |limit| limit.min(RESERVATION_MIB));
         container["memoryReservation"] = json!(reserved_mib.unwrap_or(default_mib));
         if let Some(limit_mib) = limit_mib {

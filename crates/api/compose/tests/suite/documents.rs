@@ -93,7 +93,8 @@ services:
         .with("base/e", "BASE=1")
         .with("other/compose.yaml", "services: {other: {image: 'other:$TAG'}}")
         .with("other/.env", "TAG=9");
-    let (web, child) = (fixture.container("web"), fixture.container("child"));
+    let web = fixture.container("web");
+    let child = fixture.container("child");
     assert_eq!(json!([web["image"], web["workingDirectory"], web["user"]]), json!(["first", "/b", null]));
     assert_eq!(fixture.environment("web"), json!({"A": "1", "B": "false"}));
     assert_eq!(

@@ -50,7 +50,8 @@ impl Fixture {
 
     /// Returns the task definition of a service, and the request that runs it.
     fn documents(&self, name: &str) -> (Value, Value) {
-        let (project, resolved) = (self.project(), Resolved::default());
+        let project = self.project();
+        let resolved = Resolved::default();
         let service = project.services.iter().find(|service| service.name == name).unwrap();
         (project.task_definition(service, &resolved), project.request(service, &resolved))
     }

@@ -51,7 +51,8 @@ services:
   db: {image: i, volumes: ['/srv/db:/data']}
   web: {image: i, volumes: ['/srv/www:/www:ro', '/run/app.sock:/app.sock']}",
     );
-    let (db, web) = (fixture.documents("db").1, fixture.documents("web").1);
+    let db = fixture.documents("db").1;
+    let web = fixture.documents("web").1;
     assert_eq!(db["placementConstraints"], json!([{"type": "distinctInstance"}]));
     assert_eq!(db["deploymentConfiguration"]["maximumPercent"], 100);
     assert_eq!(web["deploymentConfiguration"]["maximumPercent"], 200);

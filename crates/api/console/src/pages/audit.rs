@@ -22,7 +22,8 @@ pub(super) async fn list(context: Context) -> Page {
 
 /// Returns the matching records up to the number in `token`, and the highest number that has not been read.
 async fn scan(context: &Context) -> Result<(Vec<(u64, AuditRecord)>, u64), ApiError> {
-    let (search, only_failed) = (Search::new(context.query("q")), context.query("outcome") == "failed");
+    let search = Search::new(context.query("q"));
+    let only_failed = context.query("outcome") == "failed";
     let request = |after_number, page_size| ListCallsRequest {
         after_number,
         page_size,

@@ -26,7 +26,8 @@ fn state(status: &str, connected: bool) -> &str {
 
 /// Returns the reserved and the registered amount of CPU, and of memory.
 fn usage(instance: &InstanceSummary) -> [(u32, u32); 2] {
-    let (reserved, total) = (instance.reserved.unwrap_or_default(), instance.registered.unwrap_or_default());
+    let reserved = instance.reserved.unwrap_or_default();
+    let total = instance.registered.unwrap_or_default();
     [(reserved.cpu_units, total.cpu_units), (reserved.memory_mib, total.memory_mib)]
 }
 
@@ -58,7 +59,9 @@ fn table(context: &Context, cluster: &str, clusters: &[String], mut instances: V
     let states =
         [("", "All"), ("ACTIVE", "Active"), ("DRAINING", "Draining"), ("DISCONNECTED", "Disconnected")];
     let orders = [("", "Name"), ("cpu", "CPU"), ("memory", "Memory"), ("tasks", "Tasks")];
-    let (zone, status, order) = (context.query("zone"), context.query("status"), context.query("sort"));
+    let zone = context.query("zone");
+    let status = context.query("status");
+    let order = context.query("sort");
     let table =
         Table::new(&context.url, &["Name", "Status", "~Zone", "~CPU reserved", "~Memory reserved", "#Tasks"])
             .filter(|filter| {
@@ -163,10 +166,10 @@ pub(super) async fn show(context: Context, Path((cluster, id)): Path<(String, St
 }
 
 fn stats(instance: &ContainerInstance, view: &InstanceView) -> Html {
-    let (total, free): (Resources, Resources) =
-        (instance.registered.unwrap_or_default(), view.remaining.unwrap_or_default());
-    let (cpu, memory) =
-        (total.cpu_units.saturating_sub(free.cpu_units), total.memory_mib.saturating_sub(free.memory_mib));
+    let total: Resources = instance.registered.unwrap_or_default();
+    let free: Resources = view.remaining.unwrap_or_default();
+    let cpu = total.cpu_units.saturating_sub(free.cpu_units);
+    let memory = total.memory_mib.saturating_sub(free.memory_mib);
     let zone = instance
         .attributes
         .iter()

@@ -189,7 +189,8 @@ impl Listing {
         let hint = (!self.hint.is_empty()).then(|| Html::command(self.hint));
         let table =
             Table::new(&context.url, &names).prefix(self.prefix).empty(format!("No {}", self.noun), hint);
-        let (placeholder, notice) = (format!("Filter {}", self.noun), self.batch_notice(context, &batch));
+        let placeholder = format!("Filter {}", self.noun);
+        let notice = self.batch_notice(context, &batch);
         let row = |item: &Value| self.columns.iter().map(|(_, cell)| cell.render(item)).collect::<Vec<_>>();
         let Some(describe) = self.describe else {
             let table = if self.is_searchable { table.searchable(&placeholder) } else { table };
@@ -221,7 +222,8 @@ impl Listing {
 
     /// Says that the table covers only a part of a long list.
     fn batch_notice(&self, context: &Context, batch: &Batch) -> Option<Notice> {
-        let (name, url) = (self.parameter("batch"), context.url.with(&self.parameter("page"), ""));
+        let name = self.parameter("batch");
+        let url = context.url.with(&self.parameter("page"), "");
         let first = (!context.query(&name).is_empty())
             .then(|| Html::button(&url.with(&name, ""), "First batch", "small"));
         let next = (!batch.next.is_empty())

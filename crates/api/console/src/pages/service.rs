@@ -51,7 +51,8 @@ impl Loaded {
         &self,
         context: &Context,
     ) -> Result<ListServiceDeploymentsResponse, ApiError> {
-        let (cluster, service) = (self.service.cluster.clone(), self.service.name.clone());
+        let cluster = self.service.cluster.clone();
+        let service = self.service.name.clone();
         let request =
             ListServiceDeploymentsRequest { cluster, service, stale: context.stale, ..Default::default() };
         Ok(context.api.services().list_service_deployments(request).await?.into_inner())
@@ -81,7 +82,8 @@ impl Loaded {
     }
 
     async fn placement(&self, context: &Context) -> Html {
-        let (cluster, service) = (self.service.cluster.clone(), self.service.name.clone());
+        let cluster = self.service.cluster.clone();
+        let service = self.service.name.clone();
         placement::explain(context, PlanTasksRequest { cluster, service, ..Default::default() }).await
     }
 }
@@ -116,7 +118,9 @@ async fn summaries(context: &Context, cluster: &str) -> Result<Vec<ServiceSummar
 pub(super) async fn list(context: Context) -> Page {
     let (cluster, clusters) = context.select_cluster().await;
     let row = |each: &ServiceSummary| {
-        let (primary, running, desired) = (each.primary.as_ref(), each.running_count, each.desired_count);
+        let primary = each.primary.as_ref();
+        let running = each.running_count;
+        let desired = each.desired_count;
         [
             link::service(&cluster, &each.name),
             condition(&each.status, [desired, running, each.pending_count], primary).into(),
@@ -211,7 +215,8 @@ async fn logs(context: &Context, service: &Service) -> Result<Html, ApiError> {
         name,
         logged.iter().map(|(name, _)| (*name, *name)),
     );
-    let (filter, group_link) = (Html::from(filter), Html::link(&Url::new(["log-groups", group]), group));
+    let filter = Html::from(filter);
+    let group_link = Html::link(&Url::new(["log-groups", group]), group);
     let lines = log::stored(context, group, prefix).await;
     let scope = Html::text(format!("All streams that start with '{prefix}' in ")).and(group_link);
     Ok(div("logs tall", [filter, lines.into(), Html::muted(scope)]))

@@ -69,7 +69,8 @@ async fn family_table(context: &Context) -> Result<Html, ApiError> {
         stale: context.stale,
         ..Default::default()
     };
-    let (search, mut families) = (Search::new(context.query("q")), Vec::new());
+    let search = Search::new(context.query("q"));
+    let mut families = Vec::new();
     while families.len() < FAMILIES_MAX {
         let page =
             context.api.task_definitions().list_task_definition_families(request.clone()).await?.into_inner();

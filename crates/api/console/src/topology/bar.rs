@@ -79,7 +79,8 @@ impl<'a> Bars<'a> {
         shown: &[&InstanceSummary],
         all: &'a [TaskSummary],
     ) -> Self {
-        let (mut tasks, mut groups) = (HashMap::<_, Vec<_>>::new(), BTreeMap::<_, Group>::new());
+        let mut tasks = HashMap::<_, Vec<_>>::new();
+        let mut groups = BTreeMap::<_, Group>::new();
         for task in all {
             tasks.entry(task.instance.as_str()).or_default().push(task);
             let group = groups.entry(group(task)).or_default();
@@ -128,7 +129,8 @@ impl<'a> Bars<'a> {
     }
 
     fn block(&self, task: &'a TaskSummary, offset: u64) -> Block<'a> {
-        let (name, size) = (group(task), self.scale.of(task.reserved));
+        let name = group(task);
+        let size = self.scale.of(task.reserved);
         let state = match (task.desired_status.as_str(), task.last_status.as_str(), task.health.as_str()) {
             ("STOPPED", ..) => "stopping",
             (_, "RUNNING", "UNHEALTHY") => "unhealthy",
@@ -137,7 +139,8 @@ impl<'a> Bars<'a> {
         };
         let selected = self.url.query.get("service");
         let dimmed = if selected.is_empty() || selected == task.service { "" } else { " dimmed" };
-        let (id, width) = (format::short_id(&task.id), self.percent(size));
+        let id = format::short_id(&task.id);
+        let width = self.percent(size);
         let characters = ((width / CHARACTER_PERCENT) as usize).saturating_sub(1);
         Block {
             url: Url::new(["tasks", self.url.query.get("cluster"), &task.id]),
@@ -162,7 +165,8 @@ impl<'a> Bars<'a> {
         groups.sort_by_key(|(_, group)| std::cmp::Reverse(group.task_count));
         groups.truncate(LEGEND_ENTRIES_MAX);
         groups.sort_by_key(|(name, _)| **name);
-        let (url, selected) = (self.url.with("page", ""), self.url.query.get("service"));
+        let url = self.url.with("page", "");
+        let selected = self.url.query.get("service");
         let entry = |(name, group): (&&'a str, &Group)| {
             (*name, group.colour, group.is_service.then(|| url.with("service", name)))
         };
@@ -186,9 +190,11 @@ mod tests {
         let small = InstanceSummary { id: "a".into(), registered: size(1024, 2048), ..Default::default() };
         let large = InstanceSummary { id: "b".into(), registered: size(4096, 4096), ..Default::default() };
         let task = |reserved| TaskSummary { instance: "a".into(), reserved, ..Default::default() };
-        let (url, tasks) = (Url::new(["topology"]), [task(size(256, 512)), task(size(0, 1024))]);
+        let url = Url::new(["topology"]);
+        let tasks = [task(size(256, 512)), task(size(0, 1024))];
         let render = |scale| Bars::new(&url, scale, &[&small, &large], &tasks).render(&small).to_string();
-        let (memory, cpu) = (render(Scale::Memory), render(Scale::Cpu));
+        let memory = render(Scale::Memory);
+        let cpu = render(Scale::Cpu);
         assert!(
             memory.contains(r#"class="capacity" width="50%""#) && memory.contains(r#"x="12.5%" width="25%""#)
         );

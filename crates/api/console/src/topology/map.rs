@@ -36,7 +36,8 @@ pub(super) fn render(url: &Url, scale: Scale, zone: &[&InstanceSummary], first_s
         let mut paths: BTreeMap<_, String> = BTreeMap::new();
         for (position, instance) in instances.iter().enumerate() {
             let (class, shape) = cell(scale, instance);
-            let (x, y) = (position % COLUMNS * PITCH, position / COLUMNS * PITCH);
+            let x = position % COLUMNS * PITCH;
+            let y = position / COLUMNS * PITCH;
             let _ = write!(paths.entry(class).or_default(), "M{x} {y}{shape}");
         }
         let [first, last] = [instances.first(), instances.last()].map(|end| end.map_or("", |end| &end.name));

@@ -75,8 +75,8 @@ impl Html {
         if at_ms == 0 {
             return Self::muted("–");
         }
-        let (exact, relative) =
-            (format::timestamp(at_ms), format::relative(at_ms, barque_replica::wall_clock().0));
+        let exact = format::timestamp(at_ms);
+        let relative = format::relative(at_ms, barque_replica::wall_clock().0);
         Self(format!("<time title=\"{exact}\">{relative}</time>"))
     }
 

@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn limits_each_task_separately() {
-        let (limiter, now) = (TaskLimiter::default(), Instant::now());
+        let limiter = TaskLimiter::default();
+        let now = Instant::now();
         let allowed = |task, now| (0..100).filter(|_| limiter.take(TaskId(task), now)).count();
         assert_eq!([allowed(1, now), allowed(2, now), allowed(1, now + REFILL_INTERVAL)], [30, 30, 1]);
     }

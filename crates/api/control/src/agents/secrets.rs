@@ -47,7 +47,8 @@ impl Api {
         spec: &TaskDefinitionSpec,
         source: Option<IpAddr>,
     ) -> Result<GetTaskSecretsResponse, Status> {
-        let (operations, mut response) = (&self.operations, GetTaskSecretsResponse::default());
+        let operations = &self.operations;
+        let mut response = GetTaskSecretsResponse::default();
         let arn = operations.scope().task(&task.cluster, task.id);
         let trusted = operations.replica().with_state(|state| match operations.function_of(state, task) {
             Some(function) => operations.check_function_role(state, &spec.task_role_arn, &function),

@@ -15,7 +15,8 @@ const OTHER: InstanceId = InstanceId(0xb0b);
 
 /// Requests a task's role credentials, tags and protection status as `instance`.
 async fn call_task_service(agent: &Channel, instance: InstanceId, task: &str) -> [Result<(), Status>; 3] {
-    let (mut client, instance) = (TaskServiceClient::new(agent.clone()), instance.to_string());
+    let mut client = TaskServiceClient::new(agent.clone());
+    let instance = instance.to_string();
     let credentials = GetRoleCredentialsRequest { instance: instance.clone(), task: task.to_owned() };
     let tags = GetTaskTagsRequest { instance: instance.clone(), task: task.to_owned() };
     let protection = ProtectTaskRequest { instance, task: task.to_owned(), desired: None };

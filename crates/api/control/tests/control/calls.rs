@@ -441,7 +441,9 @@ async fn errors_carry_grpc_code_and_ecs_type() {
 
     let invalid = |error_type: &str| (Code::InvalidArgument, format!("{error_type}Exception"));
     let not_found = |error_type: &str| (Code::NotFound, format!("{error_type}Exception"));
-    let (mut clusters, mut tasks, mut instances) = (world.clusters(), world.tasks(), world.instances());
+    let mut clusters = world.clusters();
+    let mut tasks = world.tasks();
+    let mut instances = world.instances();
     assert_eq!(error_of(clusters.get_cluster(cluster).await), not_found("ClusterNotFound"));
     assert_eq!(error_of(clusters.get_cluster(malformed).await), invalid("InvalidParameter"));
     assert_eq!(error_of(tasks.get_task(task).await), not_found("InvalidParameter"));
@@ -466,7 +468,9 @@ async fn shortens_pages_to_fit_message_limit() {
         spec.containers[0].environment.insert("LONG".into(), "x".repeat(60_000));
         world.definition(spec).await;
     }
-    let (mut pages, mut listed, mut page_token) = (0, 0, String::new());
+    let mut pages = 0;
+    let mut listed = 0;
+    let mut page_token = String::new();
     loop {
         let request = ListTaskDefinitionsRequest { page_token, page_size: 1000, ..Default::default() };
         let page = world.definitions().list_task_definitions(request).await.unwrap().into_inner();

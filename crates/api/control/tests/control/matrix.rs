@@ -41,7 +41,8 @@ fn calls() -> Vec<(String, String)> {
 async fn authorization_matrix_matches_snapshot() {
     let world = World::start().await;
     let listener = TlsListener::open(&world).await;
-    let (caller, operations) = (Caller { principal: "root".into() }, &world.operations);
+    let caller = Caller { principal: "root".into() };
+    let operations = &world.operations;
     let read_actions = r#"["ecs:Describe*", "ecs:List*", "ec2:Describe*", "iam:Get*", "iam:List*", "barque:Get*", "barque:List*"]"#;
     for (name, actions) in [("reader", read_actions), ("administrator", r#""*""#)] {
         let document = format!(
@@ -77,7 +78,8 @@ async fn operator_with_detached_policy_is_denied_everything() {
     let world = World::start().await;
     let listener = TlsListener::open(&world).await;
     let ann = listener.operator("ann").await;
-    let (caller, operations) = (Caller { principal: "root".into() }, &world.operations);
+    let caller = Caller { principal: "root".into() };
+    let operations = &world.operations;
     let all =
         r#"{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
     operations.create_user(&caller, "ann", vec![]).await.unwrap();

@@ -114,7 +114,8 @@ async fn concurrent_updates_are_not_lost() {
 async fn concurrent_creations_respect_list_reads_unique_indexes_and_quotas() {
     let world = World::start().await;
     let limited = |tx: &mut Transaction<'_>| {
-        let (is_allowed, id) = (tx.list::<Note>("few/", None).count() < 2, tx.uuid());
+        let is_allowed = tx.list::<Note>("few/", None).count() < 2;
+        let id = tx.uuid();
         if is_allowed { tx.put(&note(&format!("few/{id}"), "")) } else { Ok(()) }
     };
     join_all((0..6).map(|_| transact(&world, limited))).await;

@@ -189,7 +189,8 @@ async fn inspects_reads_and_writes_files() {
     assert_eq!(next(&mut files).await.unwrap_err().message(), "no such file");
 
     let write = |directory: &str, size| {
-        let (task, directory) = (task.clone(), directory.into());
+        let task = task.clone();
+        let directory = directory.into();
         let first = WriteFilesRequest { task, directory, ..Default::default() };
         let rest = WriteFilesRequest { chunk: vec![1; size].into(), ..Default::default() };
         tokio_stream::iter([first, rest])

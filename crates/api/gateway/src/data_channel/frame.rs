@@ -116,13 +116,17 @@ impl Frame {
             return Err(Malformed::Length);
         }
         let mut header = bytes.split_to(HEADER_BYTES);
-        let (payload, header_length) = (bytes, header.get_u32());
+        let payload = bytes;
+        let header_length = header.get_u32();
         let kind = header.split_to(32);
         let _version = header.get_u32();
-        let (created_at_ms, sequence, flags) = (header.get_u64(), header.get_i64(), header.get_u64());
+        let created_at_ms = header.get_u64();
+        let sequence = header.get_i64();
+        let flags = header.get_u64();
         let id = header.get_u128().rotate_left(64);
         let digest = header.split_to(32);
-        let (payload_type, payload_length) = (header.get_u32(), header.get_u32());
+        let payload_type = header.get_u32();
+        let payload_length = header.get_u32();
         if header_length != HEADER_LENGTH || usize::try_from(payload_length) != Ok(payload.len()) {
             return Err(Malformed::Length);
         }

@@ -192,7 +192,8 @@ async fn run_session<S: AsyncRead + AsyncWrite + Unpin>(
 
     let started = async {
         let operations = &sessions.operations;
-        let (cluster, container) = (Some(ticket.cluster.as_str()), Some(ticket.container.as_str()));
+        let cluster = Some(ticket.cluster.as_str());
+        let container = Some(ticket.container.as_str());
         let target = operations.exec_target(cluster, &ticket.task, container).await?;
         let exec_request = ContainerExecRequest {
             task: target.task.task.id.to_string(),

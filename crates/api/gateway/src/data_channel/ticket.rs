@@ -78,7 +78,8 @@ impl Tickets {
             .ok_or_else(|| internal_error("the access key no longer exists"))?;
         let expires_at_ms =
             self.now_ms().saturating_add(TICKET_LIFETIME.as_millis().try_into().unwrap_or(u64::MAX));
-        let (access_key_id, session_token) = (access_key_id.to_owned(), session_token.map(str::to_owned));
+        let access_key_id = access_key_id.to_owned();
+        let session_token = session_token.map(str::to_owned);
         let sealed = Sealed { ticket, access_key_id, session_token, expires_at_ms };
         let body =
             serde_json::to_vec(&sealed).map_err(|_| internal_error("the ticket could not be serialized"))?;
@@ -89,7 +90,8 @@ impl Tickets {
     /// Decodes a ticket if its signature is valid and it has not expired. Any master may have issued it.
     pub(super) async fn open(&self, text: &str) -> Option<Opened> {
         let (body, signature) = text.split_once('.')?;
-        let (body, signature) = (hex::decode(body).ok()?, hex::decode(signature).ok()?);
+        let body = hex::decode(body).ok()?;
+        let signature = hex::decode(signature).ok()?;
         let Sealed { ticket, access_key_id, session_token, expires_at_ms } =
             serde_json::from_slice(&body).ok()?;
         let key = self.key(&access_key_id, session_token.as_deref()).await?;

@@ -7,7 +7,8 @@ use clap::{Args, Command, FromArgMatches};
 /// Loads settings from a file, `ecs.config`, variables (`NAME=value`) and flags.
 fn load(file: &str, ecs_config: &str, variables: &[&str], flags: &[&str]) -> Result<LoadedSettings, String> {
     let directory = tempfile::tempdir().unwrap();
-    let (path, ecs_path) = (directory.path().join("agent.toml"), directory.path().join("ecs.config"));
+    let path = directory.path().join("agent.toml");
+    let ecs_path = directory.path().join("ecs.config");
     std::fs::write(&path, file).unwrap();
     std::fs::write(&ecs_path, ecs_config).unwrap();
     let environment = |name: &str| {
@@ -51,7 +52,8 @@ fn tolerates_remote_docker_host() {
 #[test]
 fn denies_docker_runtime_directories_to_tasks() {
     let file = load(FILE, "", &[], &[]).unwrap().file;
-    let (engine, denied) = (file.docker_config().unwrap(), file.agent_config().unwrap().tasks.denied_paths);
+    let engine = file.docker_config().unwrap();
+    let denied = file.agent_config().unwrap().tasks.denied_paths;
     for directory in [engine.mount_dir, engine.bridge.state] {
         assert!(denied.iter().any(|path| directory.starts_with(path)), "{}", directory.display());
     }

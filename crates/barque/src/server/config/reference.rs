@@ -35,7 +35,8 @@ const MINIMAL: &str = "name = ''\nzone = ''\nraft_addr = ''\ncontrol_addr = ''\n
 /// Appends a row for each field of a type. A variant of an enum is listed as a value of `driver`.
 fn write_rows(page: &mut String, declaration: &str, source: &str, defaults: Option<&toml::Value>) {
     let (_, body) = source.split_once(&format!("{declaration} {{\n")).unwrap();
-    let (mut description, mut is_optional) = (Vec::new(), false);
+    let mut description = Vec::new();
+    let mut is_optional = false;
     for line in body.lines().take_while(|line| *line != "}").map(str::trim) {
         if let Some(text) = line.strip_prefix("/// ") {
             description.push(text);

@@ -68,7 +68,8 @@ impl CommandDriver {
             .kill_on_drop(true)
             .spawn();
         let output = async {
-            let (mut child, body) = (child?, serde_json::to_vec(&Payload::new(order))?);
+            let mut child = child?;
+            let body = serde_json::to_vec(&Payload::new(order))?;
             let stdin = child.stdin.take();
             // A program that uses only the variables does not read its input.
             let write = async { stdin?.write_all(&body).await.ok() };

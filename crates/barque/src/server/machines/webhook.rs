@@ -125,7 +125,8 @@ mod tests {
     /// Starts a server that responds with `statuses` in order.
     async fn serve(statuses: Vec<StatusCode>) -> (Webhook, Received) {
         let received = Received::default();
-        let (recorder, statuses) = (Arc::clone(&received), Arc::new(Mutex::new(statuses.into_iter())));
+        let recorder = Arc::clone(&received);
+        let statuses = Arc::new(Mutex::new(statuses.into_iter()));
         let handler = move |headers: HeaderMap, body: String| {
             recorder.lock().unwrap().push((headers, body));
             let response = statuses.lock().unwrap().next().unwrap();

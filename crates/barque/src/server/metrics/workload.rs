@@ -165,7 +165,8 @@ mod tests {
     #[test]
     fn counts_instances_tasks_and_services() {
         let mut builder = Builder::new("default");
-        let (first, second) = (builder.instance(1, "a", 2048, 4096), builder.instance(2, "b", 1024, 1024));
+        let first = builder.instance(1, "a", 2048, 4096);
+        let second = builder.instance(2, "b", 1024, 1024);
         let web = builder.definition("web", 128, 64, &[]);
         builder.service("web", &web, 7);
         let statuses = [TaskStatus::Running, TaskStatus::Running, TaskStatus::Stopping, TaskStatus::Stopped];

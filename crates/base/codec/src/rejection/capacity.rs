@@ -20,7 +20,8 @@ impl ToProto<Replicated> for CapacityRejection {
             Self::GroupInUse(name) => Reason::GroupInUse(name.to_string()),
             Self::ProviderInUse(name) => Reason::ProviderInUse(name.to_string()),
             Self::ProviderAssociated(provider, cluster) => {
-                let (provider, cluster) = (provider.to_string(), cluster.to_string());
+                let provider = provider.to_string();
+                let cluster = cluster.to_string();
                 Reason::ProviderAssociated(wire::ProviderAssociation { provider, cluster })
             }
             Self::InsufficientDevices(instance, kind) => {

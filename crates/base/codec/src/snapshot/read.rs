@@ -34,7 +34,8 @@ pub(super) fn records(
     let mut add_all = |insertions: Vec<Insertion>| insertions.into_iter().for_each(|add| add(parts));
     let threads = thread::available_parallelism().map_or(1, NonZero::get).min(THREADS_MAX);
     thread::scope(|scope| {
-        let (mut next, mut decoding) = (1, VecDeque::new());
+        let mut next = 1;
+        let mut decoding = VecDeque::new();
         loop {
             if next <= count && decoding.len() < threads {
                 let batch = Batch::read(reader, next, count)?;

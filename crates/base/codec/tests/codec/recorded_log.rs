@@ -362,7 +362,8 @@ fn service_lifecycle() -> Vec<Command> {
 /// Returns the commands for a second service, which has an external deployment controller.
 fn task_sets() -> Vec<Command> {
     let key = ServiceKey { cluster: cluster(), name: ServiceName::new("steered").unwrap() };
-    let (id, definition) = (DeploymentId(200), revision(2));
+    let id = DeploymentId(200);
+    let definition = revision(2);
     let task_set = TaskSet {
         external_id: "green".into(),
         scale: Share::from_thousandths(50_000).unwrap(),

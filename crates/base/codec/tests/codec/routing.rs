@@ -17,9 +17,11 @@ use crate::samples;
 
 fn routing() -> Routing {
     let mut routing = load_balanced();
-    let (group, container_name) = (TargetGroup::Classic("old".into()), String::from("main"));
+    let group = TargetGroup::Classic("old".into());
+    let container_name = String::from("main");
     routing.load_balancers.push(LoadBalancer { group, container_name, container_port: 81, advanced: None });
-    let (registry_arn, container_name) = ("arn:registry".into(), "main".into());
+    let registry_arn = "arn:registry".into();
+    let container_name = "main".into();
     routing.registries.push(ServiceRegistry {
         registry_arn,
         port: Some(82),
@@ -57,7 +59,8 @@ pub(crate) fn commands(earlier: &[(&'static str, Command)]) -> Vec<(&'static str
             }
             ("update_service", Command::UpdateService(update)) => {
                 let Routing { load_balancers, service_connect, active_alternates, .. } = routing();
-                let (load_balancers, registries) = (Some(load_balancers), Some(Vec::new()));
+                let load_balancers = Some(load_balancers);
+                let registries = Some(Vec::new());
                 update.changes.routing =
                     RoutingChange { load_balancers, registries, service_connect, active_alternates };
                 "update_service-routing"

@@ -250,7 +250,8 @@ fn progress() -> Progress {
 }
 
 fn lifecycle_steps() -> Vec<(&'static str, Command)> {
-    let (production, test) = (Share::percent(5), Share::WHOLE);
+    let production = Share::percent(5);
+    let test = Share::WHOLE;
     vec![
         (
             "advance_deployment-alarm",
@@ -330,7 +331,9 @@ fn task_set() -> TaskSet {
 }
 
 fn task_set_commands() -> Vec<(&'static str, Command)> {
-    let (key, id, definition) = (key(), DEPLOYMENT, definition());
+    let key = key();
+    let id = DEPLOYMENT;
+    let definition = definition();
     let new = CreateTaskSet { key: key.clone(), id, definition, task_set: task_set(), token: Some(token()) };
     let scale = Share::WHOLE;
     vec![
@@ -782,7 +785,8 @@ pub(crate) fn numbered(outcomes: impl Iterator<Item = RequestOutcome>) -> Vec<(R
 }
 
 fn task() -> Task {
-    let (new, report) = (new_task(), report());
+    let new = new_task();
+    let report = report();
     let containers = report.containers.into_iter().map(|container| ContainerState {
         name: container.name,
         image: "nginx:1.27".into(),

@@ -154,7 +154,8 @@ pub(crate) fn any_commit() -> BoxedStrategy<Command> {
 #[test]
 fn commit_requires_the_level_of_its_bodies() {
     let at = |level| Command::Commit(Commit { level, conditions: Vec::new(), writes: Vec::new() });
-    let (level, needed) = (*FEATURE_LEVEL.end(), FEATURE_LEVEL.end() + 1);
+    let level = *FEATURE_LEVEL.end();
+    let needed = FEATURE_LEVEL.end() + 1;
     assert_eq!(check_proposal(&at(needed), level), Err(LevelError::TooLow { needed, level }));
     let bytes = encode_entry(&golden::entry(at(needed)));
     assert_eq!(decode_entry(1, &bytes), Err(DecodeError::UnknownCommand));

@@ -28,7 +28,8 @@ fn rule() -> SecurityGroupRule {
 fn creations() -> Vec<NetworkChange> {
     let group = SecurityGroupId::in_vpc(VPC, "web");
     let details = RuleDetails { id: SecurityGroupRuleId(4), description: "ping".into() };
-    let (zone, range) = ("us-east-1a".into(), "10.0.1.0/24".parse().unwrap());
+    let zone = "us-east-1a".into();
+    let range = "10.0.1.0/24".parse().unwrap();
     vec![
         NetworkChange::CreateVpc { id: VPC, range: "10.0.0.0/16".parse().unwrap() },
         NetworkChange::CreateSubnet { id: SUBNET, vpc: VPC, zone, range, egress: Egress::InternetGateway },

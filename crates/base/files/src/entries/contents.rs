@@ -23,7 +23,8 @@ impl<'a> Contents<'a> {
     ) -> io::Result<Self> {
         let invalid_map = || invalid("sparse map");
         let (parts, []) = map.as_chunks::<2>() else { return Err(invalid_map()) };
-        let (mut extents, mut end) = (VecDeque::new(), 0);
+        let mut extents = VecDeque::new();
+        let mut end = 0;
         for [offset, length] in parts.iter().chain([&[size_bytes, 0]]) {
             extents.push_back((offset.checked_sub(end).ok_or_else(invalid_map)?, *length));
             end = offset.checked_add(*length).ok_or_else(invalid_map)?;

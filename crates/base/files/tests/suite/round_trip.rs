@@ -18,7 +18,8 @@ const TREE: &str = "
 
 /// Copies a path of the tree into an empty directory.
 async fn check(path: &str, top: TopLevel, expected: Expect) {
-    let (from, to) = (tree(TREE), tree(""));
+    let from = tree(TREE);
+    let to = tree("");
     copy((from.path(), path), (to.path(), "/"), top).await.unwrap();
     expected.assert_eq(&show(to.path()));
 }
@@ -88,7 +89,8 @@ async fn follows_link_only_with_trailing_slash() {
 
 #[tokio::test]
 async fn preserves_setuid_when_keeping_ownership() {
-    let (from, to) = (tree(TREE), tree(""));
+    let from = tree(TREE);
+    let to = tree("");
     let archive = pack(open(from.path()), PathBuf::from("etc/tool"), TopLevel::Kept, Ownership::Kept);
     unpack(open(to.path()), PathBuf::from("."), archive, TopLevel::Kept, Ownership::Kept).await.unwrap();
     expect!["tool 4755 +3 two"].assert_eq(&show(to.path()));

@@ -61,7 +61,8 @@ impl CertificateAuthority {
         if new.to_pem() == self.to_pem() {
             return Ok(false);
         }
-        let (known, new) = (self.certificates(), new.0.into_inner());
+        let known = self.certificates();
+        let new = new.0.into_inner();
         if !new.trusted().any(|root| known.contains(root.certificate())) {
             let message = "this CA shares no root with the CA in use and takes effect only after a restart";
             return Err(IdentityError::Malformed(message.to_owned()));
@@ -73,8 +74,10 @@ impl CertificateAuthority {
     /// Returns whether this CA is `earlier` or results from rotating it.
     #[must_use]
     pub fn is_successor_of(&self, earlier: &Self) -> bool {
-        let (current, earlier) = (self.0.read(), earlier.0.read());
-        let (current, earlier): (&Roots, &Roots) = (&current, &earlier);
+        let current = self.0.read();
+        let earlier = earlier.0.read();
+        let current: &Roots = &current;
+        let earlier: &Roots = &earlier;
         earlier.secrets().all(|secret| current.secrets().any(|known| known == secret))
     }
 }
@@ -153,8 +156,8 @@ mod tests {
 
     #[test]
     fn rejects_missing_key_or_certificate() {
-        let (first, second) =
-            (CertificateAuthority::generate().unwrap(), CertificateAuthority::generate().unwrap());
+        let first = CertificateAuthority::generate().unwrap();
+        let second = CertificateAuthority::generate().unwrap();
         let key = second.to_pem().replace(&second.certificate_pem(), "");
         let error =
             CertificateAuthority::from_pem(&(first.certificate_pem() + &key)).unwrap_err().to_string();

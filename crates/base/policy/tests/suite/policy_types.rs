@@ -25,7 +25,8 @@ fn outcome(
     resource_policy: Option<ResourcePolicy<'_>>,
     keys: &[(&str, &str)],
 ) -> String {
-    let (resource, context) = (Some("arn:aws:iam::000000000000:role/web"), &context(keys));
+    let resource = Some("arn:aws:iam::000000000000:role/web");
+    let context = &context(keys);
     match permissions.evaluate(Request {
         action: "sts:AssumeRole",
         resource,
@@ -48,8 +49,9 @@ fn trust(permissions: &Permissions, policy: &str, keys: &[(&str, &str)]) -> Stri
 
 #[test]
 fn identity_boundary_and_session_must_each_allow() {
-    let (allow, other, deny) =
-        (identity("Allow", "*"), identity("Allow", "ecs:*"), identity("Deny", "sts:*"));
+    let allow = identity("Allow", "*");
+    let other = identity("Allow", "ecs:*");
+    let deny = identity("Deny", "sts:*");
     for (own, boundary, session, expected) in [
         (&allow, &allow, &allow, "allowed"),
         (&other, &allow, &allow, "no identity-based policy"),
@@ -58,7 +60,8 @@ fn identity_boundary_and_session_must_each_allow() {
         (&other, &deny, &allow, "deny in permissions boundary"),
         (&allow, &allow, &deny, "deny in session policy"),
     ] {
-        let (boundary, session) = (Some(boundary.clone()), Some(vec![session.clone()]));
+        let boundary = Some(boundary.clone());
+        let session = Some(vec![session.clone()]);
         let permissions = Permissions { boundary, session, ..Permissions::new(ann(), vec![own.clone()]) };
         assert_eq!(outcome(&permissions, None, &[]), expected);
     }

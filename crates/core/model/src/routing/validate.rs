@@ -70,7 +70,8 @@ fn is_arn_of(arn: &str, prefixes: &[&str]) -> bool {
 }
 
 fn validate_load_balancer(balancer: &LoadBalancer, spec: Option<&TaskDefinitionSpec>) -> Result<(), Invalid> {
-    let (name, port) = (&balancer.container_name, balancer.container_port);
+    let name = &balancer.container_name;
+    let port = balancer.container_port;
     require!(!name.is_empty() && name.len() <= TEXT_LENGTH_MAX, "containerName can not be blank.");
     let mapping = spec.map(|spec| find_mapping(spec, name, port)).transpose()?;
     if let TargetGroup::Classic(classic) = &balancer.group {
@@ -91,7 +92,8 @@ fn validate_load_balancer(balancer: &LoadBalancer, spec: Option<&TaskDefinitionS
 }
 
 fn validate_advanced(advanced: &AdvancedConfiguration) -> Result<(), Invalid> {
-    let (production, test) = (&advanced.production_listener_rule, &advanced.test_listener_rule);
+    let production = &advanced.production_listener_rule;
+    let test = &advanced.test_listener_rule;
     let test_rule = Some(("testListenerRule", test)).filter(|_| !test.is_empty());
     for (member, arn) in [("productionListenerRule", production)].into_iter().chain(test_rule) {
         require!(
@@ -118,7 +120,8 @@ fn find_mapping<'a>(spec: &'a TaskDefinitionSpec, name: &str, port: u16) -> Resu
 }
 
 fn validate_registry(registry: &ServiceRegistry, spec: Option<&TaskDefinitionSpec>) -> Result<(), Invalid> {
-    let (arn, name) = (&registry.registry_arn, &registry.container_name);
+    let arn = &registry.registry_arn;
+    let name = &registry.container_name;
     require!(!arn.is_empty() && arn.len() <= TEXT_LENGTH_MAX, "registryArn can not be blank.");
     require!(name.len() <= TEXT_LENGTH_MAX, "The containerName of the service registry is too long.");
     require!(
@@ -169,9 +172,11 @@ fn validate_service_connect(
         longest.unwrap_or_default().max(connect.services.len()) <= SERVICE_CONNECT_ENTRIES_MAX,
         "Service Connect allows at most {SERVICE_CONNECT_ENTRIES_MAX} services, and as many aliases for each."
     );
-    let (mut names, mut aliases) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut aliases = BTreeSet::new();
     for service in &connect.services {
-        let (port_name, name) = (&service.port_name, service.effective_discovery_name());
+        let port_name = &service.port_name;
+        let name = service.effective_discovery_name();
         let mut mappings = spec.containers.iter().flat_map(|container| &container.port_mappings);
         require!(
             !port_name.is_empty() && mappings.any(|mapping| mapping.name == *port_name),
@@ -180,7 +185,8 @@ fn validate_service_connect(
         require!(is_name(name, 64), "The discoveryName {name} is not valid.");
         require!(names.insert(name), "The discoveryName {name} is used more than once.");
         for alias in &service.client_aliases {
-            let (dns_name, port) = (&alias.dns_name, alias.port);
+            let dns_name = &alias.dns_name;
+            let port = alias.port;
             require!(port != 0, "The port of a client alias must be between 1 and 65535.");
             require!(dns_name.is_empty() || is_name(dns_name, 127), "The dnsName {dns_name} is not valid.");
             require!(

@@ -75,7 +75,8 @@ impl FromStr for Ipv6Block {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let parse = |(address, prefix): (&str, &str)| {
-            let (address, prefix): (Ipv6Addr, u8) = (address.parse().ok()?, prefix.parse().ok()?);
+            let address: Ipv6Addr = address.parse().ok()?;
+            let prefix: u8 = prefix.parse().ok()?;
             let mask = u128::MAX.checked_shl(128_u32.checked_sub(prefix.into())?).unwrap_or_default();
             Some(Self { first: Ipv6Addr::from_bits(address.to_bits() & mask), prefix })
         };

@@ -28,7 +28,8 @@ fn check<T: Display>(parse: impl Fn(&str) -> Result<T, Invalid>, inputs: &[&str]
 
 #[test]
 fn validates_name_characters_and_length() {
-    let (longest, too_long) = ("x".repeat(255), "x".repeat(256));
+    let longest = "x".repeat(255);
+    let too_long = "x".repeat(256);
     assert!(is_name(&longest) && !is_name(&too_long));
     check(
         ClusterName::new,
@@ -110,7 +111,8 @@ fn deployment_ids_use_ecs_format() {
 
 #[test]
 fn arns_use_long_format() {
-    let (scope, cluster) = (scope(), cluster());
+    let scope = scope();
+    let cluster = cluster();
     let key = ServiceKey { cluster: cluster.clone(), name: ServiceName::new("web").unwrap() };
     let definition = TaskDefinitionId { family: Family::new("web").unwrap(), revision: 3 };
     let deployment = DeploymentId::from_entropy(5);
@@ -272,7 +274,8 @@ proptest! {
 
     #[test]
     fn arns_round_trip(number in any::<u128>(), name in "[A-Za-z0-9_-]{1,255}", revision in 1..=u32::MAX) {
-        let (scope, cluster) = (scope(), cluster());
+        let scope = scope();
+        let cluster = cluster();
         let service = ServiceName::new(&name).unwrap();
         let key = ServiceKey { cluster: cluster.clone(), name: service.clone() };
         prop_assert_eq!(scope.parse_task(&cluster, &scope.task(&cluster, TaskId(number))), Ok(TaskId(number)));
@@ -284,7 +287,8 @@ proptest! {
 
     #[test]
     fn parsers_never_panic(text in ".{0,80}") {
-        let (scope, cluster) = (scope(), cluster());
+        let scope = scope();
+        let cluster = cluster();
         let _ = scope.parse_cluster(Some(&text));
         let _ = scope.parse_service(&cluster, &text);
         let _ = scope.parse_task(&cluster, &text);

@@ -9,7 +9,8 @@ fn check(network: &Network, expected: Expect) {
     let mut text = format!("{}, gateway {}\n", network.range(), network.range().gateway());
     for subnet in network.subnets() {
         let addresses: Vec<_> = subnet.addresses().collect();
-        let (first, last) = (addresses.first().unwrap(), addresses.last().unwrap());
+        let first = addresses.first().unwrap();
+        let last = addresses.last().unwrap();
         let count = addresses.len();
         writeln!(text, "{} {:?} {}: {count} from {first} to {last}", subnet.id, subnet.zone, subnet.range)
             .unwrap();

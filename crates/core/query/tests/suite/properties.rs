@@ -153,7 +153,8 @@ proptest! {
     #[test]
     fn logical_operators_follow_boolean_algebra(left in expression(), right in expression()) {
         let subject = instance();
-        let (is_left, is_right) = (left.matches(&subject), right.matches(&subject));
+        let is_left = left.matches(&subject);
+        let is_right = right.matches(&subject);
         prop_assert_eq!(Expr::Not(Box::new(left.clone())).matches(&subject), !is_left);
         prop_assert_eq!(Expr::And(vec![left.clone(), right.clone()]).matches(&subject), is_left && is_right);
         prop_assert_eq!(Expr::Or(vec![left, right]).matches(&subject), is_left || is_right);

@@ -83,7 +83,8 @@ pub fn fleet_size(
     (current, scaled_at): (u32, Timestamp),
     now: Timestamp,
 ) -> FleetSize {
-    let (scaling, mut timer) = (&provider.settings.scaling, Plan::default());
+    let scaling = &provider.settings.scaling;
+    let mut timer = Plan::default();
     let members: Vec<&ContainerInstance> = state
         .instances_of(&cluster.name)
         .map(AsRef::as_ref)

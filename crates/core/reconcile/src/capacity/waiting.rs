@@ -145,7 +145,8 @@ fn stop_unlaunchable(state: &State, plan: &mut Plan, batch: &Batch<'_>) -> bool 
     let Some(failure) = new_machine_failure(state, &first.cluster, &batch.group, &request) else {
         return false;
     };
-    let (code, provider) = (failure.reason(), provider_name(first));
+    let code = failure.reason();
+    let provider = provider_name(first);
     let reason = format!(
         "TaskFailedToStart: {code}: the machines of capacity provider {provider} cannot run the task: {failure}"
     );
@@ -163,7 +164,8 @@ fn stop_overdue(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestam
         plan.wake_by(next.times.created_at.plus_ms(WAITING_TASK_MS_MAX));
     }
     let Some(first) = batch.tasks.first().filter(|_| !tasks.is_empty()) else { return };
-    let (minutes, provider) = (WAITING_TASK_MS_MAX / 60_000, provider_name(first));
+    let minutes = WAITING_TASK_MS_MAX / 60_000;
+    let provider = provider_name(first);
     let reason = format!(
         "Timed out waiting for capacity: the capacity provider {provider} provided no capacity for the task within {minutes} minutes."
     );
@@ -173,7 +175,8 @@ fn stop_overdue(plan: &mut Plan, batch: &Batch<'_>, placed: usize, now: Timestam
 /// Stops tasks of the batch whose first task is `first`.
 fn stop(plan: &mut Plan, first: &Task, tasks: Vec<TaskId>, reason: String) {
     plan.note(Note::Stopping(count(tasks.iter())));
-    let (cluster, stop_code) = (first.cluster.clone(), StopCode::TaskFailedToStart);
+    let cluster = first.cluster.clone();
+    let stop_code = StopCode::TaskFailedToStart;
     plan.commands.push(Command::StopTasks(StopTasks { cluster, tasks, stop_code, reason }));
 }
 

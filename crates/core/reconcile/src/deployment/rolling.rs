@@ -26,7 +26,8 @@ pub(crate) struct Bounds {
 
 impl Bounds {
     pub(crate) fn of(service: &Service) -> Self {
-        let (desired, configuration) = (service.desired_count, &service.deployment_configuration);
+        let desired = service.desired_count;
+        let configuration = &service.deployment_configuration;
         Self {
             desired,
             healthy_min: configuration.healthy_min(desired),
@@ -147,7 +148,8 @@ impl<'c, 'a> Stops<'c, 'a> {
     /// Chooses up to `limit` replaceable tasks that have a rank, least valuable first, while `floor` others
     /// remain. Unhealthy tasks are not considered.
     fn take_replaceable(&mut self, mut limit: u32, floor: u32, rank: impl Fn(&Member<'_>) -> Option<u32>) {
-        let (primary, fallback) = (self.service_tasks.primary, self.service_tasks.fallback);
+        let primary = self.service_tasks.primary;
+        let fallback = self.service_tasks.fallback;
         let is_current = |member: &Member<'_>| deployment_of(member.task) == primary;
         // Stand-ins stop last, and those of the working revision after those of other revisions.
         let order = |member: &Member<'_>| {
@@ -204,7 +206,9 @@ impl<'c, 'a> Selection<'c, 'a> {
         strategies: &'c [PlacementStrategy],
         seed: u64,
     ) -> Self {
-        let (members, chosen, drained) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let members = Vec::new();
+        let chosen = BTreeSet::new();
+        let drained = BTreeSet::new();
         Self { state, service_tasks, members, view: None, strategies, seed, chosen, drained }
     }
 
@@ -277,7 +281,8 @@ mod tests {
     /// may stop.
     fn check(min: u32, max: u32, desired: u32) -> (u32, u32) {
         let configuration = DeploymentConfiguration::between(min, max);
-        let (healthy_min, total_max) = (configuration.healthy_min(desired), configuration.total_max(desired));
+        let healthy_min = configuration.healthy_min(desired);
+        let total_max = configuration.total_max(desired);
         (total_max - desired, desired - healthy_min)
     }
 

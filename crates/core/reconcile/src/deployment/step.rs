@@ -30,7 +30,8 @@ pub(crate) fn due(
         let current = after.as_ref().unwrap_or(service);
         let Some(step) = next(state, current, now) else { break };
         let Some(primary) = current.primary() else { break };
-        let (key, deployment) = (service.key.clone(), primary.id);
+        let key = service.key.clone();
+        let deployment = primary.id;
         let command = AdvanceDeployment { key, deployment, step, events: Vec::new() };
         after = Some(after_step(current, &command, now));
         steps.push(command);

@@ -85,7 +85,8 @@ impl<'a> Spread<'a> {
 
     fn are_zones_uneven(&self) -> bool {
         let tasks = || self.zones.values().map(|zone| zone.tasks);
-        let (min, max) = (tasks().min().unwrap_or_default(), tasks().max().unwrap_or_default());
+        let min = tasks().min().unwrap_or_default();
+        let max = tasks().max().unwrap_or_default();
         max > min + 1
     }
 

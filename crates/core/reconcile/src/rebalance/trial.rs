@@ -100,7 +100,8 @@ impl<'a> Trial<'a> {
         let retained = || service_tasks.members.iter().filter(|member| member.retained);
         let stoppable = |member: &Member<'a>| {
             let rank = (member.is_retained_and_healthy() && !member.protected).then_some(0);
-            let (task, instance) = (member.task.id, member.task.instance?);
+            let task = member.task.id;
+            let instance = member.task.instance?;
             Some(Stoppable { task, instance, reserved: member.task.reserved, rank })
         };
         let tasks: Vec<Stoppable> = retained().filter_map(stoppable).collect();

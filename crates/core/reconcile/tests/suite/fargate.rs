@@ -153,7 +153,8 @@ impl World {
 #[test]
 fn each_task_gets_dedicated_machine_of_its_size() {
     let mut world = world();
-    let (small, large) = (world.definition("small", 256, 512), world.definition("large", 2048, 4096));
+    let small = world.definition("small", 256, 512);
+    let large = world.definition("large", 2048, 4096);
     world.run(&small, 1..4, &[]);
     world.run(&large, 4..5, &[]);
     world.settle();

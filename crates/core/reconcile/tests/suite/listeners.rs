@@ -33,7 +33,8 @@ fn static_host_port_avoids_a_listener() {
 #[test]
 fn service_connect_requires_its_capability() {
     let mut world = two_instances();
-    let (namespace, namespace_arn) = ("shop".into(), "arn:aws:servicediscovery:::namespace/ns-1".into());
+    let namespace = "shop".into();
+    let namespace_arn = "arn:aws:servicediscovery:::namespace/ns-1".into();
     let connect = ServiceConnect { enabled: true, namespace, namespace_arn, ..ServiceConnect::default() };
     let routing = Routing { service_connect: Some(connect), ..Routing::default() };
     let server = world.builder.server_definition("server");

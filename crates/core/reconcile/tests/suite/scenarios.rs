@@ -216,7 +216,8 @@ fn backs_off_exponentially_when_tasks_fail_to_start() {
     let mut world = world(ZONES, 2);
     let broken = world.settle().definition("broken", 256);
     world.deploy(&broken);
-    let (mut starts, mut from) = (Vec::new(), world.builder.now());
+    let mut starts = Vec::new();
+    let mut from = world.builder.now();
     while starts.len() < 14 {
         let planned = world.plan();
         if planned.report.notes.iter().any(|note| matches!(note, Note::Starting(_))) {

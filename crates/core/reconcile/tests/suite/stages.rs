@@ -180,7 +180,9 @@ fn alarm_triggers_rollback_unless_already_active() {
     let change = RolloutChange { bake_minutes: Some(10), alarms: Some(alarms), ..RolloutChange::default() };
     let (mut world, next) = steady_service(change);
     let set = |world: &mut World, name: &str, state| {
-        let (name, state, reason) = (name.into(), Some(state), String::new());
+        let name = name.into();
+        let state = Some(state);
+        let reason = String::new();
         world.builder.accept(Command::SetAlarmState(SetAlarmState { name, state, reason, since: None }));
         world.builder.wait_ms(10);
     };
@@ -197,7 +199,9 @@ fn alarm_triggers_rollback_unless_already_active() {
     set(&mut world, "old", AlarmState::Ok);
     set(&mut world, "old", AlarmState::Alarm);
     assert!(world.plan().is_empty(), "a pre-existing alarm should be ignored even if it fires again");
-    let (name, state, since) = ("errors".into(), Some(AlarmState::Alarm), Some(Timestamp(1)));
+    let name = "errors".into();
+    let state = Some(AlarmState::Alarm);
+    let since = Some(Timestamp(1));
     let late = SetAlarmState { name, state, reason: String::new(), since };
     world.builder.accept(Command::SetAlarmState(late));
     assert!(world.plan().is_empty(), "a pre-existing alarm should be ignored even if it is reported late");

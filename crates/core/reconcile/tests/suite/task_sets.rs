@@ -39,7 +39,9 @@ fn create(world: &mut World, id: u64, definition: &TaskDefinitionId, percent: u3
         verbatim: Verbatim::default(),
         routing: Routing::default(),
     };
-    let (key, id, definition) = (world.key.clone(), DeploymentId(id), definition.clone());
+    let key = world.key.clone();
+    let id = DeploymentId(id);
+    let definition = definition.clone();
     let token = None;
     world.builder.accept(Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token }));
 }
@@ -71,7 +73,8 @@ fn settle(world: &mut World) {
 
 /// Formats the running count, desired count and stability of each task set.
 fn show(world: &World) -> String {
-    let (service, state) = (world.service(), world.builder.state());
+    let service = world.service();
+    let state = world.builder.state();
     let line = |deployment: &barque_model::Deployment| {
         let running = barque_reconcile::task_counts(state, &world.key, Some(deployment.id)).running;
         let stability = stability(state, &service, deployment, world.builder.now());
@@ -117,7 +120,8 @@ fn removes_deleted_task_set_after_its_tasks_stop() {
     let (mut world, definition) = external_service(3);
     create(&mut world, 1, &definition, 100);
     create(&mut world, 2, &definition, 100);
-    let (key, id) = (world.key.clone(), DeploymentId(1));
+    let key = world.key.clone();
+    let id = DeploymentId(1);
     world.builder.accept(Command::PromoteTaskSet(PromoteTaskSet { key: key.clone(), id }));
     settle(&mut world);
     let delete = DeleteTaskSet { key: key.clone(), id, force: false };

@@ -29,7 +29,8 @@ fn decide(views: &mut ViewCache, builder: &Builder, request: &Request, now: Time
 #[test]
 fn concurrent_decisions_share_capacity_without_rejection() {
     let (builder, request) = world();
-    let (mut views, now) = (ViewCache::default(), builder.now());
+    let mut views = ViewCache::default();
+    let now = builder.now();
     let mut instances: Vec<InstanceId> =
         (0..4).map(|_| decide(&mut views, &builder, &request, now).unwrap()).collect();
     assert_eq!(instances[0], instances[1], "packed");
@@ -43,7 +44,8 @@ fn concurrent_decisions_share_capacity_without_rejection() {
 #[test]
 fn uncommitted_reservation_expires() {
     let (builder, request) = world();
-    let (mut views, now) = (ViewCache::default(), builder.now());
+    let mut views = ViewCache::default();
+    let now = builder.now();
     let first = decide(&mut views, &builder, &request, now);
     assert_eq!(decide(&mut views, &builder, &request, now), first);
     assert_ne!(decide(&mut views, &builder, &request, now), first);
@@ -97,7 +99,8 @@ fn daemon_reservation_tracks_service_changes() {
     };
     for (deployment, definition, expected) in [(2, small, true), (3, large, false)] {
         let changes = ServiceChanges { definition: Some(definition), ..ServiceChanges::default() };
-        let (key, deployment) = (key.clone(), DeploymentId(deployment));
+        let key = key.clone();
+        let deployment = DeploymentId(deployment);
         let update = Command::UpdateService(UpdateService { key, changes, deployment });
         assert_eq!(apply(&mut views, &mut builder, update), expected);
     }

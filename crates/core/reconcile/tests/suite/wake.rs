@@ -9,7 +9,8 @@ use barque_state::Event;
 
 /// Plans every service as a new leader does, applies `change` and returns the services that its events affect.
 fn affected_names(world: &mut World, change: impl FnOnce(&mut World) -> Vec<Event>) -> Vec<String> {
-    let (mut watchlist, state) = (Watchlist::default(), world.builder.state());
+    let mut watchlist = Watchlist::default();
+    let state = world.builder.state();
     for service in state.services() {
         let _ = watchlist.plan(&UncachedPlacer, state, &service.key, world.builder.now(), 0);
     }

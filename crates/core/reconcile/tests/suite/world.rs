@@ -114,7 +114,8 @@ impl World {
 
     /// Plans once, applies the commands and checks the invariants of every plan.
     pub(crate) fn plan(&mut self) -> Plan {
-        let (healthy, connected) = (self.healthy(), self.connected_counts());
+        let healthy = self.healthy();
+        let connected = self.connected_counts();
         let running = self.running();
         let may_need_more_plans = self.service().deployments.len() > 1
             || self.service().deployment_configuration.circuit_breaker.enable;

@@ -16,7 +16,9 @@ fn outcomes(points: &str, datapoints_to_alarm: usize) -> String {
     };
     let samples: Vec<_> = points.chars().map(sample).collect();
     let outcome = |missing_data| {
-        let (comparison, threshold, evaluation_periods) = (Comparison::Greater, 1.0, 3);
+        let comparison = Comparison::Greater;
+        let threshold = 1.0;
+        let evaluation_periods = 3;
         let condition =
             Condition { comparison, threshold, evaluation_periods, datapoints_to_alarm, missing_data };
         match condition.evaluate(&samples).state {
@@ -93,7 +95,8 @@ fn rules_follow_precedence() {
 
 #[test]
 fn malformed_rules_are_rejected() {
-    let (nested, negated) = ("(".repeat(5000), "NOT ".repeat(2500));
+    let nested = "(".repeat(5000);
+    let negated = "NOT ".repeat(2500);
     for text in [
         "",
         "ALARM",

@@ -33,7 +33,8 @@ pub(super) fn plan(group: &Group, members: &[Member], now_ms: u64) -> Vec<Step> 
 }
 
 fn next(group: &Group, (index, member): (usize, &Member), now_ms: u64) -> Option<Step> {
-    let (suspended, elapsed_ms) = (group.suspended, now_ms.saturating_sub(member.phase_at_ms));
+    let suspended = group.suspended;
+    let elapsed_ms = now_ms.saturating_sub(member.phase_at_ms);
     let is_lost = match member.agent {
         Agent::Absent => true,
         Agent::Connected => false,

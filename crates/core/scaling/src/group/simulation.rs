@@ -24,7 +24,8 @@ impl World {
 
     /// Changes the group as users and faults do.
     fn disturb(&mut self) {
-        let (action, value) = (self.below(30), self.below(25));
+        let action = self.below(30);
+        let value = self.below(25);
         let member = self.members.get_mut(value as usize);
         match (action, member) {
             (0, _) => self.group.desired = value,
@@ -52,7 +53,8 @@ impl World {
     fn tick(&mut self) {
         self.now_ms += TICK_MS;
         for index in (0..self.members.len()).rev() {
-            let (is_due, hooks) = (self.below(2) == 0, self.hooks());
+            let is_due = self.below(2) == 0;
+            let hooks = self.hooks();
             let member = &mut self.members[index];
             match member.phase {
                 Phase::Pending if is_due => {
@@ -121,7 +123,8 @@ impl World {
     }
 
     fn terminate(&mut self, index: usize, reason: Reason) {
-        let (hooks, desired) = (self.hooks(), self.group.desired as usize);
+        let hooks = self.hooks();
+        let desired = self.group.desired as usize;
         let member = &mut self.members[index];
         assert!(member.phase.is_live() && !self.group.suspended.terminate);
         let is_voluntary = matches!(reason, Reason::ScaleIn | Reason::Refresh);

@@ -12,7 +12,8 @@ pub(super) fn plan(group: &Group, members: &[Member]) -> Vec<Step> {
     for (_, member) in &live {
         *per_zone.entry(&member.zone).or_default() += 1;
     }
-    let (size, target) = (live.len(), group.desired as usize + refresh::surge(group, members));
+    let size = live.len();
+    let target = group.desired as usize + refresh::surge(group, members);
     let mut steps = Vec::new();
     for _ in (size..target).take(BATCH_MAX).filter(|_| !group.suspended.launch) {
         let Some(zone) = group.zones.iter().min_by_key(|zone| per_zone.get(zone.as_str())) else { break };
@@ -23,7 +24,8 @@ pub(super) fn plan(group: &Group, members: &[Member]) -> Vec<Step> {
     for _ in (target..size).take(BATCH_MAX).filter(|_| !group.suspended.terminate) {
         // A launch that the driver has not accepted is cancelled before any machine is terminated.
         let rank = |member: &Member| {
-            let (zone, is_accepted) = (member.zone.as_str(), member.phase != Phase::Pending);
+            let zone = member.zone.as_str();
+            let is_accepted = member.phase != Phase::Pending;
             let is_in_group_zone = group.zones.iter().any(|each| each == zone);
             (is_accepted, !member.is_surplus, is_in_group_zone, Reverse(per_zone.get(zone).copied()))
         };

@@ -30,7 +30,8 @@ fn terminates_after_drain_and_hooks() {
     let hooks = vec![Hook { deadline_ms: 1000, abandons: true }];
     let busy = Member { phase: Phase::TerminatingWait, needs_draining: true, hooks, ..member("a") };
     let drained = [Member { needs_draining: false, ..busy.clone() }];
-    let (busy, proceed) = ([busy], [Step::Advance(0, Phase::TerminatingProceed)]);
+    let busy = [busy];
+    let proceed = [Step::Advance(0, Phase::TerminatingProceed)];
     assert_eq!(plan(&group(0), &drained, 999), []);
     assert_eq!(plan(&group(0), &drained, 1000), proceed);
     assert_eq!(plan(&group(0), &busy, DRAIN_TIMEOUT_MS - 1), []);

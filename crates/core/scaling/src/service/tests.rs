@@ -70,7 +70,8 @@ fn tracking_scales_to_and_from_zero() {
 /// The example of the Application Auto Scaling User Guide.
 #[test]
 fn steps_match_aws_example() {
-    let (min, max) = (f64::NEG_INFINITY, f64::INFINITY);
+    let min = f64::NEG_INFINITY;
+    let max = f64::INFINITY;
     let all = [(min, -20.0, -30), (-20.0, -10.0, -10), (-10.0, 10.0, 0), (10.0, 20.0, 10), (20.0, max, 30)];
     let policy = steps(AdjustmentType::PercentChangeInCapacity, &all);
     assert_eq!(policy.validate(), Ok(()));
@@ -87,7 +88,8 @@ fn steps_match_aws_example() {
 
 #[test]
 fn invalid_steps_are_rejected() {
-    let (min, max) = (f64::NEG_INFINITY, f64::INFINITY);
+    let min = f64::NEG_INFINITY;
+    let max = f64::INFINITY;
     let cases: [(&[_], _); 8] = [
         (&[], StepError::Empty),
         (&[(min, max, 1)], StepError::Unbounded),

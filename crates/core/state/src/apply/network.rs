@@ -72,7 +72,8 @@ pub(super) fn free_addresses<'a>(
     subnet: &Subnet,
 ) -> impl Iterator<Item = Ipv4Addr> + use<'a> {
     let managed = network.interfaces().filter(|interface| interface.subnet == subnet.id);
-    let (managed, vpc): (BTreeSet<_>, _) = (managed.map(|interface| interface.address).collect(), subnet.vpc);
+    let managed: BTreeSet<_> = managed.map(|interface| interface.address).collect();
+    let vpc = subnet.vpc;
     subnet.addresses().filter(move |address| {
         !managed.contains(address) && !workloads.is_some_and(|state| state.tasks.holds_address(vpc, *address))
     })

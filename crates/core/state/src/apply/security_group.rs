@@ -130,7 +130,8 @@ pub(super) fn find_unenforceable(
 ) -> Option<String> {
     let attribute = Attribute { name: capability::SECURITY_GROUPS.into(), value: None };
     state.tasks().filter(|task| !task.is_stopped()).find_map(|task| {
-        let (of_task, instance) = (task.security_groups(), state.instance_of(task)?);
+        let of_task = task.security_groups();
+        let instance = state.instance_of(task)?;
         let is_filtered = of_task.contains(&id) && groups.restrict_traffic(&of_task);
         (is_filtered && !instance.has_attribute(&attribute)).then(|| {
             format!(

@@ -123,7 +123,8 @@ fn find_by_token(state: &State, command: &CreateService) -> Result<Option<Arc<Se
 }
 
 pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result<Output, Rejection> {
-    let (key, changes) = (&command.key, &command.changes);
+    let key = &command.key;
+    let changes = &command.changes;
     let service = find(change.state, key)?;
     if service.status != ServiceStatus::Active {
         return Err(Rejection::ServiceNotActive(key.clone()));

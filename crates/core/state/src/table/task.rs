@@ -264,8 +264,11 @@ impl Tasks {
     /// counts, dynamic ports and stopped index need updating.
     pub(crate) fn change<R>(&mut self, id: TaskId, change: impl FnOnce(&mut Task) -> R) -> Option<R> {
         let slot = self.by_id.get_mut(&id)?;
-        let (last, desired, generation) = (slot.last_status, slot.desired_status, slot.generation);
-        let (before, summary) = (PreviousUsage::of(slot), TaskSummary::of(slot));
+        let last = slot.last_status;
+        let desired = slot.desired_status;
+        let generation = slot.generation;
+        let before = PreviousUsage::of(slot);
+        let summary = TaskSummary::of(slot);
         let result = change(Arc::make_mut(slot));
         let task: &Task = slot;
         self.routing.update(task);

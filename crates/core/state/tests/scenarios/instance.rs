@@ -28,12 +28,14 @@ fn register(cluster: &str, cpu_units: u32) -> Command {
 }
 
 fn set_status(number: u128, status: InstanceStatus) -> Command {
-    let (cluster, instance) = (cluster_name("default"), InstanceId(number));
+    let cluster = cluster_name("default");
+    let instance = InstanceId(number);
     Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status })
 }
 
 fn deregister(cluster: &str, force: bool) -> Command {
-    let (cluster, instance) = (cluster_name(cluster), InstanceId(1));
+    let cluster = cluster_name(cluster);
+    let instance = InstanceId(1);
     Command::DeregisterInstance(DeregisterInstance { cluster, instance, force })
 }
 
@@ -107,7 +109,8 @@ fn attributes_and_ports_are_sorted_and_deduplicated() {
             };
             world.accept(Command::RegisterInstance(command));
             let instance = world.state().instance(InstanceId(1)).unwrap();
-            let (stack, os) = (instance.attribute("stack"), instance.attribute("ecs.os-type"));
+            let stack = instance.attribute("stack");
+            let os = instance.attribute("ecs.os-type");
             format!("{} {stack:?} {os:?} {:?}", instance.attributes.len(), instance.reserved_ports)
         },
         expect![[

@@ -81,7 +81,8 @@ fn task_holds_address_until_stopped() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
-            let (a, b) = (instance(world, 1, "a"), instance(world, 2, "b"));
+            let a = instance(world, 1, "a");
+            let b = instance(world, 2, "b");
             let first = world.task(1, &web, a);
             world.task(2, &web, b);
             world.report(first, TaskStatus::Running).stop(first);
@@ -110,7 +111,8 @@ fn task_is_placed_only_in_its_subnets() {
     check(
         |world: &mut Builder| {
             let web = definition(world);
-            let (a, b) = (instance(world, 1, "a"), instance(world, 2, "b"));
+            let a = instance(world, 1, "a");
+            let b = instance(world, 2, "b");
             let task_in_zone_b =
                 |number, instance| NewTask { network: only_zone("b"), ..new_task(number, &web, instance) };
             apply_and_show(world, start(vec![task_in_zone_b(1, a), task_in_zone_b(2, b)]))
@@ -196,7 +198,8 @@ fn network_change_starts_deployment_and_rollback_restores_it() {
             assert_eq!(service.revisions[1].network, None);
             let first = service.revisions[1].id;
             let step = DeploymentStep::Fail { cause: FailureCause::Request, rollback_to: Some(first) };
-            let (key, deployment) = (key.clone(), DeploymentId(7));
+            let key = key.clone();
+            let deployment = DeploymentId(7);
             let rollback = AdvanceDeployment { key: key.clone(), deployment, step, events: Vec::new() };
             world.accept(Command::AdvanceDeployment(rollback));
             assert_eq!(world.state().service(&key).unwrap().network, None);

@@ -17,8 +17,8 @@ fn service_task_protection_expires() {
             let instance = world.instance(1, "a", 512, 512);
             let web = world.definition("web", 10, 10, &[]);
             world.service("site", &web, 2);
-            let (task, stopped) =
-                (world.service_task(7, "site", instance), world.service_task(8, "site", instance));
+            let task = world.service_task(7, "site", instance);
+            let stopped = world.service_task(8, "site", instance);
             let standalone = world.task(9, &web, instance);
             world.stop(stopped);
             let command = protect(world, &[task, stopped, standalone, TaskId(99)], Some(60_000));

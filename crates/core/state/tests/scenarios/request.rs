@@ -154,7 +154,8 @@ fn repeated_deregistration_returns_instance() {
     check(
         |world| {
             let instance = world.instance(1, "a", 1024, 1024);
-            let (cluster, force) = (cluster_name("default"), false);
+            let cluster = cluster_name("default");
+            let force = false;
             let deregister = Command::DeregisterInstance(DeregisterInstance { cluster, instance, force });
             let text = show(&world.apply_as(REQUEST, deregister.clone()));
             text + &show(&world.apply_as(REQUEST, deregister))

@@ -32,7 +32,8 @@ fn targets(world: &Builder, group: &str) -> usize {
 }
 
 fn update(world: &mut Builder, changes: ServiceChanges) -> Result<usize, Rejection> {
-    let (key, deployment) = (world.key("site"), DeploymentId(world.state().last_applied() + 1));
+    let key = world.key("site");
+    let deployment = DeploymentId(world.state().last_applied() + 1);
     world.apply(Command::UpdateService(UpdateService { key: key.clone(), changes, deployment })).outcome?;
     Ok(world.state().service(&key).unwrap().deployments.len())
 }
@@ -64,7 +65,8 @@ fn only_tasks_that_clients_can_find_are_drained() {
     assert_eq!(awaits(disconnected(load_balanced())), Some(true));
 
     let mut world = running(load_balanced());
-    let (server, worker) = (world.server_definition("server"), world.definition("worker", 1, 6, &[]));
+    let server = world.server_definition("server");
+    let worker = world.definition("worker", 1, 6, &[]);
     world.service("worker", &worker, 1);
     let pending = world.service_task(8, "site", InstanceId(1));
     let portless = world.service_task(9, "worker", InstanceId(1));

@@ -55,7 +55,9 @@ fn delete(name: &str) -> Command {
 }
 
 fn change(name: &str, allowed: &[SecurityGroupRule], revoked: &[SecurityGroupRule]) -> Command {
-    let (group, allowed, revoked) = (SecurityGroupId::of(name), allowed.to_vec(), revoked.to_vec());
+    let group = SecurityGroupId::of(name);
+    let allowed = allowed.to_vec();
+    let revoked = revoked.to_vec();
     Command::ChangeSecurityGroupRules(ChangeSecurityGroupRules { group, allowed, revoked })
 }
 
@@ -116,7 +118,8 @@ fn restrictive_group_requires_filtering_instance() {
     check(
         |world| {
             let web = definition(world);
-            let (filtering, non_filtering) = (instance(world, 1, true), instance(world, 2, false));
+            let filtering = instance(world, 1, true);
+            let non_filtering = instance(world, 2, false);
             world.accept(create("back"));
             let task_in_group = |number, instance, group| NewTask {
                 network: in_group(group),
@@ -202,7 +205,9 @@ fn rejects_task_set_with_unknown_group() {
                     verbatim: Verbatim::default(),
                     routing: Routing::default(),
                 };
-                let (key, definition, id) = (key.clone(), web.clone(), barque_model::DeploymentId(77));
+                let key = key.clone();
+                let definition = web.clone();
+                let id = barque_model::DeploymentId(77);
                 apply_and_show(
                     world,
                     Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token: None }),

@@ -339,7 +339,8 @@ fn retains_last_hundred_events() {
             world.accept(record(limits::SERVICE_EVENTS_MAX + 40));
             world.accept(record(1));
             let events = &world.state().service(&site()).unwrap().events;
-            let (newest, oldest) = (events.first().unwrap(), events.last().unwrap());
+            let newest = events.first().unwrap();
+            let oldest = events.last().unwrap();
             text += &format!("{} events\n", events.len());
             text +=
                 &format!("newest {} {}\noldest {} {}", newest.id, newest.message, oldest.id, oldest.message);
@@ -372,7 +373,8 @@ fn rollback_restores_launch_type() {
         (service.launch_type, service.capacity_provider_strategy.len())
     };
     assert_eq!(launched(&world), (LaunchType::Fargate, 1));
-    let (cause, rollback_to) = (FailureCause::CircuitBreaker, Some(DeploymentId(1)));
+    let cause = FailureCause::CircuitBreaker;
+    let rollback_to = Some(DeploymentId(1));
     world.accept(advance(2, DeploymentStep::Fail { cause, rollback_to }, &[]));
     assert_eq!(launched(&world), (LaunchType::Ec2, 0));
 }

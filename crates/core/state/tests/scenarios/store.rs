@@ -41,7 +41,8 @@ fn store_of(rows: impl Iterator<Item = Row>) -> Store {
 
 #[test]
 fn delete_cascades_unless_a_surviving_row_restricts_it() {
-    let (cascade, restrict) = (|id| Reference::cascade(key(id)), |id| Reference::restrict(key(id)));
+    let cascade = |id| Reference::cascade(key(id));
+    let restrict = |id| Reference::restrict(key(id));
     let rows = [
         row("repository", &[]),
         row("image", &[cascade("repository")]),

@@ -31,7 +31,8 @@ fn all_resource_types_can_be_tagged() {
             let task = world.service_task(7, "site", instance);
             let cluster = key.cluster.clone();
             let spare = CapacityProviderName::new("spare").unwrap();
-            let (settings, initial_tags) = (ProviderSettings::default(), Vec::new());
+            let settings = ProviderSettings::default();
+            let initial_tags = Vec::new();
             let provider = CreateCapacityProvider {
                 name: spare.clone(),
                 group: "machines".into(),

@@ -83,8 +83,8 @@ fn dynamic_port_is_in_use_until_task_stops() {
     check(
         |world| {
             let i1 = one_instance(world);
-            let (any, web) =
-                (world.definition("any", 128, 128, &[]), world.definition("web", 128, 128, &[40_000]));
+            let any = world.definition("any", 128, 128, &[]);
+            let web = world.definition("web", 128, 128, &[40_000]);
             let first = world.task(1, &any, i1);
             let binding = NetworkBinding {
                 bind_ip: "0.0.0.0".into(),

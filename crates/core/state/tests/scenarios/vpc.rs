@@ -34,12 +34,15 @@ fn vpc(id: u64, range: &str) -> NetworkChange {
 }
 
 fn subnet(id: u64, vpc: VpcId, range: &str) -> NetworkChange {
-    let (id, range) = (SubnetId(id), range.parse().unwrap());
+    let id = SubnetId(id);
+    let range = range.parse().unwrap();
     NetworkChange::CreateSubnet { id, vpc, zone: "a".into(), range, egress: Egress::None }
 }
 
 fn interface(id: u64, instance: u128, security_groups: Vec<SecurityGroupId>) -> NetworkChange {
-    let (id, instance, owner) = (InterfaceId(id), InstanceId(instance), "balancer".into());
+    let id = InterfaceId(id);
+    let instance = InstanceId(instance);
+    let owner = "balancer".into();
     NetworkChange::CreateInterface {
         id,
         owner,
@@ -81,7 +84,8 @@ fn set_up(world: &mut Builder) -> TaskDefinitionId {
 }
 
 fn in_subnets(task: NewTask, subnets: &[u64], groups: &[SecurityGroupId]) -> NewTask {
-    let (subnets, security_groups) = (subnets.iter().copied().map(SubnetId).collect(), groups.to_vec());
+    let subnets = subnets.iter().copied().map(SubnetId).collect();
+    let security_groups = groups.to_vec();
     NewTask {
         network: Some(NetworkConfiguration { subnets, security_groups, assign_public_ip: false }),
         ..task

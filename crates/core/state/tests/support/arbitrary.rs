@@ -189,7 +189,8 @@ fn security_group_command() -> impl Strategy<Value = Command> {
     });
     prop_oneof![
         select(&["front", "back"][..]).prop_map(|name| {
-            let (name, description) = (name.to_owned(), String::new());
+            let name = name.to_owned();
+            let description = String::new();
             Command::CreateSecurityGroup(CreateSecurityGroup { name, description })
         }),
         (any_group(), vec(rule, 1..3), any::<bool>()).prop_map(|(group, rules, is_allowed)| {

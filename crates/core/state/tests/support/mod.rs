@@ -33,7 +33,8 @@ pub fn show(applied: &Applied) -> String {
         Ok(Output::Tasks { accepted, rejected }) => {
             let mut text = String::new();
             for task in accepted {
-                let (last, desired) = (task.last_status, task.desired_status);
+                let last = task.last_status;
+                let desired = task.desired_status;
                 writeln!(text, "task {} {last}->{desired} v{}", task.id.0, task.version).unwrap();
             }
             for (id, rejection) in rejected {

@@ -111,7 +111,8 @@ pub(crate) fn check(task: &str, scenario: &str, expected: Expect) {
 /// Runs a scenario and returns all issued actions and a summary of the final state.
 pub(crate) fn outcome(task: &str, scenario: &str) -> (Vec<String>, String) {
     let mut run = TaskRun::new(TaskId(7), containers(task), settings());
-    let (mut now, mut actions) = (Timestamp(0), Vec::new());
+    let mut now = Timestamp(0);
+    let mut actions = Vec::new();
     for line in scenario.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let timed = line.strip_prefix('@').and_then(|rest| rest.split_once(' '));
         if let Some((ms, _)) = timed {

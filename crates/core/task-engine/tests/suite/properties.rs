@@ -53,7 +53,8 @@ impl FakeRuntime {
         match action {
             Action::CreateSandbox => vec![Fact::SandboxCreated],
             Action::Pull { image } => {
-                let (image, image_digest) = (image.clone(), String::new());
+                let image = image.clone();
+                let image_digest = String::new();
                 vec![Fact::Pulled { image, image_digest, is_from_registry: false }]
             }
             Action::Create { container } => {

@@ -126,7 +126,8 @@ fn restarted_at(run: &mut TaskRun, ended_at: Timestamp) -> Timestamp {
 
 #[test]
 fn backoff_grows_and_resets_after_long_run() {
-    let (mut run, mut now) = (started(), Timestamp(0));
+    let mut run = started();
+    let mut now = Timestamp(0);
     let mut backoffs = Vec::new();
     for ran_s in [60, 60, 60, 60, 60, 60, 60, 60, 60, 60, 600, 60] {
         let ended_at = now.plus_ms(ran_s * 1000);

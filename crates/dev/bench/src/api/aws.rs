@@ -98,7 +98,8 @@ pub(super) fn signed(
     headers: &[(&str, &str)],
     body: String,
 ) -> anyhow::Result<Request<Full<Bytes>>> {
-    let (url, identity) = (format!("{address}/"), credentials.clone().into());
+    let url = format!("{address}/");
+    let identity = credentials.clone().into();
     let params = SigningParams::builder()
         .identity(&identity)
         .region(region)

@@ -28,7 +28,8 @@ impl Principals {
             iam("CreateRole", &[("RoleName", NAME), ("AssumeRolePolicyDocument", &document(&trust))]).await?;
         let role_arn = element(&role, "Arn")?;
         for (number, statements) in policies().iter().enumerate() {
-            let (name, document) = (format!("{NAME}-{number}"), document(statements));
+            let name = format!("{NAME}-{number}");
+            let document = document(statements);
             let policy = iam("CreatePolicy", &[("PolicyName", &name), ("PolicyDocument", &document)]).await?;
             let arn = element(&policy, "Arn")?;
             iam("AttachUserPolicy", &[("UserName", NAME), ("PolicyArn", &arn)]).await?;

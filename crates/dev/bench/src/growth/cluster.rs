@@ -144,7 +144,8 @@ impl Cluster {
     }
 
     fn commit(&mut self, command: Command) -> anyhow::Result<()> {
-        let (request, principal) = (RequestId(self.rng.next_u128()), "barque:controller".to_owned());
+        let request = RequestId(self.rng.next_u128());
+        let principal = "barque:controller".to_owned();
         let entry =
             ProposedEntry { proposed_at: self.builder.now(), request, principal, calls: Vec::new(), command };
         self.count("log entries", 1);

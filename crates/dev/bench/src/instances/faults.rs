@@ -16,7 +16,8 @@ impl Fleet {
     /// Kills the leader in the middle of a rolling update.
     pub(super) async fn kill_leader(&mut self) -> anyhow::Result<Vec<Measure>> {
         let started = Instant::now();
-        let (control, total) = (&self.control, self.total());
+        let control = &self.control;
+        let total = self.total();
         // Polls concurrently, because with many services the first may finish before the last starts.
         let in_progress = until("the update is in progress", WAIT, async || {
             let status = control.status().await?;
@@ -91,7 +92,8 @@ impl Fleet {
         let started = Instant::now();
         let mut third = self.instances.pop().context("no instances are running")?;
         third.kill().await?;
-        let (control, remaining) = (&self.control, self.count - self.count / PROCESSES);
+        let control = &self.control;
+        let remaining = self.count - self.count / PROCESSES;
         until("a third of the instances is marked lost", WAIT, async || {
             Ok(control.status().await?.connected_instance_count == remaining)
         })

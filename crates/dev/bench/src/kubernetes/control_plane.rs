@@ -24,7 +24,8 @@ pub(super) struct ControlPlane {
 impl ControlPlane {
     /// Starts etcd and the API server, and waits until pods can be created.
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let (data, token) = (tempfile::tempdir()?, format!("{:032x}", rand::random::<u128>()));
+        let data = tempfile::tempdir()?;
+        let token = format!("{:032x}", rand::random::<u128>());
         let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
         fs::write(path(&data, "tls.crt"), identity.cert.pem())?;
         fs::write(path(&data, "tls.key"), identity.signing_key.serialize_pem())?;
@@ -67,8 +68,8 @@ impl ControlPlane {
             "contexts": [{ "name": "bench", "context": { "cluster": "bench", "user": "bench" } }],
             "current-context": "bench",
         });
-        let (kubeconfig_path, config_path) =
-            (path(&self.data, "kubeconfig"), path(&self.data, "scheduler.json"));
+        let kubeconfig_path = path(&self.data, "kubeconfig");
+        let config_path = path(&self.data, "scheduler.json");
         let config = json!({
             "apiVersion": "kubescheduler.config.k8s.io/v1",
             "kind": "KubeSchedulerConfiguration",

@@ -18,7 +18,8 @@ const CREATE_CONCURRENCY: usize = 64;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) async fn measure(nodes: u32, percentage: u32) -> anyhow::Result<Vec<Measure>> {
-    let (plane, pods) = (ControlPlane::start().await?, nodes.saturating_mul(TASKS_PER_NODE));
+    let plane = ControlPlane::start().await?;
+    let pods = nodes.saturating_mul(TASKS_PER_NODE);
     create(&plane, "/api/v1/nodes", (0..nodes).map(node)).await?;
     let stopwatch = Stopwatch::start(plane.processes())?;
     create(&plane, PODS, (0..pods).map(pod)).await?;

@@ -36,7 +36,9 @@ pub(super) struct Nomad {
 
 impl Nomad {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let (data, cgroups, http) = (tempfile::tempdir()?, CgroupGuard::new(), http_client(None)?);
+        let data = tempfile::tempdir()?;
+        let cgroups = CgroupGuard::new();
+        let http = http_client(None)?;
         let servers = (0..SERVERS).map(|server| start_server(data.path(), server));
         let servers = servers.collect::<anyhow::Result<Vec<_>>>()?;
         // A client that finds no leader backs off for several seconds.

@@ -61,7 +61,8 @@ pub(super) async fn run(
 
 /// Encodes a request as HTTP/1.1.
 fn encode(request: &Request<String>) -> anyhow::Result<String> {
-    let (uri, body) = (request.uri(), request.body());
+    let uri = request.uri();
+    let body = request.body();
     let host = uri.authority().context("the request has no host")?;
     let mut text = format!("{} {} HTTP/1.1\r\nhost: {host}\r\n", request.method(), uri.path());
     for (name, value) in request.headers() {

@@ -74,7 +74,9 @@ async fn signal_leader(peer: Peer, members: &mut Members, leader_signal: Signal)
     others.remove(leader);
     let others = [Client::connect(peer, &others[0]).await?, Client::connect(peer, &others[1]).await?];
     signal(pid, leader_signal)?;
-    let (started, mut longest, mut has_exited) = (Instant::now(), Duration::ZERO, false);
+    let started = Instant::now();
+    let mut longest = Duration::ZERO;
+    let mut has_exited = false;
     while !has_exited {
         if started.elapsed() > TIMEOUT {
             bail!("the leader of {peer:?} did not exit");

@@ -54,7 +54,8 @@ pub(super) async fn measure(
     clusters: &[(Peer, Members); 2],
     options: &BenchOptions,
 ) -> anyhow::Result<Vec<Measure>> {
-    let (rounds, duration) = (options.rounds(), Duration::from_secs(if options.quick { 2 } else { 4 }));
+    let rounds = options.rounds();
+    let duration = Duration::from_secs(if options.quick { 2 } else { 4 });
     let mut measures = Vec::new();
     for (call, goal) in [(Call::Write, ("writes", 2.0)), (Call::Read, ("linearizable reads", 3.0))] {
         for clients in options.sizes(&CLIENTS) {
@@ -119,8 +120,10 @@ fn comparison(
     [barque, etcd]: &[Vec<Cost>; 2],
 ) -> Vec<Measure> {
     let median_of = |samples: &[Cost], metric: fn(&Cost) -> f64| median(samples.iter().map(metric).collect());
-    let (rate, p50) = (|cost: &Cost| cost.calls.per_second, |cost: &Cost| cost.calls.p50_ms);
-    let (p99, cpu) = (|cost: &Cost| cost.calls.p99_ms, |cost: &Cost| cost.cpu_us);
+    let rate = |cost: &Cost| cost.calls.per_second;
+    let p50 = |cost: &Cost| cost.calls.p50_ms;
+    let p99 = |cost: &Cost| cost.calls.p99_ms;
+    let cpu = |cost: &Cost| cost.cpu_us;
     let ratio = median_of(barque, rate) / median_of(etcd, rate).max(f64::MIN_POSITIVE);
     let mut measures = vec![
         Measure::new(format!("{label}: Barque"), median_of(barque, rate), "/s"),
@@ -156,7 +159,8 @@ async fn load(
     clients: u32,
     duration: Duration,
 ) -> anyhow::Result<Cost> {
-    let (addresses, call_count) = (members.addresses(), Arc::new(AtomicU32::new(0)));
+    let addresses = members.addresses();
+    let call_count = Arc::new(AtomicU32::new(0));
     let mut connected = Vec::new();
     // Start at the leader, so that a single client never goes through a follower by chance.
     let leader = members.leader().await.with_context(|| format!("{peer:?} has no leader"))?;

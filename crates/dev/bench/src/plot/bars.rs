@@ -12,7 +12,8 @@ pub(super) fn panel(title: &str, unit: &str, bars: &[(&str, &Measure)]) -> Strin
     let max_value = bars.iter().map(|(_, measure)| measure.value).fold(f64::MIN_POSITIVE, f64::max);
     let mut svg = format!("<text class=\"title\" x=\"{LEFT}\" y=\"16\">{}, {unit}</text>", escaped(title));
     for (row, (name, measure)) in (0_u8..).zip(bars) {
-        let (y, width) = (TOP + f64::from(row) * ROW, measure.value / max_value * (PANEL.0 - LEFT - RIGHT));
+        let y = TOP + f64::from(row) * ROW;
+        let width = measure.value / max_value * (PANEL.0 - LEFT - RIGHT);
         let target = measure.target.map(|target| format!(" (target {target})")).unwrap_or_default();
         let _ = write!(svg, "<text x=\"{LEFT}\" y=\"{}\">{}{target}</text>", y - 4.0, escaped(name));
         let _ = write!(

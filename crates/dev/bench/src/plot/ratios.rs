@@ -21,7 +21,9 @@ pub(crate) fn svg(comparisons: &[Comparison]) -> String {
     let extent = comparisons.iter().flat_map(|row| [row.ratio() / 1.4, row.ratio() * 1.4]);
     let axis = Axis::over(extent.chain([0.5, 2.0]));
     let x = |ratio: f64| LEFT + axis.position(ratio) * (RIGHT - LEFT);
-    let (parity, mut y, mut rows) = (x(1.0), TOP - ROW / 2.0, String::new());
+    let parity = x(1.0);
+    let mut y = TOP - ROW / 2.0;
+    let mut rows = String::new();
     for (peer, comparisons) in by_peer(comparisons) {
         y += ROW * 1.4;
         let peer = escaped(peer);
@@ -36,7 +38,9 @@ pub(crate) fn svg(comparisons: &[Comparison]) -> String {
             let end = x(row.ratio());
             let (class, label_x, anchor) =
                 if row.ratio() < 1.0 { ("l1", end - 4.0, "end") } else { ("l0", end + 4.0, "start") };
-            let (left, top, width) = (end.min(parity), y - 10.0, (end - parity).abs());
+            let left = end.min(parity);
+            let top = y - 10.0;
+            let width = (end - parity).abs();
             let _ = write!(
                 rows,
                 "<g class=\"{class}\"><rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{width:.1}\" height=\"12\"/></g>"
@@ -82,7 +86,8 @@ mod tests {
             let attribute = |index| attributes.split('"').nth(index).unwrap().parse::<f64>().unwrap();
             (attribute(1), attribute(5))
         };
-        let ((win_x, win_width), (loss_x, loss_width)) = (bar("l0"), bar("l1"));
+        let (win_x, win_width) = bar("l0");
+        let (loss_x, loss_width) = bar("l1");
         assert!(win_width > 50.0 && (win_width - loss_width).abs() < 0.2, "{svg}");
         assert!((loss_x + loss_width - win_x).abs() < 0.2, "{svg}");
     }

@@ -33,7 +33,8 @@ enum Api {
 impl Puller {
     /// Starts an agent with the `oci` runtime, and waits until it is connected to one of `masters`.
     pub(super) async fn agent(program: &Path, masters: &[String]) -> anyhow::Result<Self> {
-        let (data, instance) = (tempfile::tempdir()?, format!("pull-{}", rand::random::<u32>()));
+        let data = tempfile::tempdir()?;
+        let instance = format!("pull-{}", rand::random::<u32>());
         let addresses: Vec<_> = masters.iter().map(|url| url.trim_start_matches("http://")).collect();
         let config = format!(
             "name = {instance:?}\nzone = \"us-east-1a\"\nmasters = {addresses:?}\nruntime = \"oci\"\n\
@@ -74,7 +75,8 @@ impl Puller {
     pub(super) async fn pull(&self) -> anyhow::Result<()> {
         match &self.api {
             Api::Barque { client, instance } => {
-                let (instance, reference) = (instance.clone(), IMAGE.to_owned());
+                let instance = instance.clone();
+                let reference = IMAGE.to_owned();
                 let request = PullImageRequest { instance, reference, ..PullImageRequest::default() };
                 let response = client.clone().pull_image(request).await.map_err(status_message)?;
                 let message = response.into_inner().message().await.map_err(status_message)?;

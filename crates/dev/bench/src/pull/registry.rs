@@ -67,8 +67,11 @@ fn write_image(root: &Path, bytes: usize) -> anyhow::Result<(usize, usize)> {
         let media_type = format!("application/vnd.docker.{kind}");
         io::Result::<Value>::Ok(json!({ "mediaType": media_type, "digest": digest, "size": blob.len() }))
     };
-    let (mut contents, mut layers, mut diff_ids) = (Contents::new(), Vec::new(), Vec::new());
-    let (mut files, mut compressed_bytes) = (0, 0);
+    let mut contents = Contents::new();
+    let mut layers = Vec::new();
+    let mut diff_ids = Vec::new();
+    let mut files = 0;
+    let mut compressed_bytes = 0;
     for percent in LAYER_PERCENTS {
         let archive = layer(&mut contents, bytes / 100 * percent, &mut files)?;
         diff_ids.push(format!("sha256:{:x}", Sha256::digest(&archive)));

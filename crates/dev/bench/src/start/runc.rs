@@ -19,7 +19,8 @@ pub(super) struct Runc {
 impl Runc {
     /// Creates the bundle from the default `runc spec`.
     pub(super) async fn prepare(directory: &Path, program: &[u8]) -> anyhow::Result<Self> {
-        let (bundle, state) = (directory.join("bundle"), directory.join("runc"));
+        let bundle = directory.join("bundle");
+        let state = directory.join("runc");
         let file = bundle.join("rootfs").join(sleeper::PATH.trim_start_matches('/'));
         let written = fs::create_dir_all(bundle.join("rootfs"))
             .and_then(|()| fs::write(&file, program))

@@ -19,7 +19,8 @@ const TASKS: u32 = 6;
 pub(super) async fn measure_swarm() -> anyhow::Result<f64> {
     let mut members = Members::start_all().await?;
     let file = tempfile::NamedTempFile::new()?;
-    let (image, sockets) = (file.path().display().to_string(), members.sockets());
+    let image = file.path().display().to_string();
+    let sockets = members.sockets();
     docker(&local()?, &["save", "--output", &image, IMAGE]).await?;
     for socket in &sockets {
         docker(socket, &["load", "--input", &image]).await?;

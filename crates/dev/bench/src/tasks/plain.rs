@@ -8,9 +8,11 @@ use tokio::time::Instant;
 /// Starts one batch of containers per entry of `counts` and returns the seconds that each batch took. Earlier
 /// batches keep running, as they do with services.
 pub(super) async fn start(counts: &[u32]) -> anyhow::Result<Vec<f64>> {
-    let (mut names, mut elapsed_s) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut elapsed_s = Vec::new();
     for count in counts {
-        let (start_time, mut starts) = (Instant::now(), JoinSet::new());
+        let start_time = Instant::now();
+        let mut starts = JoinSet::new();
         for _ in 0..*count {
             let name = format!("bench-{:x}", rand::random::<u64>());
             names.push(name.clone());

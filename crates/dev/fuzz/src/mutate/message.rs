@@ -125,7 +125,8 @@ fn mutate_value(rng: &mut StdRng, content: &mut Content) {
 
 /// Mutates a sequence of length-prefixed messages by changing, dropping, duplicating or reordering them.
 pub(super) fn mutate_sequence(rng: &mut StdRng, base: &[u8], other: &[u8]) -> Vec<u8> {
-    let (mut messages, others) = (sequence(base), sequence(other));
+    let mut messages = sequence(base);
+    let others = sequence(other);
     if messages.is_empty() {
         return other.to_vec();
     }

@@ -72,8 +72,10 @@ const DICTIONARY: &[&str] = &[
 ];
 
 pub(super) fn mutate(rng: &mut StdRng, base: &[u8], other: &[u8]) -> Vec<u8> {
-    let (base, other) = (String::from_utf8_lossy(base), String::from_utf8_lossy(other));
-    let (mut words, others) = (words(&base), words(&other));
+    let base = String::from_utf8_lossy(base);
+    let other = String::from_utf8_lossy(other);
+    let others = words(&other);
+    let mut words = words(&base);
     let word = match others.len() {
         0 => DICTIONARY[rng.random_range(0..DICTIONARY.len())],
         count if rng.random() => others[rng.random_range(0..count)],

@@ -60,7 +60,8 @@ struct Sandbox(TempDir);
 impl Sandbox {
     fn create() -> std::io::Result<Self> {
         let sandbox = tempfile::tempdir()?;
-        let (root, outside) = (sandbox.path().join("root"), sandbox.path().join("outside"));
+        let root = sandbox.path().join("root");
+        let outside = sandbox.path().join("outside");
         fs::create_dir_all(root.join("dir/below"))?;
         fs::create_dir(&outside)?;
         fs::write(outside.join("secret"), "secret")?;

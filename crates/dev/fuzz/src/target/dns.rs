@@ -15,7 +15,9 @@ static RESOLVER: LazyLock<OfflineResolver> = LazyLock::new(|| {
     let endpoint = |number: u32| {
         (number.to_string(), Endpoint { address: 0xc000_0200 + number, port: 80, is_healthy: number > 2 })
     };
-    let (address_ttl_s, srv_ttl_s, endpoints) = (Some(5), Some(5), (1..20).map(endpoint).collect());
+    let address_ttl_s = Some(5);
+    let srv_ttl_s = Some(5);
+    let endpoints = (1..20).map(endpoint).collect();
     let mut zones = Zones::default();
     zones.zones.entry(PUBLIC_ZONE.to_owned()).or_default().names.extend([
         ("elb.example".to_owned(), RecordSet { soa_ttl_s: Some(5), ..RecordSet::default() }),

@@ -67,7 +67,8 @@ impl Agent {
             let found = tasks.iter().find(|(task, _)| task.definition.family.to_string() == family);
             found.expect("the task should have been started").0.id
         };
-        let (own, host) = (task_id_of("own"), task_id_of("host"));
+        let own = task_id_of("own");
+        let host = task_id_of("host");
         let credentials = RoleCredentials {
             access_key_id: "AKIAIOSFODNN7EXAMPLE".into(),
             secret_access_key: "secret".into(),
@@ -81,7 +82,8 @@ impl Agent {
             ("{host}", routers.path_id(host, "web")),
             ("{task}", own.to_string()),
         ];
-        let (container_router, host_router) = (routers.container_router(own, "web"), routers.host_router());
+        let container_router = routers.container_router(own, "web");
+        let host_router = routers.host_router();
         let introspection_router = routers.introspection_router();
         let agent = Self {
             runtime: master.runtime,

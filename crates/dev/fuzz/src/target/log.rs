@@ -26,7 +26,8 @@ pub fn state(data: &[u8]) {
     // Masters halt at an unsupported feature level.
     let is_known = |entry: &Entry| !matches!(entry.command, Command::RaiseFeatureLevel(to) if !supports(to));
     let entries: Vec<Entry> = entries.take_while(is_known).collect();
-    let (mut first, mut second) = (State::default(), State::default());
+    let mut first = State::default();
+    let mut second = State::default();
     for entry in &entries {
         assert_eq!(first.apply(entry), second.apply(entry));
     }

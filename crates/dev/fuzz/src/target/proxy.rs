@@ -37,7 +37,8 @@ async fn exchange(data: &[u8], separator: &[u8]) {
     // The size of the pipe varies the boundaries of reads.
     let (near, far) = duplex([7, 64, 1 << 16][data.len() % 3]);
     let (mut reader, mut writer) = tokio::io::split(near);
-    let (peer, local) = (([192, 0, 2, 1], 1).into(), ([192, 0, 2, 2], PORT).into());
+    let peer = ([192, 0, 2, 1], 1).into();
+    let local = ([192, 0, 2, 2], PORT).into();
     let client = async {
         let route = move |_: Option<&str>| Some(listener.clone());
         let serving = serve(far, Client { peer, local, tls: None }, route, CancellationToken::new());

@@ -118,7 +118,8 @@ pub fn policy(data: &[u8]) {
         id: "AIDAANN".into(),
         tags: BTreeMap::from([("team".to_owned(), "a*b".to_owned())]),
     };
-    let (cluster, context) = ("arn:aws:ecs:us-east-1:000000000000:cluster/default", RequestContext::new());
+    let cluster = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
+    let context = RequestContext::new();
     for kind in [PolicyKind::Managed, PolicyKind::Trust, PolicyKind::Resource] {
         let Ok(document) = Document::parse_as(kind, text) else { continue };
         let _ = (document.is_public(), document.named_principals().count());

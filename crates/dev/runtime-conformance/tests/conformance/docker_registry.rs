@@ -62,7 +62,9 @@ impl DockerRegistry {
         std::fs::write(name("key.pem"), &identity.key_pem).expect("write");
         std::fs::write(name("htpasswd"), HTPASSWD).expect("write");
         let certificate = identity.der.clone();
-        let (mut auth, mut tls, mut tokens) = (String::new(), String::new(), None);
+        let mut auth = String::new();
+        let mut tls = String::new();
+        let mut tokens = None;
         match mode {
             RegistryMode::Open => {}
             RegistryMode::Basic => {

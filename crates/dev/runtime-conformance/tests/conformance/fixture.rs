@@ -234,7 +234,9 @@ pub(crate) async fn finish(session: ExecSession) -> ExecResult {
     let ExecSession { input, output } = session;
     drop(input);
     let all = drain(output).await;
-    let (mut stdout, mut stderr, mut codes) = (Vec::new(), Vec::new(), Vec::new());
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
+    let mut codes = Vec::new();
     for item in all {
         match item {
             ExecOutput::Stdout(bytes) => stdout.extend(bytes),

@@ -139,7 +139,8 @@ async fn run_cases(kind: Kind, cases: &[&'static Case], totals: &mut Totals) {
 
 /// Runs a case with its own host and task, and cleans up afterwards.
 async fn run_case(backend: &Arc<dyn Backend>, case: &Case, number: usize) -> Outcome {
-    let (host, task) = (format!("m{number}"), TaskKey(format!("{:016x}{number:016x}", std::process::id())));
+    let host = format!("m{number}");
+    let task = TaskKey(format!("{:016x}{number:016x}", std::process::id()));
     // The fixture holds the only handle, so reopening the runtime really drops the previous one.
     let fixture = match Fixture::open(backend, &host, &task).await {
         Ok(fixture) => fixture,

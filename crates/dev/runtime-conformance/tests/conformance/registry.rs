@@ -90,7 +90,8 @@ fn files() -> BTreeMap<String, Vec<u8>> {
 }
 
 async fn respond(mut stream: TcpStream, files: &BTreeMap<String, Vec<u8>>) {
-    let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
+    let mut request = Vec::new();
+    let mut buffer = [0; 4096];
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         match stream.read(&mut buffer).await {
             // Docker tries a TLS handshake first.
@@ -107,7 +108,8 @@ async fn respond(mut stream: TcpStream, files: &BTreeMap<String, Vec<u8>>) {
     };
     let document: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     let kind = document["mediaType"].as_str().unwrap_or("application/octet-stream");
-    let (length, digest) = (body.len(), digest(body));
+    let length = body.len();
+    let digest = digest(body);
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\n\
          Docker-Content-Digest: {digest}\r\nConnection: close\r\n\r\n"

@@ -57,7 +57,8 @@ fn query_protocol_agrees_with_botocore() {
         let schema = schema(service["model"].take());
         let mut responses = Vec::new();
         for case in service["cases"].as_array().unwrap() {
-            let (name, form) = (case["operation"].as_str().unwrap(), case["form"].as_str().unwrap());
+            let name = case["operation"].as_str().unwrap();
+            let form = case["form"].as_str().unwrap();
             let input = decode(&schema, form).unwrap_or_else(|error| panic!("{form}: {error}"));
             assert_eq!(input, case["input"], "{form}");
             if let Some(shape) = schema.operation(name).unwrap().input {
@@ -92,7 +93,8 @@ fn toy() -> Schema {
 
 #[test]
 fn rejects_malformed_forms() {
-    let (schema, deep) = (toy(), format!("{}Name=a", "Next.".repeat(10_000)));
+    let schema = toy();
+    let deep = format!("{}Name=a", "Next.".repeat(10_000));
     let wide: Vec<String> = (1..60_000).map(|number| format!("Names.member.{number}=")).collect();
     for parameters in [
         "Name=%4",

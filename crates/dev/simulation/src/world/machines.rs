@@ -34,7 +34,8 @@ impl World {
     /// Starts a master that is not a member yet.
     pub(crate) fn add_master(&mut self) -> u64 {
         let id = self.new_machine();
-        let (dir, workers) = (self.dir.join(name(id)), self.workers(id));
+        let dir = self.dir.join(name(id));
+        let workers = self.workers(id);
         let write_pause_ms_max = self.faults.write_pause_ms_max;
         let master = Master {
             id,
@@ -52,7 +53,8 @@ impl World {
         master.disk.switch_on();
         self.masters.insert(id, master.clone());
         self.operator.set_masters(self.masters.keys().copied().collect());
-        let (operator, oracle) = (self.operator.clone(), self.oracle.clone());
+        let operator = self.operator.clone();
+        let oracle = self.oracle.clone();
         self.sim.host(name(id), move || master::run(master.clone(), operator.clone(), oracle.clone()));
         id
     }

@@ -38,7 +38,8 @@ impl Settings {
             Policy { rule, scale_out_cooldown_ms, scale_in_cooldown_ms, signals: Vec::new() }
         });
         let alarm = |comparison, threshold, periods: u32| {
-            let (evaluation_periods, missing_data) = (periods as usize, MissingData::Missing);
+            let evaluation_periods = periods as usize;
+            let missing_data = MissingData::Missing;
             Condition {
                 comparison,
                 threshold,
@@ -151,7 +152,8 @@ impl Stored {
     }
 
     pub(super) fn plan(&self, settings: &Settings, service: &Service, now_ms: u64) -> Option<Commit> {
-        let (version, mut next) = (self.version, self.clone());
+        let version = self.version;
+        let mut next = self.clone();
         if let Some(due) = self.next_due_ms.and_then(|next_ms| settings.schedule.due(next_ms, now_ms)) {
             let min = settings.minimums[usize::from(self.bounds.min == settings.minimums[0])];
             (next.bounds, next.next_due_ms) = (self.bounds.overwritten(Some(min), None), due.next_ms);
@@ -159,14 +161,15 @@ impl Stored {
             next.last_change = self.last_change.filter(|_| next.desired == self.desired);
             return Some(Commit { version, next, effect: Effect::Scheduled { slot_ms: due.slot_ms } });
         }
-        let (mut policies, mut sources) = (settings.policies.clone(), [Vec::new(), Vec::new()]);
+        let mut policies = settings.policies.clone();
+        let mut sources = [Vec::new(), Vec::new()];
         for (alarm, (condition, policy)) in settings.alarms.iter().enumerate() {
             let Some(trigger) = self.triggers[alarm].filter(|it| now_ms < it.at_ms + TRIGGER_AGE_MS_MAX)
             else {
                 continue;
             };
-            let (Trigger { value, measured_from_ms, .. }, is_new) =
-                (trigger, self.consumed[alarm] < trigger.at_ms);
+            let Trigger { value, measured_from_ms, .. } = trigger;
+            let is_new = self.consumed[alarm] < trigger.at_ms;
             policies[*policy].signals.push(Signal {
                 value,
                 threshold: condition.threshold,

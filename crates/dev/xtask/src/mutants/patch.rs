@@ -107,7 +107,8 @@ impl Mutant {
 }
 
 fn hunks(diff: &str) -> Option<Vec<Hunk>> {
-    let (mut path, mut hunks) = (None, Vec::<Hunk>::new());
+    let mut path = None;
+    let mut hunks = Vec::<Hunk>::new();
     for line in diff.trim_end_matches('\n').lines() {
         if let Some(file) = line.strip_prefix("+++ b/") {
             path = Some(file);

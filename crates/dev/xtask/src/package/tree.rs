@@ -51,7 +51,8 @@ impl Tree {
 
     /// Sets every mode to 0755 or 0644, and returns all paths, each directory before its contents.
     pub(super) fn normalize(&self) -> Result<Vec<PathBuf>> {
-        let (mut paths, mut pending) = (Vec::new(), vec![PathBuf::new()]);
+        let mut paths = Vec::new();
+        let mut pending = vec![PathBuf::new()];
         while let Some(path) = pending.pop() {
             let full_path = self.root().join(&path);
             let metadata = fs::metadata(&full_path)?;

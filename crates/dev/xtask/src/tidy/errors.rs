@@ -37,7 +37,8 @@ pub fn check(file: &SourceFile) -> Vec<Finding> {
 
 /// Returns the second generic argument, given the text that follows the opening `<`.
 fn second_argument(text: &str) -> Option<&str> {
-    let (mut depth, mut start) = (0_usize, None);
+    let mut depth = 0_usize;
+    let mut start = None;
     for (offset, character) in text.char_indices() {
         match (character, depth) {
             ('>', _) if text[..offset].ends_with('-') => {}

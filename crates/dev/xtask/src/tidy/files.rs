@@ -48,7 +48,8 @@ fn listed_by_git(root: &Path) -> Option<Vec<String>> {
 
 /// Lists the files below `root` without consulting git.
 pub(crate) fn walk(root: &Path) -> std::io::Result<Vec<String>> {
-    let (mut paths, mut pending_dirs) = (Vec::new(), vec![String::new()]);
+    let mut paths = Vec::new();
+    let mut pending_dirs = vec![String::new()];
     while let Some(dir) = pending_dirs.pop() {
         for entry in std::fs::read_dir(root.join(&dir))? {
             let entry = entry?;

@@ -97,7 +97,8 @@ fn anchors(text: &str) -> BTreeSet<String> {
         title.retain(|character| character.is_alphanumeric() || " -_".contains(character));
         let slug = title.replace(' ', "-");
         // Repeated headings get the suffixes -1, -2 and so on.
-        let (mut anchor, mut repeats) = (slug.clone(), 0);
+        let mut anchor = slug.clone();
+        let mut repeats = 0;
         while !anchors.insert(anchor) {
             repeats += 1;
             anchor = format!("{slug}-{repeats}");

@@ -97,7 +97,8 @@ impl Upstream {
         path: &str,
         headers: &HeaderMap,
     ) -> Result<Response, RelayError> {
-        let (uri, deadline) = (format!("{AWS_PATH}{path}").parse::<Uri>()?, Instant::now() + RETRY_TIMEOUT);
+        let uri = format!("{AWS_PATH}{path}").parse::<Uri>()?;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
             let mut request = Request::new(tonic::body::Body::empty());
             (*request.method_mut(), *request.uri_mut()) = (method.clone(), uri.clone());

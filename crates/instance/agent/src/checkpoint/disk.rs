@@ -254,7 +254,8 @@ mod tests {
         for round in 0..5_u8 {
             small.fill();
             for number in 0..200_u8 {
-                let (key, value) = (vec![round, number], vec![number; 2000]);
+                let key = vec![round, number];
+                let value = vec![number; 2000];
                 disk.put(key.clone(), Some(value.clone())).expect("puts");
                 disk.sync().await.expect("sync succeeds on a full disk");
                 expected.push((key, value));

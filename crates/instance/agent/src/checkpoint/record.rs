@@ -92,8 +92,10 @@ impl TaskState {
         let (task, definition) = assigned(&assignment)?;
         let image_digests = Arc::new(assignment.image_digests);
         let progress = progress_from_proto(record.progress.unwrap_or_default())?;
-        let (generation, is_stop_committed) = (assignment.generation, record.end_is_committed);
-        let (task, definition) = (Arc::new(task), Arc::new(definition));
+        let generation = assignment.generation;
+        let is_stop_committed = record.end_is_committed;
+        let task = Arc::new(task);
+        let definition = Arc::new(definition);
         Ok(Self { generation, task, definition, image_digests, progress, is_stop_committed })
     }
 

@@ -45,7 +45,8 @@ mod tests {
         let threshold = DiskThreshold { free_percent_min: 10 };
         let mut full = None;
         let mut evaluate = |free: &u64| {
-            let (free_bytes, total_bytes) = (free << 20, total_mib << 20);
+            let free_bytes = free << 20;
+            let total_bytes = total_mib << 20;
             let disk = Disk { path: "/d".into(), free_bytes, total_bytes, has_images: true };
             full = threshold.find_full(std::slice::from_ref(&disk), full.as_deref());
             match full {

@@ -57,7 +57,8 @@ pub(crate) fn ports(view: &TaskView, container: &ContainerView, with_host_ip: bo
         bindings = mappings
             .map(|mapping| {
                 let (container_port, port_count) = mapping.container_span();
-                let (host_port, protocol) = (container_port, mapping.protocol);
+                let host_port = container_port;
+                let protocol = mapping.protocol;
                 NetworkBinding { bind_ip: String::new(), container_port, host_port, port_count, protocol }
             })
             .collect();
@@ -84,7 +85,8 @@ pub(crate) struct Volume {
 
 /// Returns the volumes mounted in a container, including those that it inherits through `volumesFrom`.
 pub(crate) fn volumes(task: &TaskDefinition, container: &str) -> Vec<Volume> {
-    let (mut names, mut mounts) = (vec![container], Vec::<&MountPoint>::new());
+    let mut names = vec![container];
+    let mut mounts = Vec::<&MountPoint>::new();
     let mut index = 0;
     while let Some(definition) = names.get(index).and_then(|name| task.spec.container(name)) {
         index += 1;

@@ -64,7 +64,8 @@ pub(super) async fn get(listener: &Arc<ActiveListener>, version: u8, id: &str) -
     }
     let not_found = || error(StatusCode::BAD_REQUEST, "InvalidIdInRequest", "Credentials not found");
     let caller = Caller::admit(listener, listener.resolve_path_id(id))?.ok_or_else(not_found)?;
-    let (state, roles) = (&caller.view.state, &listener.endpoint.roles);
+    let state = &caller.view.state;
+    let roles = &listener.endpoint.roles;
     let role = state.task.overrides.task_role(&state.definition.spec);
     if role.is_empty() {
         return Err(not_found());
@@ -95,7 +96,8 @@ pub(super) async fn get(listener: &Arc<ActiveListener>, version: u8, id: &str) -
 /// Returns the task's temporary credentials. Cached ones are used while they have enough time left, or if
 /// renewal fails.
 async fn temporary(caller: &Caller) -> Result<GetRoleCredentialsResponse, FetchError> {
-    let (endpoint, task) = (&caller.listener.endpoint, caller.view.id);
+    let endpoint = &caller.listener.endpoint;
+    let task = caller.view.id;
     let remaining_ms = |given: &GetRoleCredentialsResponse| given.expires_at_ms.saturating_sub(wall_ms());
     let cached =
         endpoint.credential_cache.0.lock().get(&task).cloned().filter(|given| remaining_ms(given) > 0);

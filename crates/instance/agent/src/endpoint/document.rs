@@ -240,7 +240,8 @@ impl<'a> DocumentBuilder<'a> {
 
     /// Builds the task document. `disk` is the task's dedicated disk, if it has one.
     pub(super) fn task(&self, tags: Option<GetTaskTagsResponse>, disk: Option<&Disk>) -> Task {
-        let (task, spec) = (&self.view.state.task, &self.view.state.definition.spec);
+        let task = &self.view.state.task;
+        let spec = &self.view.state.definition.spec;
         let report = &self.view.report;
         let cpu_units = task.overrides.cpu_units.or(spec.cpu_units);
         let memory_mib = task.overrides.memory_mib.or(spec.memory_mib);
@@ -280,7 +281,8 @@ impl<'a> DocumentBuilder<'a> {
     }
 
     pub(super) fn container(&self, name: &str) -> Option<Container> {
-        let (task, spec) = (&self.view.state.task, &self.view.state.definition.spec);
+        let task = &self.view.state.task;
+        let spec = &self.view.state.definition.spec;
         let (index, definition) =
             spec.containers.iter().enumerate().find(|(_, container)| container.name == name)?;
         let report = self.view.report.containers.iter().find(|report| report.name == name)?;

@@ -57,7 +57,8 @@ pub(crate) async fn serve(
             biased;
             () = stop.cancelled() => return Ok(()),
             Some(listener) = incoming.recv() => {
-                let (container, is_shared) = (listener.container.clone(), listener.is_shared);
+                let container = listener.container.clone();
+                let is_shared = listener.is_shared;
                 // A listener that cannot be served affects only its container.
                 let Ok(open) = open_with_dns(&endpoint, listener) else { continue };
                 let server = servers.spawn(open);

@@ -97,7 +97,8 @@ impl EndpointLocator {
         let is_host_network = state.definition.spec.network_mode == NetworkMode::Host;
         let address = if is_host_network { self.host } else { Some(self.namespaced) };
         let Some(address) = address else { return };
-        let (url, id) = (address.url(), self.secret.id_of(&container_id(state.task.id, container)));
+        let url = address.url();
+        let id = self.secret.id_of(&container_id(state.task.id, container));
         let execution = match state.task.launch_type {
             LaunchType::Ec2 => "AWS_ECS_EC2",
             LaunchType::External => "AWS_ECS_EXTERNAL",

@@ -116,7 +116,8 @@ impl MetadataFiles {
         if !fs::try_exists(self.directory(state, container)).await? {
             return Ok(());
         }
-        let (spec, definition) = (&state.definition.spec, &state.definition.id);
+        let spec = &state.definition.spec;
+        let definition = &state.definition.id;
         let addresses = match spec.network_mode {
             NetworkMode::Host | NetworkMode::None => Vec::new(),
             NetworkMode::Bridge | NetworkMode::Awsvpc => addresses_of(pid).await,
@@ -153,7 +154,8 @@ impl MetadataFiles {
     }
 
     async fn write(&self, state: &TaskState, name: &str, running: Option<Running<'_>>) -> io::Result<()> {
-        let (task, definition) = (&state.task, &state.definition.id);
+        let task = &state.task;
+        let definition = &state.definition.id;
         let identity = self.session.lock().identity.clone();
         let scope = scope(&identity);
         let document = Document {

@@ -57,7 +57,8 @@ mod tests {
     fn path_id_matches_only_its_container() {
         let container =
             |task: &str, name: &str| ContainerId { task: TaskKey(task.into()), name: name.into() };
-        let (secret, other) = (PathSecret([7; 64]), PathSecret([8; 64]));
+        let secret = PathSecret([7; 64]);
+        let other = PathSecret([8; 64]);
         let web = container("0123", "web");
         let id = secret.id_of(&web);
         assert_eq!(id.len(), "0123-".len() + 2 * MAC_BYTES);

@@ -146,7 +146,8 @@ async fn by_path_id(
 }
 
 async fn serve(caller: &Caller, version: Version, resource: Resource<'_>) -> Result<Response, Response> {
-    let (documents, name) = (DocumentBuilder::new(caller, version), &caller.container.name);
+    let documents = DocumentBuilder::new(caller, version);
+    let name = &caller.container.name;
     let failed = || {
         let runtime_id = caller.listener.endpoint.views.runtime_id(caller.view.id, name);
         unavailable(version, resource, &runtime_id.unwrap_or_default())

@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn rate_limiter_allows_burst_then_steady_rate() {
-        let (rate_limiter, rate) = (RateLimiter::default(), RequestRate { steady: 10, burst: 3 });
+        let rate_limiter = RateLimiter::default();
+        let rate = RequestRate { steady: 10, burst: 3 };
         let started = Instant::now();
         let admitted = |caller: Option<&ContainerId>, after_ms: u64, times: usize| {
             let at = started + Duration::from_millis(after_ms);

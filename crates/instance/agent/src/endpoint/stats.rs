@@ -35,7 +35,8 @@ pub(super) async fn of_container(caller: &Caller, version: Version, name: &str) 
     let view = &caller.view;
     let container = view.containers.iter().find(|container| container.name == name)?;
     let (before, now) = two_samples(caller, container_id(view.id, name)).await?;
-    let (stats, details) = (&now.stats, &now.stats.details);
+    let stats = &now.stats;
+    let details = &now.stats.details;
     let name = match view.state.task.launch_type {
         LaunchType::Fargate => name.to_owned(),
         LaunchType::Ec2 | LaunchType::External => {

@@ -67,7 +67,8 @@ pub(super) async fn handle(
 
 /// Returns the response to a review that concerns no IAM principal.
 fn no_opinion(review: &Value) -> Option<Value> {
-    let (kind, spec) = (&review["kind"], &review["spec"]);
+    let kind = &review["kind"];
+    let spec = &review["spec"];
     let (is_iam, status) = if kind == "TokenReview" {
         let is_iam = spec["token"].as_str().is_some_and(|token| token.starts_with(TOKEN_PREFIX));
         (is_iam, json!({ "authenticated": false }))

@@ -57,7 +57,8 @@ pub(super) async fn execute(
 }
 
 async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) -> Result<Fact, ActionError> {
-    let (runtime, id) = (&shared.runtime, state.task.id);
+    let runtime = &shared.runtime;
+    let id = state.task.id;
     match action {
         Action::CreateSandbox => {
             let scope = shared.scope.lock().clone();

@@ -75,7 +75,8 @@ pub(crate) struct ContainerView {
 impl TaskView {
     /// Creates a snapshot from the current state of `run`.
     pub(crate) fn new(state: &Arc<TaskState>, run: &TaskRun, report: TaskReport) -> Self {
-        let (task, progress) = (&state.task, run.progress());
+        let task = &state.task;
+        let progress = run.progress();
         let containers = state.definition.spec.containers.iter().zip(&progress.containers);
         Self {
             state: Arc::clone(state),

@@ -160,7 +160,8 @@ impl Worker {
             }
             for action in step.actions {
                 let deadline_ms = self.run.deadline_ms(&action);
-                let (shared, state) = (Arc::clone(&self.shared), Arc::clone(&self.state));
+                let shared = Arc::clone(&self.shared);
+                let state = Arc::clone(&self.state);
                 let observer = self.observer.action(&action);
                 self.actions.push(Box::pin(observer.observe(execute(shared, state, action, deadline_ms))));
             }
@@ -212,7 +213,8 @@ impl Worker {
 
     /// Waits until the masters have the last lines of a stopped task.
     async fn flush_logs(&mut self) {
-        let (shared, state) = (&self.shared, &self.state);
+        let shared = &self.shared;
+        let state = &self.state;
         let is_stored = |container: &str| goes_to_masters(shared, state, container);
         let is_reported =
             self.reported.as_ref().is_some_and(|report| report.last_status == TaskStatus::Stopped);

@@ -109,7 +109,8 @@ impl Slot {
         loop {
             let queued = changes.wait_for(|state| state.queued.is_some());
             let is_idle = tokio::time::timeout(idle_timeout, queued).await.is_err();
-            let (mut invocation, mut has_retired) = (None, false);
+            let mut invocation = None;
+            let mut has_retired = false;
             self.0.send_modify(|state| {
                 invocation = state.queued.take();
                 if let Some(invocation) = &invocation {
@@ -155,7 +156,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn serves_one_invocation_and_accepts_only_its_answer() {
-        let (slot, response) = (Slot::default(), Outcome::Response("1".into()));
+        let slot = Slot::default();
+        let response = Outcome::Response("1".into());
         assert_eq!([slot.reserve(), slot.reserve()], [true, false]);
         slot.queue(Invocation { request_id: "a".into(), ..Invocation::default() });
         assert!(!slot.answer("a", response.clone()), "the invocation has not been delivered");

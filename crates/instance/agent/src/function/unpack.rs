@@ -40,7 +40,8 @@ fn unpack_within(archive: impl Read + Seek, root: &Path, mut bytes_left: u64) ->
     if archive.len() > FILES_MAX {
         return Err(UnpackError::TooLarge);
     }
-    let (mut directories, mut links) = (BTreeSet::new(), Vec::new());
+    let mut directories = BTreeSet::new();
+    let mut links = Vec::new();
     create_directories(root, Path::new(""), &mut directories)?;
     for index in 0..archive.len() {
         let mut entry = archive.by_index(index)?;
@@ -102,7 +103,8 @@ mod tests {
 
     /// Unpacks entries into `code` below `parent`. Content that starts with `->` is the target of a link.
     fn unpack_entries(parent: &Path, entries: &[(&str, &str)]) -> Result<(), UnpackError> {
-        let (mut writer, options) = (ZipWriter::new(Cursor::new(Vec::new())), SimpleFileOptions::default());
+        let mut writer = ZipWriter::new(Cursor::new(Vec::new()));
+        let options = SimpleFileOptions::default();
         for (name, content) in entries {
             if let Some(target) = content.strip_prefix("->") {
                 writer.add_symlink(*name, target, options).unwrap();

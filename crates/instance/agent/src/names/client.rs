@@ -47,7 +47,8 @@ impl Client {
     /// Returns the IDs of the client's zones, in order of precedence. A task without an interface prefers a load
     /// balancer's ingress addresses, as its host does.
     pub(super) fn zones(&self) -> impl Iterator<Item = &str> {
-        let (vpc, public) = (self.vpc.as_deref(), Some(PUBLIC_ZONE));
+        let vpc = self.vpc.as_deref();
+        let public = Some(PUBLIC_ZONE);
         let [first, second] = if self.has_interface { [vpc, public] } else { [public, vpc] };
         [self.namespace.as_deref(), first, second].into_iter().flatten()
     }

@@ -103,7 +103,8 @@ mod tests {
     #[tokio::test]
     async fn relays_raw_bytes_via_first_responding_resolver() {
         let (addresses, udp, tcp) = resolvers().await;
-        let (query, response) = (*b"\x12\x34 who?", *b"\x12\x34 me");
+        let query = *b"\x12\x34 who?";
+        let response = *b"\x12\x34 me";
         let server = async {
             let mut received = [0; 64];
             let (length, from) = udp.recv_from(&mut received).await.unwrap();

@@ -62,7 +62,8 @@ impl Resolver {
     }
 
     async fn lookup_when_ready(&self, question: &[u8], transport: Transport) -> Lookup {
-        let (mut updates, mut tasks) = (self.names.updates.subscribe(), self.names.views.subscribe());
+        let mut updates = self.names.updates.subscribe();
+        let mut tasks = self.names.views.subscribe();
         let mut proxy = self.names.proxy.clone();
         loop {
             let outcome = self.lookup(question, transport, true);
@@ -122,7 +123,8 @@ impl Resolver {
     /// Answers authoritatively for load balancers, and refuses all other names. Anything but a query is dropped,
     /// so that two servers cannot be made to respond to each other.
     fn answer_external(&self, packet: &Packet<'_>, transport: Transport) -> Option<Vec<u8>> {
-        let (zones, client) = (self.names.zones.read(), Client { is_external: true, ..Client::default() });
+        let zones = self.names.zones.read();
+        let client = Client { is_external: true, ..Client::default() };
         let query = Query::new(&zones, &client, packet)?;
         let Some(mut answer) = query.answer(&mut rand::rng()).or_else(|| query.denial()) else {
             return error_response(packet, RCODE::Refused);

@@ -32,7 +32,8 @@ pub(crate) fn open(
     task: Option<TaskId>,
     sockets: DnsSockets,
 ) -> io::Result<impl Future<Output = ()> + use<>> {
-    let (udp, tcp) = (UdpSocket::from_std(sockets.udp)?, TcpListener::from_std(sockets.tcp)?);
+    let udp = UdpSocket::from_std(sockets.udp)?;
+    let tcp = TcpListener::from_std(sockets.tcp)?;
     let origin = Origin::Container { task, host_address: sockets.host_address };
     Ok(serve(Resolver { names: Arc::clone(names), origin }, udp, tcp))
 }
@@ -74,7 +75,8 @@ async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
                     if let Lookup::Answer(answer) = resolver.lookup(&question, Transport::Udp, true) {
                         send(&socket, &answer, from).await;
                     } else if pending.len() < PENDING_MAX {
-                        let (resolver, socket) = (resolver.clone(), Arc::clone(&socket));
+                        let resolver = resolver.clone();
+                        let socket = Arc::clone(&socket);
                         pending.spawn(async move {
                             let answer = resolver.answer(&question, Transport::Udp).await;
                             send(&socket, &answer.unwrap_or_default(), from).await;

@@ -280,7 +280,8 @@ fn ports<'a>(
     service: [&str; 2],
     port_filter: impl Fn(&NamedPort) -> bool,
 ) -> Lookup<'a> {
-    let (mut answers, mut addresses) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut addresses = Vec::new();
     for ReachableTask { task, address: ip } in tasks {
         let labels = [task.task.as_str()].into_iter().chain(service).chain(ZONE.into_iter().rev());
         // The labels come from a valid query name, except for the task ID, which is shorter than the label

@@ -152,7 +152,8 @@ impl<'a, 'p> Query<'a, 'p> {
         })?;
         let name = Name::new_unchecked(domain).into_owned();
         // The zone has no secondary servers, which are the only users of the other fields.
-        let (mname, rname) = (name.clone(), name.clone());
+        let mname = name.clone();
+        let rname = name.clone();
         let soa =
             SOA { mname, rname, serial: 1, refresh: 7200, retry: 900, expire: 1_209_600, minimum: ttl_s };
         Some(ResourceRecord::new(name, CLASS::IN, ttl_s, RData::SOA(soa)))

@@ -98,7 +98,8 @@ fn data_directory(path: &Path) -> Option<PathBuf> {
     if let Some(ancestor) = path.ancestors().find(|ancestor| is_marked(ancestor)) {
         return Some(ancestor.to_owned());
     }
-    let (mut queue, mut entries_left) = (VecDeque::from([(path.to_owned(), 1)]), SEARCH_ENTRIES_MAX);
+    let mut queue = VecDeque::from([(path.to_owned(), 1)]);
+    let mut entries_left = SEARCH_ENTRIES_MAX;
     while let Some((directory, depth)) = queue.pop_front() {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
             entries_left = entries_left.checked_sub(1)?;

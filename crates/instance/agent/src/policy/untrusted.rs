@@ -85,7 +85,8 @@ mod tests {
             ("capability ALL", |spec| spec.linux.capabilities_add.push("ALL".into())),
             ("apparmor:unconfined", |spec| spec.linux.security_options.push("apparmor:unconfined".into())),
             ("device /dev/null", |spec| {
-                let (host_path, container_path) = ("/dev/null".into(), "/dev/other".into());
+                let host_path = "/dev/null".into();
+                let container_path = "/dev/other".into();
                 spec.linux.devices.push(Device { host_path, container_path, access: "rw".into() });
             }),
             ("only listed paths", |spec| mount(spec, MountSource::Host("/srv/volume".into()))),

@@ -33,7 +33,8 @@ mod tests {
 
     #[test]
     fn repeated_failure_is_logged_only_as_a_reminder() {
-        let (mut log, start) = (FailureLog::default(), Instant::now());
+        let mut log = FailureLog::default();
+        let start = Instant::now();
         assert!(log.is_due("a", "refused", start) && log.is_due("b", "refused", start));
         assert!(log.is_due("a", "timed out", start));
         assert!(!log.is_due("a", "refused", start + REMINDER_INTERVAL / 2));

@@ -23,7 +23,8 @@ pub(super) async fn serve(
     caller: &CallerSender,
 ) -> Outcome {
     let container = RunningContainer::find(shared, &request.task, &request.container)?;
-    let (id, path) = (container.id(), request.path.as_str());
+    let id = container.id();
+    let path = request.path.as_str();
 
     let work = async {
         match request.action() {

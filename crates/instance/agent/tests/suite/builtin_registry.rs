@@ -156,7 +156,8 @@ async fn transfer_resumes_on_another_master() {
     let current = fixture.control.read(|state| state.hellos.last().unwrap().0.clone());
     let _frozen = fixture.masters.iter().find(|master| master.address == current).unwrap().freeze();
     let resumed = get("range: bytes=5-\r\n").await;
-    let (interrupted, resumed) = (read(interrupted).await, read(resumed).await);
+    let interrupted = read(interrupted).await;
+    let resumed = read(resumed).await;
     assert!(interrupted.contains("200 OK") && !interrupted.ends_with("0\r\n\r\n"), "{interrupted}");
     assert!(resumed.contains("200 OK") && resumed.contains("rest"), "{resumed}");
 }

@@ -33,7 +33,8 @@ fn last_hello_reported_a_copy(fixture: &Fixture) -> bool {
 #[tokio::test]
 async fn rejects_copied_directory_while_original_is_down() {
     let dir = tempfile::tempdir().expect("temporary directory is created");
-    let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
+    let original = dir.path().join("original");
+    let copy = dir.path().join("copy");
     let fixture = with_used_state(&original).await;
     assert!(Command::new("cp").arg("-a").args([&original, &copy]).status().expect("cp runs").success());
     let state = StateLocation::Directory(copy);

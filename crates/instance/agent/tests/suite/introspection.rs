@@ -56,10 +56,8 @@ async fn metadata_and_tasks_match_ecs_format() {
     let container = &task["Containers"][0];
     assert_eq!(container["Networks"], json!([{ "NetworkMode": "bridge", "IPv4Addresses": [""] }]));
     assert!(container["CreatedAt"].is_string(), "{container}");
-    let (arn, docker_id) = (
-        task["Arn"].as_str().expect("task ARN is a string"),
-        task["Containers"][0]["DockerId"].as_str().expect("Docker ID is a string"),
-    );
+    let arn = task["Arn"].as_str().expect("task ARN is a string");
+    let docker_id = task["Containers"][0]["DockerId"].as_str().expect("Docker ID is a string");
 
     assert_eq!(get(address, &format!("/v1/tasks?taskarn={arn}")).await, (200, task.clone()));
     assert_eq!(get(address, &format!("/v1/tasks?dockerid={docker_id}")).await, (200, task.clone()));

@@ -99,7 +99,8 @@ async fn returns_exit_code_and_start_of_output() {
 
 #[tokio::test]
 async fn kills_script_on_cancellation_and_at_time_limit() {
-    let (fixture, dir) = (permissive_fixture(), tempfile::tempdir().unwrap());
+    let fixture = permissive_fixture();
+    let dir = tempfile::tempdir().unwrap();
     let _agent = start(&fixture).await;
     let pid = start_endless(&fixture, "a", dir.path()).await;
     let status = poll(&fixture, InvocationRequest { cancel: true, ..request("a", None) }).await;
@@ -111,7 +112,8 @@ async fn kills_script_on_cancellation_and_at_time_limit() {
 
 #[tokio::test]
 async fn runs_command_at_most_once_across_restarts() {
-    let (fixture, dir) = (permissive_fixture(), tempfile::tempdir().unwrap());
+    let fixture = permissive_fixture();
+    let dir = tempfile::tempdir().unwrap();
     let append = |id: &str| request(id, Some(script_in(dir.path(), &format!("echo {id} >> runs"))));
     let runs = || std::fs::read_to_string(dir.path().join("runs")).unwrap();
     let agent = start(&fixture).await;

@@ -285,7 +285,8 @@ impl AgentService for Service {
             return Err(Status::invalid_argument("expected Hello"));
         };
         let (outbound, rx) = mpsc::unbounded_channel();
-        let (control, address) = (self.control.clone(), self.address.clone());
+        let control = self.control.clone();
+        let address = self.address.clone();
         control.change(|state| {
             let welcome = Welcome {
                 instance: if hello.instance.is_empty() {

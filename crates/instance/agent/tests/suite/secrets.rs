@@ -36,7 +36,8 @@ impl TaskService for Control {
         _: Request<wire::GetRegistryLoginRequest>,
     ) -> Reply<wire::GetRegistryLoginResponse> {
         self.change(|state| state.logins += 1);
-        let (user, password) = ("AWS".into(), "token".into());
+        let user = "AWS".into();
+        let password = "token".into();
         Ok(Response::new(wire::GetRegistryLoginResponse { user, password, failure_reason: String::new() }))
     }
 

@@ -181,7 +181,8 @@ async fn passes_image_archive_to_loader() {
 }
 
 fn files(path: &str, action: Action) -> StreamRequest {
-    let (task, path) = (TASK.to_string(), path.to_owned());
+    let task = TASK.to_string();
+    let path = path.to_owned();
     StreamRequest::Files(FilesRequest { task, path, action: action.into(), ..FilesRequest::default() })
 }
 

@@ -322,7 +322,8 @@ async fn task_stays_pending_until_its_reservation_is_released() {
             (task.reserved, task.ports) = (Some(reserved.to_proto()), ports.to_proto());
             assignment
         };
-        let (old, new) = (TaskId(9), TaskId(2));
+        let old = TaskId(9);
+        let new = TaskId(2);
         let agent = fixture.start();
         fixture.control.assign(reserving(old));
         fixture.running(old).await;

@@ -54,7 +54,8 @@ pub struct Bridge {
 impl Bridge {
     pub fn new(config: BridgeConfig) -> Self {
         let leases = Leases::new(config.state.join(&config.name), config.subnet);
-        let (ready, peers) = (OnceCell::new(), tokio::sync::Mutex::default());
+        let ready = OnceCell::new();
+        let peers = tokio::sync::Mutex::default();
         Self {
             config,
             leases,
@@ -103,7 +104,9 @@ impl Bridge {
         let connect = async {
             let Some(ip) = ip else { return self.configure_container(namespace, None).await };
             self.ensure().await?;
-            let (port, settings, target) = (port_name(id), (ip, self.mtu_bytes), duplicate(&namespace)?);
+            let port = port_name(id);
+            let settings = (ip, self.mtu_bytes);
+            let target = duplicate(&namespace)?;
             match &self.switch {
                 None => attach(&target, &self.config.name, &port, settings).await?,
                 Some(switch) => {
@@ -257,7 +260,8 @@ impl Bridge {
 
     /// Configures the container's side of the network.
     async fn configure_container(&self, namespace: File, ip: Option<Ipv4Addr>) -> Result<(), NetworkError> {
-        let (gateway, prefix) = (self.leases.gateway(), self.config.subnet.prefix_len());
+        let gateway = self.leases.gateway();
+        let prefix = self.config.subnet.prefix_len();
         // As in ECS, this setting applies only to `awsvpc` tasks.
         let blocks_metadata = self.config.blocks_instance_metadata && self.switch.is_some() && ip.is_some();
         let is_in_default_vpc = self.switch.is_some() && self.router.is_none() && ip.is_some();
@@ -331,7 +335,8 @@ async fn create_veth_pair(
 /// Makes the hosts' addresses on the overlay reachable without the gateway. Must run in the container's
 /// namespace.
 async fn route_to_hosts() -> Result<(), NetworkError> {
-    let (handle, hosts) = (netlink()?, host_access::ADDRESSES);
+    let handle = netlink()?;
+    let hosts = host_access::ADDRESSES;
     let route =
         RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(hosts.network(), hosts.prefix_len());
     let route = route.output_interface(existing_index(&handle, INTERFACE).await?).scope(RouteScope::Link);

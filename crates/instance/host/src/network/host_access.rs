@@ -45,7 +45,9 @@ pub(super) async fn connect(
     network: Ipv4Net,
     host: Ipv4Addr,
 ) -> Result<(), NetworkError> {
-    let (handle, uplink, address) = (netlink()?, bridge_name(network), overlay_address(host));
+    let handle = netlink()?;
+    let uplink = bridge_name(network);
+    let address = overlay_address(host);
     let name = format!("{uplink}h");
     if link_index(&handle, &name).await?.is_none() || !addresses(&handle).await?.contains(&address) {
         // An existing port has the host's previous address.
@@ -65,7 +67,9 @@ pub(super) async fn connect(
         .map_err(NetworkError::netlink(format!("assign an address to {name}")))?;
     set_link(&handle, LinkUnspec::new_with_index(link).up()).await?;
 
-    let (table, first, prefix) = (overlay::vni(network), network.network(), network.prefix_len());
+    let table = overlay::vni(network);
+    let first = network.network();
+    let prefix = network.prefix_len();
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(first, prefix).table_id(table);
     let route = route.output_interface(link).scope(RouteScope::Link).pref_source(address);
     ignore_exists(handle.route().add(route.build()).execute().await)

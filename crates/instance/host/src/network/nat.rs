@@ -52,8 +52,10 @@ impl PortNat {
     /// Returns `None` if the bridge is configured to leave the host's firewall alone.
     #[must_use]
     pub fn new(config: &BridgeConfig) -> Option<Self> {
-        let (network, prefix) = (config.subnet.network(), config.subnet.prefix_len());
-        let (bridge, state) = (config.name.clone(), config.state.clone());
+        let network = config.subnet.network();
+        let prefix = config.subnet.prefix_len();
+        let bridge = config.name.clone();
+        let state = config.state.clone();
         config.outbound.then_some(Self { bridge, network, prefix, state })
     }
 
@@ -203,7 +205,8 @@ fn delete_stale_flows(changed: &[PortForward], live: &[PortForward]) -> io::Resu
     let udp = |forwards: &[PortForward]| -> BTreeMap<SocketAddrV4, SocketAddrV4> {
         forwards.iter().filter(|port| port.udp).map(|port| (port.host, port.target)).collect()
     };
-    let (changed, live) = (udp(changed), udp(live));
+    let changed = udp(changed);
+    let live = udp(live);
     if changed.is_empty() {
         return Ok(());
     }

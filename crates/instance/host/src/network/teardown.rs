@@ -86,7 +86,8 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
         let removed = handle.link().del(index).execute().await;
         removed.map_err(NetworkError::netlink(format!("remove interface {name}")))?;
     }
-    let (loopback, metadata) = (existing_index(&handle, LOOPBACK).await?, IpAddr::V4(*METADATA_ADDR.ip()));
+    let loopback = existing_index(&handle, LOOPBACK).await?;
+    let metadata = IpAddr::V4(*METADATA_ADDR.ip());
     let query = handle.address().get().set_link_index_filter(loopback).set_address_filter(metadata);
     let addresses: Vec<_> =
         query.execute().try_collect().await.map_err(NetworkError::netlink("list the loopback addresses"))?;

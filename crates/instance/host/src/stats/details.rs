@@ -10,7 +10,8 @@ use super::NS_PER_TICK;
 pub(super) fn read_cgroup_v1(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDetails {
     let text = |controller, file| read(controller, file).unwrap_or_default();
     let number = |controller, file| text(controller, file).trim().parse::<u64>().ok();
-    let (ticks, cpu) = (counters(&text("cpuacct", "cpuacct.stat")), counters(&text("cpu", "cpu.stat")));
+    let ticks = counters(&text("cpuacct", "cpuacct.stat"));
+    let cpu = counters(&text("cpu", "cpu.stat"));
     let blocks = |file| {
         let parse = |line: &str| {
             let mut parts = line.split_whitespace();
@@ -38,7 +39,8 @@ pub(super) fn read_cgroup_v1(read: &impl Fn(&str, &str) -> Option<String>) -> St
 /// Reads the counters of cgroup v2.
 pub(super) fn read_cgroup_v2(read: &impl Fn(&str, &str) -> Option<String>) -> StatsDetails {
     let text = |file| read("", file).unwrap_or_default();
-    let (cpu, io) = (counters(&text("cpu.stat")), text("io.stat"));
+    let cpu = counters(&text("cpu.stat"));
+    let io = text("io.stat");
     let blocks = |keys: [(&str, &str); 2]| {
         let parse = |line: &str, (key, operation): (&str, &str)| {
             let mut parts = line.split_whitespace();

@@ -52,7 +52,8 @@ impl Export {
     ///
     /// Returns [`ImageError::Malformed`] if the archive does not contain the whole image, or [`ImageError::Io`].
     pub fn from_archive(archive: impl Read, name: &str, directory: &Path) -> Result<Self, ImageError> {
-        let (staged, mut export) = (StagedArchive::extract(archive, directory)?, Self::default());
+        let staged = StagedArchive::extract(archive, directory)?;
+        let mut export = Self::default();
         if staged.has("index.json") {
             let index: OciDocument = parse(&staged.document("index.json")?)?;
             let root = select(index.manifests, name, |entry| entry.annotations.values().cloned().collect())?;
@@ -90,7 +91,8 @@ impl Export {
             let reason = format!("content does not match digest {}", descriptor.digest);
             return Err(ImageError::malformed("manifest", reason));
         }
-        let (document, mut value): (OciDocument, Value) = (parse(&bytes)?, parse(&bytes)?);
+        let document: OciDocument = parse(&bytes)?;
+        let mut value: Value = parse(&bytes)?;
         let mut blobs = Vec::new();
         for blob in document.config.iter().chain(&document.layers) {
             let Some(path) = staged.path(&blob_name(&blob.digest)?) else { return Ok(false) };
@@ -168,14 +170,16 @@ impl Export {
     }
 
     fn push_manifest(&mut self, media_type: &str, bytes: Vec<u8>) {
-        let (digest, media_type) = (digest::sha256(&bytes), media_type.to_owned());
+        let digest = digest::sha256(&bytes);
+        let media_type = media_type.to_owned();
         self.manifests.push(ExportedManifest { digest, media_type, bytes });
     }
 }
 
 /// Returns the only image, or else the one that has `name` or its tag among its `names`.
 fn select<T>(images: Vec<T>, name: &str, names: impl Fn(&T) -> Vec<String>) -> Result<T, ImageError> {
-    let (count, wanted) = (images.len(), reference::normalize(name)?);
+    let count = images.len();
+    let wanted = reference::normalize(name)?;
     let is_wanted = |other: &String| {
         reference::normalize(other).is_ok_and(|other| other == wanted)
             || wanted.ends_with(&format!(":{other}"))

@@ -12,7 +12,9 @@ fn layer(entries: &[&str]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for entry in entries {
         let mut parts = entry.splitn(3, ' ');
-        let (kind, path, rest) = (parts.next(), parts.next().expect("a path"), parts.next().unwrap_or(""));
+        let kind = parts.next();
+        let path = parts.next().expect("a path");
+        let rest = parts.next().unwrap_or("");
         let mut header = tar::Header::new_gnu();
         header.set_mode(0o755);
         header.set_mtime(1);
@@ -285,7 +287,8 @@ fn replaces_symlink_without_following_it() {
 fn metadata_of_a_link_does_not_reach_its_target() {
     let outside = tempfile::NamedTempFile::new().unwrap();
     let state = || outside.path().metadata().map(|file| (file.mode(), file.mtime(), file.nlink())).unwrap();
-    let (before, root) = (state(), tempfile::tempdir().unwrap());
+    let before = state();
+    let root = tempfile::tempdir().unwrap();
     let entries = ["d link/", &format!("l link {}", outside.path().display()), "h hard link"];
     unpack(root.path(), layer(&entries).as_slice(), Privileges::current()).unwrap();
     assert_eq!(state(), before);

@@ -57,7 +57,8 @@ pub(super) fn is_transient(error: &OciDistributionError) -> bool {
     reason = "large external enum; the other variants are self-explanatory"
 )]
 pub(super) fn explain(image: &Reference, auth: &RegistryAuth, error: &OciDistributionError) -> ImageError {
-    let (name, registry) = (image.whole(), image.registry());
+    let name = image.whole();
+    let registry = image.registry();
     let user = if let RegistryAuth::Basic(user, _) = auth { Some(user.as_str()) } else { None };
     let not_found = || match image.digest() {
         None => format!("no image \"{name}\" in the registry {registry}; check its name and tag"),

@@ -77,7 +77,8 @@ impl Fetcher<'_> {
             return Ok(());
         }
         let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
-        let (store, diff_id) = (self.store.clone(), diff_id.to_owned());
+        let store = self.store.clone();
+        let diff_id = diff_id.to_owned();
         // The worker outlives a cancelled pull, and garbage collection must wait for it.
         let held = (self.lock.clone(), slot.clone());
         let unpack = blocking(move || {

@@ -74,7 +74,8 @@ fn equal_recipes_share_image_id_and_layer() {
 #[test]
 fn loads_docker_archive_with_linked_layer() {
     let (dir, store) = store();
-    let (base, top) = (one_file_layer("a", "1"), one_file_layer("b", "2"));
+    let base = one_file_layer("a", "1");
+    let top = one_file_layer("b", "2");
     let config = config(&[&base, &top, &base]);
     let manifest = br#"[{"Config":"c.json","RepoTags":["web:v1","web:v2"],
         "Layers":["l1/layer.tar","l2/layer.tar","l3/layer.tar"]}]"#;
@@ -131,7 +132,8 @@ fn loads_oci_layout_for_host_platform_with_given_name() {
 #[test]
 fn rejects_digest_mismatch_and_cleans_up() {
     let (dir, store) = store();
-    let (declared, actual) = (one_file_layer("a", "1"), one_file_layer("a", "2"));
+    let declared = one_file_layer("a", "1");
+    let actual = one_file_layer("a", "2");
     let config = config(&[&declared]);
     let file = dir.path().join("bad.tar");
     let manifest = br#"[{"Config":"c","RepoTags":["bad:1"],"Layers":["l"]}]"#;

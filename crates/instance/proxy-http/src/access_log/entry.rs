@@ -24,8 +24,11 @@ pub(crate) struct Entry {
 
 impl Entry {
     pub(crate) fn new(request: &Request, connection: &Connection) -> Self {
-        let (head, scheme, port) = (&request.head, connection.client.scheme(), &connection.port_text);
-        let (host, target) = (request.host.name(), request.target());
+        let head = &request.head;
+        let scheme = connection.client.scheme();
+        let port = &connection.port_text;
+        let host = request.host.name();
+        let target = request.target();
         let line = format!("{} {scheme}://{host}:{port}{target} {:?}", head.method, head.version);
         let user_agent = head.headers.get(USER_AGENT).map_or(b"".as_slice(), HeaderValue::as_bytes);
         Self {
@@ -41,7 +44,8 @@ impl Entry {
 
     /// Returns the line, with its newline. The time for selection and connecting is part of the target's.
     pub(crate) fn format(&self, exchange: &Exchange) -> String {
-        let (client, status) = (&exchange.connection.client, exchange.status());
+        let client = &exchange.connection.client;
+        let status = exchange.status();
         let tls = client.tls.as_ref();
         let target =
             exchange.lease.as_ref().map_or_else(|| "-".to_owned(), |lease| lease.address().to_string());

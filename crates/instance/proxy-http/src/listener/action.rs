@@ -56,7 +56,8 @@ pub(crate) struct WeightedGroup {
 
 impl Forward {
     fn compile(forward: &api::Forward, resources: &NodeResources) -> Result<Self, ConfigError> {
-        let (mut groups, mut total_weight) = (Vec::new(), 0);
+        let mut groups = Vec::new();
+        let mut total_weight = 0;
         for api::WeightedGroup { target_group: id, weight } in &forward.groups {
             let group =
                 resources.groups.get(id).ok_or_else(|| ConfigError::UnknownTargetGroup(id.clone()))?;
@@ -104,7 +105,8 @@ impl Redirect {
     }
 
     pub(crate) fn respond(&self, request: &Request, client: &Client) -> Result<Response<Source>, StatusCode> {
-        let (uri, port) = (&request.head.uri, client.local.port().to_string());
+        let uri = &request.head.uri;
+        let port = client.local.port().to_string();
         let placeholders = [
             ("#{protocol}", client.scheme()),
             ("#{host}", request.host.name()),
@@ -112,7 +114,8 @@ impl Redirect {
             ("#{path}", uri.path().strip_prefix('/').unwrap_or_default()),
             ("#{query}", uri.query().unwrap_or_default()),
         ];
-        let (mut location, mut rest) = (String::new(), self.template.as_str());
+        let mut location = String::new();
+        let mut rest = self.template.as_str();
         while let Some(start) = rest.find('#') {
             let found = placeholders.iter().find(|(name, _)| rest[start..].starts_with(name));
             let (name, value) = found.unwrap_or(&("#", "#"));

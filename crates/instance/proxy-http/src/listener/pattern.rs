@@ -6,7 +6,8 @@ use std::borrow::Cow;
 pub(super) fn matches(pattern: &str, text: &[u8], ignores_case: bool) -> bool {
     let pattern = pattern.as_bytes();
     let is_same = |a: u8, b: u8| a == b || (ignores_case && a.eq_ignore_ascii_case(&b));
-    let (mut in_pattern, mut in_text) = (0, 0);
+    let mut in_pattern = 0;
+    let mut in_text = 0;
     // Only the last `*` ever needs to grow, which bounds the time by the product of the lengths.
     let mut last_star = None;
     while let Some(&byte) = text.get(in_text) {

@@ -118,7 +118,8 @@ async fn client_that_does_not_read_stalls_the_target_and_times_out() {
     client.start("GET /", "").await;
     let mut upstream = target.accept().await;
     upstream.send("HTTP/1.1 200 OK\r\n\r\n").await;
-    let (megabyte, mut written) = (vec![0; 1 << 20], 0);
+    let megabyte = vec![0; 1 << 20];
+    let mut written = 0;
     while within(upstream.0.write_all(&megabyte)).await.is_ok() {
         written += 1;
         assert!(written < 100, "the proxy buffers more than the kernel's sockets can hold");
@@ -148,7 +149,8 @@ async fn a_target_at_its_request_limit_is_skipped() {
     let addresses = [named("a").await, named("b").await];
     let proxy = Balancer::new(&group(&addresses)).await;
     let fill = |other| (0..8192).map(|_| proxy.web().select(None, &[other]).unwrap()).collect::<Vec<_>>();
-    let (_first, mut client) = (fill(addresses[1]), proxy.client().await);
+    let _first = fill(addresses[1]);
+    let mut client = proxy.client().await;
     for _ in 0..2 {
         assert_eq!(client.call("GET /", "").await.body, "b");
     }

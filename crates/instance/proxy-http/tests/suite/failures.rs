@@ -119,7 +119,8 @@ async fn timeouts_blame_the_silent_side() {
 #[tokio::test]
 async fn draining_finishes_requests_and_removal_ends_them() {
     let (mut balancer, target) = Balancer::manual().await;
-    let (mut first, mut second) = (balancer.client().await, balancer.client().await);
+    let mut first = balancer.client().await;
+    let mut second = balancer.client().await;
     first.start("GET /", "").await;
     let mut finishing = target.accept().await;
     second.start("GET /", "").await;

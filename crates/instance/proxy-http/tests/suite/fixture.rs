@@ -36,12 +36,17 @@ pub(crate) struct Balancer {
 impl Balancer {
     /// Starts a load balancer that forwards everything to the group `web`.
     pub(crate) async fn start(kind: api::NodeKind, web: &api::TargetGroup) -> Self {
-        let (current, shutdown) = (Arc::<Mutex<Option<Arc<Listener>>>>::default(), CancellationToken::new());
+        let current = Arc::<Mutex<Option<Arc<Listener>>>>::default();
+        let shutdown = CancellationToken::new();
         let port = |acceptor: Option<tokio_rustls::TlsAcceptor>| {
-            let (current, shutdown) = (current.clone(), shutdown.clone());
+            let current = current.clone();
+            let shutdown = shutdown.clone();
             listen(move |stream| {
-                let (acceptor, current, shutdown) = (acceptor.clone(), current.clone(), shutdown.clone());
-                let (peer, local) = (stream.peer_addr().unwrap(), stream.local_addr().unwrap());
+                let acceptor = acceptor.clone();
+                let current = current.clone();
+                let shutdown = shutdown.clone();
+                let peer = stream.peer_addr().unwrap();
+                let local = stream.local_addr().unwrap();
                 async move {
                     let (tls, stream): (_, Box<dyn Stream>) = match acceptor {
                         Some(acceptor) => {
@@ -55,7 +60,8 @@ impl Balancer {
                 }
             })
         };
-        let (http, https) = (port(None).await, port(Some(tls_acceptor())).await);
+        let http = port(None).await;
+        let https = port(Some(tls_acceptor())).await;
         let node = api::Node { kind: kind.into(), ..Default::default() };
         let mut balancer = Self { http, https, node, resources: NodeResources::default(), shutdown, current };
         balancer.set_group("web", web);
@@ -112,7 +118,8 @@ pub(crate) fn group_with(
     change: impl FnOnce(&mut api::GroupSettings),
 ) -> api::TargetGroup {
     let targets = addresses.iter().enumerate().map(|(key, address)| {
-        let (address, port) = (address.ip().to_string(), address.port().into());
+        let port = address.port().into();
+        let address = address.ip().to_string();
         (key.to_string(), api::Target { address, port, is_healthy: true, ..Default::default() })
     });
     let mut settings = api::GroupSettings::default();
@@ -139,6 +146,7 @@ pub(crate) fn forward(groups: &[(&str, u32)], stickiness_duration_s: u32) -> api
 }
 
 pub(crate) fn fixed(status: u32, body: &str) -> api::rule::Action {
-    let (content_type, body) = ("text/plain".to_owned(), body.to_owned());
+    let content_type = "text/plain".to_owned();
+    let body = body.to_owned();
     api::rule::Action::FixedResponse(api::FixedResponse { status, content_type, body })
 }

@@ -64,7 +64,8 @@ async fn draining_target_is_busy_until_its_last_lease_ends() {
 async fn connections_are_reset_only_if_the_settings_say_so() {
     let mut config = group_with(&addresses(), |settings| settings.resets_unhealthy_targets = true);
     let group = create(NodeKind::Network, &config);
-    let (unhealthy, removed) = (lease(&group, "0"), lease(&group, "1"));
+    let unhealthy = lease(&group, "0");
+    let removed = lease(&group, "1");
     group.set_health("0", false);
     config.targets.remove("1");
     group.update(&config);
@@ -90,10 +91,8 @@ async fn weighted_random_reaches_every_target() {
 
 #[tokio::test]
 async fn flows_keep_their_target_when_another_leaves() {
-    let (three, two) = (
-        create(NodeKind::Network, &group(&addresses())),
-        create(NodeKind::Network, &group(&addresses()[..2])),
-    );
+    let three = create(NodeKind::Network, &group(&addresses()));
+    let two = create(NodeKind::Network, &group(&addresses()[..2]));
     let keys = |group: &TargetGroup| {
         (0..300).map(|hash| group.select(Some(hash), &[]).unwrap().key().to_owned()).collect::<Vec<_>>()
     };

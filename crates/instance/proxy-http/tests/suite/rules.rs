@@ -81,7 +81,8 @@ async fn weights_split_traffic_without_failover() {
     balancer.set_group("empty", &group(&[]));
     balancer.set_group("idle", &group(&[named("idle").await]));
     balancer.set_rules(vec![rule(0, vec![], forward(&[("idle", 0), ("web", 90), ("empty", 10)], 0))]);
-    let (mut client, mut unavailable) = (balancer.client().await, 0);
+    let mut client = balancer.client().await;
+    let mut unavailable = 0;
     for _ in 0..100 {
         match client.call("GET /", "").await {
             response if response.status() == 503 => unavailable += 1,
@@ -95,7 +96,8 @@ async fn weights_split_traffic_without_failover() {
 async fn round_robin_stays_even_and_an_open_connection_follows_new_rules() {
     let config = group(&[named("a").await, named("b").await, named("c").await]);
     let mut balancer = Balancer::new(&config).await;
-    let (mut client, mut names) = (balancer.client().await, Vec::new());
+    let mut client = balancer.client().await;
+    let mut names = Vec::new();
     for round in 0..9 {
         balancer.set_group("web", &config);
         balancer.set_rules(vec![
@@ -111,7 +113,8 @@ async fn round_robin_stays_even_and_an_open_connection_follows_new_rules() {
 #[tokio::test]
 async fn headers_are_rewritten() {
     let (mut balancer, target) = Balancer::manual().await;
-    let (mut client, port) = (balancer.client().await, balancer.http.port().to_string());
+    let mut client = balancer.client().await;
+    let port = balancer.http.port().to_string();
     let headers = "X-Forwarded-For: 1.1.1.1\r\nX-Forwarded-Proto: https\r\nA_b: 1\r\nX-Hop: 1\r\n\
                    Connection: x-hop, x-forwarded-proto, host\r\nX-Amzn-Trace-Id: Self=old;Root=r\r\n";
     client.start("GET /a/../%62?c", headers).await;
@@ -166,7 +169,8 @@ async fn requests_are_logged_and_counted() {
     .await;
     let log = std::fs::read_to_string(&path).unwrap();
     let lines: Vec<Vec<&str>> = log.lines().map(|line| line.split(' ').collect()).collect();
-    let (address, url) = (target.address().to_string(), format!("http://web:{}/a?b", balancer.http.port()));
+    let address = target.address().to_string();
+    let url = format!("http://web:{}/a?b", balancer.http.port());
     assert_eq!(
         [0, 2, 4, 8, 9, 10, 13, 15, 22, 24].map(|field| lines[0][field]),
         ["http", "app/web/1", &address, "200", "200", "49", &url, r#""x\x22y""#, "0", "\"forward\""],

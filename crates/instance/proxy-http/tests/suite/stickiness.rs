@@ -29,12 +29,14 @@ async fn reached(client: &mut Wire, headers: &str) -> String {
 #[tokio::test]
 async fn cookie_works_on_every_node_until_the_target_drains() {
     let mut config = sticky_group(StickinessKind::LbCookie).await;
-    let (mut first, mut second) = (Balancer::new(&config).await, Balancer::new(&config).await);
+    let mut first = Balancer::new(&config).await;
+    let mut second = Balancer::new(&config).await;
     first.configure(|settings| settings.cookie_key = vec![1; 32]);
     second.configure(|settings| settings.cookie_key = vec![2; 32]);
     let response = first.client().await.call("GET /", "").await;
     assert!(response.headers("set-cookie")[1].ends_with("; Max-Age=600; Path=/; SameSite=None; Secure"));
-    let (mut client, cookie) = (second.client().await, cookies(&response, "AWSALB="));
+    let mut client = second.client().await;
+    let cookie = cookies(&response, "AWSALB=");
     assert_eq!(reached(&mut client, &cookie).await, "01", "another key cannot read the cookie");
     second.configure(|settings| settings.cookie_key = vec![1; 32]);
     assert_eq!(reached(&mut client, &cookie).await, response.body);

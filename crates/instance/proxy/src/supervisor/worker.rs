@@ -87,7 +87,8 @@ impl Worker {
     pub(super) async fn connect(dir: &Path, name: SocketName) -> io::Result<Self> {
         let (reader, mut writer) = control::connect(dir, &name.to_string()).await?.into_split();
         control::request(&mut writer, Request::Watch(true)).await?;
-        let (reader, heard_at) = (Reader::new(reader), Instant::now());
+        let reader = Reader::new(reader);
+        let heard_at = Instant::now();
         Ok(Self {
             name,
             is_draining: false,

@@ -84,7 +84,8 @@ impl Plan {
     }
 
     pub(crate) fn register(&mut self, key: &str, address: SocketAddr) {
-        let (address, port) = (address.ip().to_string(), address.port().into());
+        let port = address.port().into();
+        let address = address.ip().to_string();
         self.group()
             .targets
             .insert(key.into(), Target { address, port, is_healthy: true, ..Target::default() });
@@ -116,7 +117,8 @@ impl Fixture {
     }
 
     pub(crate) fn apply(&mut self, plan: &mut Plan) {
-        let (update, reserved_ports) = (Some(plan.next().snapshot()), plan.reserved_ports.clone());
+        let update = Some(plan.next().snapshot());
+        let reserved_ports = plan.reserved_ports.clone();
         self.proxy.apply(LocalUpdate { update, reserved_ports, ..LocalUpdate::default() });
     }
 

@@ -47,7 +47,8 @@ async fn an_http_check_follows_the_status_of_the_target() {
     let address = target(move |mut stream| {
         let status = shared.load(Ordering::Relaxed);
         async move {
-            let (head, own) = (read_head(&mut stream).await?, stream.local_addr()?);
+            let head = read_head(&mut stream).await?;
+            let own = stream.local_addr()?;
             let is_expected = ["GET /health ", "ELB-HealthChecker/2.0", &own.to_string()]
                 .iter()
                 .all(|part| head.contains(part));

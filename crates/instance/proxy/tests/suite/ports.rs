@@ -109,7 +109,8 @@ async fn the_earliest_claim_keeps_a_host_name_and_the_port() {
         [("old", 20, ["www.shop.example", "own.example"]), ("new", 10, ["*.shop.example", "new.example"])]
     {
         plan.add_site(id, Protocol::Http);
-        let (listener, values) = (plan.listener(id), names.map(String::from).to_vec());
+        let listener = plan.listener(id);
+        let values = names.map(String::from).to_vec();
         listener.claimed_at_ms =
             names.into_iter().chain([PORT_CLAIM]).map(|it| (it.into(), since_ms)).collect();
         let conditions = vec![Condition { field: Field::HostHeader.into(), values, ..Condition::default() }];
@@ -125,7 +126,8 @@ async fn the_earliest_claim_keeps_a_host_name_and_the_port() {
 
 #[tokio::test]
 async fn reserved_ports_are_neither_bound_nor_reached_on_loopback() {
-    let (mut plan, target) = (Plan::forwarding(Protocol::Tcp), named_target(b'a').await);
+    let mut plan = Plan::forwarding(Protocol::Tcp);
+    let target = named_target(b'a').await;
     plan.register("a", target);
     let mut fixture = Fixture::start(&mut plan);
     assert_eq!(connect_and_ping(plan.address).await.unwrap(), b'a');

@@ -30,7 +30,8 @@ impl Launcher for Tasks {
     }
 
     fn launch(&self, listener: UnixListener, path: &Path) -> io::Result<()> {
-        let (path, is_broken) = (path.to_owned(), self.0 == "broken");
+        let path = path.to_owned();
+        let is_broken = self.0 == "broken";
         let serve =
             async move { if is_broken { Ok(()) } else { barque_proxy::serve(listener, &path).await } };
         self.1.lock().push(tokio::spawn(serve));
@@ -207,7 +208,8 @@ async fn an_upgrade_under_load_fails_no_request_and_keeps_a_websocket_open() {
         .await
         .unwrap();
     assert!(read_head(&mut websocket).await.unwrap().starts_with("HTTP/1.1 101"));
-    let (count, stop) = (Arc::new(AtomicU64::new(0)), CancellationToken::new());
+    let count = Arc::new(AtomicU64::new(0));
+    let stop = CancellationToken::new();
     let clients = [true, true, false, false]
         .map(|keeps_alive| tokio::spawn(load(plan.address, keeps_alive, Arc::clone(&count), stop.clone())));
     // The second process has no lasting connection, so it exits when the third has replaced it.

@@ -41,7 +41,8 @@ async fn the_proxy_protocol_header_precedes_the_data() {
     plan.settings().set_proxy_protocol(ProxyProtocol::V1);
     let _fixture = Fixture::start(&mut plan);
     let mut client = TcpStream::connect(plan.address).await.unwrap();
-    let (from, to) = (client.local_addr().unwrap(), plan.address);
+    let from = client.local_addr().unwrap();
+    let to = plan.address;
     let expected = format!("PROXY TCP4 {} {} {} {}\r\ndata", from.ip(), to.ip(), from.port(), to.port());
     assert_eq!(send_and_close(&mut client, b"data").await, expected.as_bytes());
 }

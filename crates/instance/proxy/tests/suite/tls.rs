@@ -26,8 +26,8 @@ pub(crate) fn import(plan: &mut Plan, node: &str, id: &str, name: &str, is_ecdsa
 async fn connect(address: SocketAddr, name: &str) -> (TlsStream<TcpStream>, Vec<u8>) {
     let mut config = Arc::unwrap_or_clone(target_tls_config(false));
     (config.resumption, config.enable_sni) = (rustls::client::Resumption::disabled(), true);
-    let (name, socket) =
-        (ServerName::try_from(name.to_owned()).unwrap(), TcpStream::connect(address).await.unwrap());
+    let name = ServerName::try_from(name.to_owned()).unwrap();
+    let socket = TcpStream::connect(address).await.unwrap();
     let stream = TlsConnector::from(Arc::new(config)).connect(name, socket).await.unwrap();
     let certificate = stream.get_ref().1.peer_certificates().unwrap()[0].to_vec();
     (stream, certificate)
@@ -107,7 +107,8 @@ async fn another_listeners_handshake_does_not_bypass_a_security_policy() {
         .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let (name, socket) = ("lax.test".try_into().unwrap(), TcpStream::connect(plan.address).await.unwrap());
+    let name = "lax.test".try_into().unwrap();
+    let socket = TcpStream::connect(plan.address).await.unwrap();
     let mut stream = TlsConnector::from(Arc::new(config)).connect(name, socket).await.unwrap();
     assert_eq!(get(&mut stream, "lax.test").await.unwrap().1, "lax");
     assert!(get(&mut stream, "strict.test").await.unwrap().0.starts_with("http/1.1 503"));

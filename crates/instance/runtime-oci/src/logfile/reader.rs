@@ -118,8 +118,8 @@ impl Cursor {
         // The parts of the incomplete line of standard output and of standard error.
         let mut incomplete: [Vec<LogLine>; 2] = Default::default();
         while let Some(part) = self.next()? {
-            let (parts, is_partial) =
-                (&mut incomplete[usize::from(part.source == LogSource::Stderr)], part.is_partial);
+            let parts = &mut incomplete[usize::from(part.source == LogSource::Stderr)];
+            let is_partial = part.is_partial;
             parts.push(part);
             if !is_partial {
                 lines.push_back(std::mem::take(parts));

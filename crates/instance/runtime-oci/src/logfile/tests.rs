@@ -139,7 +139,8 @@ async fn follow_reads_all_segments_then_ends() {
     log.write(LogSource::Stdout, 1, b"line 0\nli").unwrap();
     let done = Arc::new(AtomicBool::new(false));
     let (sender, mut receiver) = mpsc::channel(4);
-    let (path, writer_done) = (dir.path().to_owned(), done.clone());
+    let path = dir.path().to_owned();
+    let writer_done = done.clone();
     let follower = tokio::spawn(async move {
         follow(&path, LogQuery::default(), &sender, || writer_done.load(Ordering::SeqCst)).await
     });

@@ -26,7 +26,9 @@ use crate::protocol::CreateContainer;
 /// disappears with it.
 pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, is_rootless: bool) -> io::Result<()> {
     let empty = dir.0.join("empty");
-    let (upper, work, rootfs) = (dir.0.join("upper"), dir.0.join("work"), dir.rootfs());
+    let upper = dir.0.join("upper");
+    let work = dir.0.join("work");
+    let rootfs = dir.rootfs();
     for path in [&empty, &upper, &work, &rootfs] {
         fs::create_dir_all(path)?;
         fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
@@ -38,7 +40,9 @@ pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, is_rootless
         let name = format!("/proc/self/fd/{}", file.as_raw_fd());
         Ok((file, name))
     };
-    let ((_upper, upper), (_work, work), (_empty, empty)) = (by_fd(&upper)?, by_fd(&work)?, by_fd(&empty)?);
+    let (_upper, upper) = by_fd(&upper)?;
+    let (_work, work) = by_fd(&work)?;
+    let (_empty, empty) = by_fd(&empty)?;
     let mut lower: Vec<&str> = spec.layers.iter().rev().map(String::as_str).collect();
     if lower.is_empty() {
         lower.push(&empty);

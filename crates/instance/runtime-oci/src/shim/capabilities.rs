@@ -70,7 +70,8 @@ fn requirement(spec: &CreateContainer, name: &str) -> Requirement {
     let short = name.trim_start_matches("CAP_");
     let lists =
         |list: &[String], name: &str| list.iter().any(|other| other.trim_start_matches("CAP_") == name);
-    let (add, drop) = (&spec.linux.capabilities_add, &spec.linux.capabilities_drop);
+    let add = &spec.linux.capabilities_add;
+    let drop = &spec.linux.capabilities_drop;
     if spec.privileged {
         Requirement::Optional
     } else if lists(add, ALL) {

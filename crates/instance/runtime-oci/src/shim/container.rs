@@ -219,7 +219,8 @@ impl Container {
     fn with_pipes(&self, builder: ContainerBuilder) -> Result<Built, Failure> {
         let failed = |err: &dyn std::error::Error| Failure::new(FailureKind::Start, error_chain(err));
         let pipe = || rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC).map_err(|err| failed(&err));
-        let ((stdout, stdout_writer), (stderr, stderr_writer)) = (pipe()?, pipe()?);
+        let (stdout, stdout_writer) = pipe()?;
+        let (stderr, stderr_writer) = pipe()?;
         for output in [&stdout, &stderr] {
             rustix::io::ioctl_fionbio(output, true).map_err(|err| failed(&err))?;
         }

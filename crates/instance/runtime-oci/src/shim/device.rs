@@ -70,7 +70,8 @@ pub(super) fn remaining_host_devices(requested: &[Node]) -> Vec<Node> {
 pub(super) fn repair_dev() -> io::Result<()> {
     // The link is absent if the kernel lacks its target.
     let _ = fs::rename("/dev/kcore", "/dev/core");
-    let (file_system, mut pending) = (fs::metadata("/dev")?.dev(), vec![Path::new("/dev").to_owned()]);
+    let file_system = fs::metadata("/dev")?.dev();
+    let mut pending = vec![Path::new("/dev").to_owned()];
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;

@@ -115,7 +115,8 @@ const SET: u8 = 0xb7;
 const EXIT: u8 = 0x95;
 
 fn instruction(code: u8, to: u8, from: u8, offset: i16, number: i32) -> Instruction {
-    let ([low, high], number) = (offset.to_ne_bytes(), number.to_ne_bytes());
+    let [low, high] = offset.to_ne_bytes();
+    let number = number.to_ne_bytes();
     // On the supported little-endian targets, the destination register is the low nibble.
     [code, from << 4 | to, low, high, number[0], number[1], number[2], number[3]]
 }
@@ -214,7 +215,8 @@ fn into_owned_fd(descriptor: i32) -> OwnedFd {
 }
 
 fn attach(program: &OwnedFd, group: &File) -> io::Result<()> {
-    let (group, program) = (group.as_raw_fd(), program.as_raw_fd());
+    let group = group.as_raw_fd();
+    let program = program.as_raw_fd();
     bpf(
         ATTACH_PROGRAM,
         &AttachAttributes { group, program, attach_type: ATTACH_TYPE_CGROUP_DEVICE, flags: ALLOW_MULTI },
@@ -238,11 +240,14 @@ mod tests {
     /// Interprets the program and returns its result.
     fn evaluate(program: &[Instruction], access: u32, kind: u32, major: u32, minor: u32) -> i64 {
         let context = [access << 16 | kind, major, minor].map(i64::from);
-        let (mut registers, mut counter) = ([0_i64; 8], 0);
+        let mut registers = [0_i64; 8];
+        let mut counter = 0;
         loop {
             let [code, register_pair, low, high, number @ ..] = program[counter];
-            let (to, from) = (usize::from(register_pair & 15), usize::from(register_pair >> 4));
-            let (offset, number) = (i16::from_ne_bytes([low, high]), i64::from(i32::from_ne_bytes(number)));
+            let to = usize::from(register_pair & 15);
+            let from = usize::from(register_pair >> 4);
+            let offset = i16::from_ne_bytes([low, high]);
+            let number = i64::from(i32::from_ne_bytes(number));
             counter += 1;
             match code {
                 LOAD => registers[to] = context[usize::try_from(offset).unwrap() / 4],
@@ -273,7 +278,11 @@ mod tests {
         ]);
         let rules: Vec<Rule> = serde_json::from_value(rules).unwrap();
         let program = program(&rules);
-        let (mknod, read, write, block, character) = (1, 2, 4, 1, 2);
+        let mknod = 1;
+        let read = 2;
+        let write = 4;
+        let block = 1;
+        let character = 2;
         for (access, kind, major, minor, expected) in [
             (read, character, 10, 229, 1),
             (write, character, 10, 229, 0),

@@ -53,8 +53,9 @@ impl Session {
         } else {
             let pipe =
                 || rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC).map_err(|err| failed(&err));
-            let ((stdin, to_stdin), (from_stdout, stdout), (from_stderr, stderr)) =
-                (pipe()?, pipe()?, pipe()?);
+            let (stdin, to_stdin) = pipe()?;
+            let (from_stdout, stdout) = pipe()?;
+            let (from_stderr, stderr) = pipe()?;
             for shim_end in [&to_stdin, &from_stdout, &from_stderr] {
                 rustix::io::ioctl_fionbio(shim_end, true).map_err(|err| failed(&err))?;
             }

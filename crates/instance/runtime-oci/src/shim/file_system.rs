@@ -75,7 +75,8 @@ fn mount_shared(file_system: &FileSystem, path: &Path, users: &Path) -> io::Resu
 fn clone_from(shim: &ProcessIdentity, path: &Path) -> Result<(), ShimError> {
     let clone = || -> io::Result<()> {
         let source = File::open(format!("/proc/{}/root{}", shim.pid, path.display()))?;
-        let (target, own_namespace) = (File::open(path)?, File::open("/proc/self/ns/mnt")?);
+        let target = File::open(path)?;
+        let own_namespace = File::open("/proc/self/ns/mnt")?;
         setns(File::open(format!("/proc/{}/ns/mnt", shim.pid))?, CloneFlags::CLONE_NEWNS)?;
         let tree = open_tree(&source, "", OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::AT_EMPTY_PATH)?;
         setns(own_namespace, CloneFlags::CLONE_NEWNS)?;

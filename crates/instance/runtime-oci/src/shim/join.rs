@@ -88,7 +88,8 @@ impl Target<'_> {
         stdio: &Stdio<'_>,
         reporter: &UnixStream,
     ) -> Result<Infallible, ShimError> {
-        let (syscall, process) = (create_syscall(), &self.program.process);
+        let syscall = create_syscall();
+        let process = &self.program.process;
         let path = format!("/proc/{}/ns/user", self.first_process.pid);
         let user_namespace = self.program.mapped_user.map(|_| File::open(path)).transpose();
         let user_namespace = user_namespace.map_err(failed("open the user namespace"))?;

@@ -68,7 +68,9 @@ impl Tree {
 
     fn resolve(&self, path: &str) -> Option<PathBuf> {
         let reversed = |path: &Path| path.iter().rev().map(OsStr::to_owned).collect::<Vec<OsString>>();
-        let (mut resolved, mut pending, mut links) = (PathBuf::from("/"), reversed(Path::new(path)), 0);
+        let mut resolved = PathBuf::from("/");
+        let mut pending = reversed(Path::new(path));
+        let mut links = 0;
         while let Some(name) = pending.pop() {
             if name == ".." {
                 resolved.pop();
@@ -108,7 +110,8 @@ mod tests {
     fn destinations_resolve_through_the_image_and_earlier_volumes() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().canonicalize().unwrap();
-        let (image, volume) = (dir.join("image"), dir.join("volume"));
+        let image = dir.join("image");
+        let volume = dir.join("volume");
         fs::create_dir_all(image.join("var")).unwrap();
         fs::create_dir(&volume).unwrap();
         symlink("../run", image.join("var/run")).unwrap();

@@ -165,7 +165,8 @@ impl DeferredChanges {
                 Change::FollowSymlinks => (0, MOUNT_ATTR_NOSYMFOLLOW, AT_EMPTY_PATH | AT_RECURSIVE),
                 Change::ReadOnly => (MountAttrFlags::MOUNT_ATTR_RDONLY.bits().into(), 0, AT_EMPTY_PATH),
             };
-            let (open, resolve) = (OFlags::PATH | OFlags::CLOEXEC, ResolveFlags::NO_MAGICLINKS);
+            let open = OFlags::PATH | OFlags::CLOEXEC;
+            let resolve = ResolveFlags::NO_MAGICLINKS;
             let mount = rustix::fs::openat2(rustix::fs::CWD, path, open, Mode::empty(), resolve)
                 .map_err(failed(&operation))?;
             let attributes = MountAttr { attr_set, attr_clr, propagation: 0, userns_fd: 0 };

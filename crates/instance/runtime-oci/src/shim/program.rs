@@ -181,7 +181,8 @@ impl Program {
     /// (CVE-2024-21626).
     fn enter_working_directory(&self) -> rustix::io::Result<()> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let (path, resolve) = (self.process.cwd(), ResolveFlags::NO_MAGICLINKS);
+        let path = self.process.cwd();
+        let resolve = ResolveFlags::NO_MAGICLINKS;
         let directory = rustix::fs::openat2(rustix::fs::CWD, path, flags, Mode::empty(), resolve)?;
         rustix::process::fchdir(directory.as_fd())
     }

@@ -325,7 +325,8 @@ impl Server {
     }
 
     fn launch(&mut self, name: &str) -> Result<u32, Failure> {
-        let (cgroups, processes_max) = (&self.cgroups, self.processes_max());
+        let cgroups = &self.cgroups;
+        let processes_max = self.processes_max();
         let siblings = self.containers.iter().filter(|(other, _)| *other != name);
         let frozen = siblings.map(|(_, sibling)| sibling.freeze_if_tracer(cgroups));
         let _frozen = frozen.collect::<Result<Vec<_>, _>>()?;

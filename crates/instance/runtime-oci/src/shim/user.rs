@@ -72,7 +72,8 @@ fn accounts(passwd: &str) -> impl Iterator<Item = Account<'_>> {
     passwd.lines().filter_map(|line| {
         let mut fields = line.trim().split(':');
         let name = fields.next().filter(|name| !name.is_empty() && !name.starts_with('#'))?;
-        let (uid, gid) = (id(fields.nth(1)?)?, id(fields.next()?)?);
+        let uid = id(fields.nth(1)?)?;
+        let gid = id(fields.next()?)?;
         Some(Account { name, uid, gid, home: fields.nth(1).unwrap_or("") })
     })
 }

@@ -40,7 +40,8 @@ pub(super) struct Rootless {
 ///
 /// Returns only on failure, with a message and a remedy if one is known.
 pub(super) fn enter() -> Result<Infallible, ShimError> {
-    let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+    let uid = rustix::process::geteuid().as_raw();
+    let gid = rustix::process::getegid().as_raw();
     unshare(CloneFlags::CLONE_NEWUSER).map_err(forbidden)?;
     // An unprivileged process must deny `setgroups` before it may map its group.
     write_map("setgroups", "deny")?;

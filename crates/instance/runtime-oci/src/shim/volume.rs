@@ -88,7 +88,8 @@ mod tests {
     fn populates_only_empty_volumes() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().canonicalize().unwrap();
-        let (image, volume) = (dir.join("rootfs/data"), dir.join("volume"));
+        let image = dir.join("rootfs/data");
+        let volume = dir.join("volume");
         fs::create_dir_all(image.join("below")).unwrap();
         fs::create_dir(&volume).unwrap();
         fs::write(image.join("below/file"), "text").unwrap();

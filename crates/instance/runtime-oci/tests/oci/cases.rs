@@ -103,8 +103,8 @@ fn security_groups(member_addresses: &[&str]) -> Arc<SecurityGroups> {
 
 async fn security_groups_apply_before_container_starts() {
     let mut world = World::new().await;
-    let (web, member) =
-        (world.task_in("sg-web", "10.200.2.4").await, world.task_in("sg-friend", "10.200.2.5").await);
+    let web = world.task_in("sg-web", "10.200.2.4").await;
+    let member = world.task_in("sg-friend", "10.200.2.5").await;
     let spec = container(&web, "web", &["serve", "80", "inside"]);
     world.runtime.create_container(&spec).await.unwrap();
     // A task does not start before the security groups are known.
@@ -136,8 +136,8 @@ async fn awsvpc_containers_share_interface() {
     let mut world = World::new().await;
     let mut listeners = world.runtime.metadata_listeners().unwrap();
     let task = world.task(interface("10.200.0.5")).await;
-    let (web, side) =
-        (container(&task, "web", &["serve", "80", "inside"]), container(&task, "side", &["trap"]));
+    let web = container(&task, "web", &["serve", "80", "inside"]);
+    let side = container(&task, "side", &["trap"]);
     world.start_spec(&web).await;
     world.wait_for_line(&web.id, "listening").await;
     let side = world.start_spec(&side).await.pid;
@@ -452,7 +452,8 @@ async fn early_follower_receives_log() {
     let task = world.task(NetworkMode::None).await;
     for round in 0..10 {
         let spec = container(&task, &format!("round-{round}"), &["print", "1"]);
-        let (runtime, spec_to_create) = (world.runtime.clone(), spec.clone());
+        let runtime = world.runtime.clone();
+        let spec_to_create = spec.clone();
         let creating = tokio::spawn(async move { runtime.create_container(&spec_to_create).await });
         let follow = LogQuery { follow: true, ..LogQuery::default() };
         let mut lines = loop {
@@ -487,7 +488,8 @@ async fn undelivered_log_blocks_container() {
         all
     };
     // Most lines would be lost to rotation if the container did not block.
-    let (mut after, mut count) = (LogPosition::default(), 0);
+    let mut after = LogPosition::default();
+    let mut count = 0;
     while count < 20_001 {
         let lines = read(after).await;
         if let Some(last) = lines.last() {
@@ -517,7 +519,8 @@ async fn task_continues_with_new_shim() {
 
 async fn shim_death_kills_its_containers() {
     let mut world = World::new().await;
-    let (one, other) = (world.start(&["sleep", "1000"]).await, world.start(&["sleep", "1000"]).await);
+    let one = world.start(&["sleep", "1000"]).await;
+    let other = world.start(&["sleep", "1000"]).await;
     let pid = world.pid(&one).await;
     kill(world.shim_pid(&one.task));
     assert_eq!(world.wait_for_exit(&one).await, (-1, false));
@@ -544,7 +547,8 @@ async fn shim_death_kills_its_containers() {
 async fn sigkill_succeeds_when_shim_hangs() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
-    let (pid, shim) = (world.pid(&id).await, world.shim_pid(&id.task));
+    let pid = world.pid(&id).await;
+    let shim = world.shim_pid(&id.task);
     let shim_pid = rustix::process::Pid::from_raw(i32::try_from(shim).unwrap()).unwrap();
     rustix::process::kill_process(shim_pid, rustix::process::Signal::STOP).unwrap();
     world.runtime.signal_container(&id, 9).await.unwrap();
@@ -601,7 +605,8 @@ async fn applies_gpu_cdi_specification() {
     let cdi_dir = world.path().join("cdi");
     std::fs::create_dir(&cdi_dir).unwrap();
     std::fs::write(cdi_dir.join("library"), "of the driver").unwrap();
-    let (library, trace) = (cdi_dir.join("library"), cdi_dir.join("trace"));
+    let library = cdi_dir.join("library");
+    let trace = cdi_dir.join("trace");
     let specification = format!(
         "cdiVersion: 0.6.0\nkind: nvidia.com/gpu\ndevices:\n- name: GPU-1\n  containerEdits:\n    deviceNodes:\n    \
          - path: /dev/nvidia0\n      hostPath: /dev/fuse\ncontainerEdits:\n  env: [NVIDIA_VISIBLE_DEVICES=void, DRIVER=550]\n  \
@@ -621,11 +626,9 @@ async fn applies_gpu_cdi_specification() {
         spec.environment = BTreeMap::from([("NVIDIA_VISIBLE_DEVICES".into(), "GPU-1".into())]);
         spec
     };
-    let (opens, reads, shows) = (
-        with_gpu("opens", &["open", "/dev/nvidia0"]),
-        with_gpu("reads", &["cat", "/usr/lib/libcuda.so.1"]),
-        with_gpu("shows", &["show"]),
-    );
+    let opens = with_gpu("opens", &["open", "/dev/nvidia0"]);
+    let reads = with_gpu("reads", &["cat", "/usr/lib/libcuda.so.1"]);
+    let shows = with_gpu("shows", &["show"]);
     for spec in [&opens, &reads, &shows] {
         world.start_spec(spec).await;
     }
@@ -715,7 +718,8 @@ async fn exec_forwards_large_input() {
     let id = world.start(&["sleep", "1000"]).await;
     let mut session = world.runtime.exec(&id, command(&["guest", "cat"])).await.unwrap();
     // Send more than all intermediate buffers can hold.
-    let (total, input) = (3 << 20, session.input.clone());
+    let total = 3 << 20;
+    let input = session.input.clone();
     drop(std::mem::replace(&mut session.input, tokio::sync::mpsc::channel(1).0));
     let send = async move {
         for chunk in 0..total / (32 << 10) {
@@ -818,7 +822,8 @@ async fn removal_leaves_nothing() {
     }
     let id = container(&task, "runs", &[]).id;
     world.runtime.start_container(&id).await.unwrap();
-    let (pid, shim) = (world.pid(&id).await, world.shim_pid(&task));
+    let pid = world.pid(&id).await;
+    let shim = world.shim_pid(&task);
     world.runtime.remove_sandbox(&task).await.unwrap();
     assert!(!is_running(pid) && !is_running(shim));
     assert_eq!(world.runtime.list().await.unwrap(), []);
@@ -969,7 +974,8 @@ async fn task_cpu_weight_is_sum_of_containers() {
         spec.limits = ResourceLimits { cpu_units, ..ResourceLimits::default() };
         world.start_spec(&spec).await;
     }
-    let (v1, v2) = ("/sys/fs/cgroup/cpu/barque", "/sys/fs/cgroup/barque");
+    let v1 = "/sys/fs/cgroup/cpu/barque";
+    let v2 = "/sys/fs/cgroup/barque";
     let shares = std::fs::read_to_string(format!("{v1}/{}/cpu.shares", task.0));
     let weight = std::fs::read_to_string(format!("{v2}/{}/cpu.weight", task.0));
     assert!(shares.is_ok_and(|text| text == "768\n") || weight.is_ok_and(|text| text == "30\n"));

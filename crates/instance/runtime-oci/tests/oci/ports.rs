@@ -49,8 +49,8 @@ fn nat_table() -> String {
 /// The expected addresses are those that Docker Engine reports with its default settings.
 async fn kernel_forwards_all_ipv4_clients(client: Netns) {
     let mut world = World::new().await;
-    let (server, neighbour) =
-        (Server::start(&mut world, 0, 300).await, Server::start(&mut world, 0, 1).await);
+    let server = Server::start(&mut world, 0, 300).await;
+    let neighbour = Server::start(&mut world, 0, 1).await;
     let children = children_of(world.shim_pid(&server.id.task));
     let proxy = children.into_iter().find(|pid| *pid != server.pid).unwrap();
     shell(&format!("kill -STOP {proxy}"));
@@ -254,7 +254,8 @@ async fn loopback_services_stay_private(client: Netns) {
 
 async fn rules_survive_restart_and_reload(client: Netns) {
     let mut world = World::new().await;
-    let (server, stopped) = (Server::start(&mut world, 0, 1).await, Server::start(&mut world, 8080, 1).await);
+    let server = Server::start(&mut world, 0, 1).await;
+    let stopped = Server::start(&mut world, 8080, 1).await;
     let saved = world.path().join("saved.nft").display().to_string();
     shell(&format!("nft list table ip barque0-ports >{saved}"));
     let mut stream = client.run(|| connect(HOST, server.tcp).unwrap());
@@ -284,7 +285,8 @@ async fn rules_survive_restart_and_reload(client: Netns) {
 
 async fn dead_shim_leaves_no_rules(client: Netns) {
     let mut world = World::new().await;
-    let (server, other) = (Server::start(&mut world, 8080, 1).await, Server::start(&mut world, 0, 1).await);
+    let server = Server::start(&mut world, 8080, 1).await;
+    let other = Server::start(&mut world, 0, 1).await;
     let socket = client.run(|| udp_client(HOST, 8080));
     exchange(&socket).unwrap();
     kill(world.shim_pid(&server.id.task));

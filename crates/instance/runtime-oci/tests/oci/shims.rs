@@ -18,7 +18,8 @@ fn command_line(pid: u32) -> String {
 
 pub(crate) async fn shims_fork_from_zygote_and_outlive_it() {
     let mut world = World::new().await;
-    let (kept, removed) = (world.start(&["trap"]).await, world.start(&["trap"]).await);
+    let kept = world.start(&["trap"]).await;
+    let removed = world.start(&["trap"]).await;
     let shim = world.shim_pid(&kept.task);
     let zygote = parent_of(shim);
     assert!(command_line(zygote).contains("--zygote"));
@@ -139,7 +140,8 @@ pub(crate) async fn stopped_sandbox_has_no_processes() {
 pub(crate) async fn stopping_sandbox_kills_running_container() {
     let mut world = World::new().await;
     let id = world.start(&["sleep", "1000"]).await;
-    let (pid, shim) = (world.pid(&id).await, world.shim_pid(&id.task));
+    let pid = world.pid(&id).await;
+    let shim = world.shim_pid(&id.task);
     world.runtime.stop_sandbox(&id.task).await.unwrap();
     assert_eq!(world.wait_for_exit(&id).await, (-1, false));
     wait::until_true("the container and the shim have exited", async || {

@@ -121,7 +121,8 @@ fn load_postgresql(world: &World, version: &str) {
 /// volume, and the host's `psql` queries it through the published port.
 async fn postgresql_keeps_its_data_in_a_volume() {
     let version = postgresql_version().expect("PostgreSQL is installed");
-    let (mut world, psql) = (World::new().await, format!("/usr/lib/postgresql/{version}/bin/psql"));
+    let mut world = World::new().await;
+    let psql = format!("/usr/lib/postgresql/{version}/bin/psql");
     load_postgresql(&world, &version);
     for is_first in [true, false] {
         let scope = VolumeScope::Shared { autoprovision: true };

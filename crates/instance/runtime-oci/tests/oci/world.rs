@@ -63,7 +63,8 @@ pub(crate) fn compile_guest() {
 
 pub(crate) fn compile_c(code: &str, flags: &[&str]) -> Result<Vec<u8>, String> {
     let dir = tempfile::tempdir().map_err(|err| err.to_string())?;
-    let (source, binary) = (dir.path().join("guest.c"), dir.path().join("guest"));
+    let source = dir.path().join("guest.c");
+    let binary = dir.path().join("guest");
     std::fs::write(&source, code).map_err(|err| err.to_string())?;
     let output = Command::new("cc")
         .args(flags)
@@ -155,7 +156,8 @@ impl World {
 
     /// Creates an `awsvpc` task with this address in a security group.
     pub(crate) async fn task_in(&mut self, group: &str, address: &str) -> TaskKey {
-        let (network_mode, security_groups) = (interface(address), vec![group.to_owned()]);
+        let network_mode = interface(address);
+        let security_groups = vec![group.to_owned()];
         self.sandbox(SandboxSpec { network_mode, security_groups, ..SandboxSpec::default() }).await
     }
 
@@ -320,7 +322,8 @@ pub(crate) fn command(words: &[&str]) -> ExecSpec {
 
 /// Reads a session to its end and returns its standard output, standard error and exit code.
 pub(crate) async fn finish(mut session: ExecSession) -> (String, String, i32) {
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
     while let Some(output) = session.output.recv().await {
         match output {
             ExecOutput::Stdout(bytes) => stdout.extend(bytes),

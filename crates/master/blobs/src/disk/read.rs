@@ -40,7 +40,8 @@ impl Reader {
 
     fn stream(self: Arc<Self>, range: Range<u64>) -> Content {
         let blocks = stream::iter(format::blocks(&range)).map(move |block| {
-            let (reader, range) = (Arc::clone(&self), range.clone());
+            let reader = Arc::clone(&self);
+            let range = range.clone();
             blocking(move || {
                 reader
                     .read_block(block, &range)
@@ -64,7 +65,8 @@ impl Disk {
     }
 
     async fn reader(self: &Arc<Self>, file: &File) -> io::Result<Arc<Reader>> {
-        let (disk, file) = (Arc::clone(self), file.clone());
+        let disk = Arc::clone(self);
+        let file = file.clone();
         blocking(move || {
             let handle =
                 fs::File::open(disk.path(&file.id)).inspect_err(|error| disk.observe(&file.id, error))?;

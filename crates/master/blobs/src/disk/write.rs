@@ -45,7 +45,8 @@ impl Disk {
         if !format::is_id(id) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the file ID is invalid"));
         }
-        let (disk, id) = (Arc::clone(self), id.to_owned());
+        let disk = Arc::clone(self);
+        let id = id.to_owned();
         let mut writer = blocking(move || Writer::create(disk, id)).await?;
         while let Some(data) = content.try_next().await? {
             writer.encoder.push(data);

@@ -35,7 +35,8 @@ async fn copies(store: &Store) -> BTreeMap<String, String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_incrementally_restores_and_prunes() {
-    let (cluster, dir) = (Cluster::of(1).await, tempfile::tempdir().unwrap());
+    let cluster = Cluster::of(1).await;
+    let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path().join("backups").to_str().unwrap(), &S3::default()).unwrap();
     let attachments = cluster.blobs[&1].attachments(store.clone(), SECRET.to_vec());
     // Large enough for a multipart upload.
@@ -68,7 +69,8 @@ async fn copies_incrementally_restores_and_prunes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_secret_gets_own_copies_and_damage_is_reported() {
-    let (cluster, dir) = (Cluster::of(1).await, tempfile::tempdir().unwrap());
+    let cluster = Cluster::of(1).await;
+    let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path().to_str().unwrap(), &S3::default()).unwrap();
     let content = cluster.put("a", 100).await;
     cluster.blobs[&1]

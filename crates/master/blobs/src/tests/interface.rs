@@ -13,7 +13,8 @@ async fn reads_ranges_locally_and_from_peers() {
         let name = size.to_string();
         let content = cluster.put(&name, size).await;
         for id in [1, 2, 3] {
-            let (blobs, path) = (&cluster.blobs[&id], name.as_str().into());
+            let blobs = &cluster.blobs[&id];
+            let path = name.as_str().into();
             assert!(cluster.get(id, &name).await.unwrap() == content, "{size} on {id}");
             assert_eq!(blobs.head(&path).await.unwrap().size, size as u64);
             for (start, end) in [(0, 1), (BLOCK - 1, BLOCK + 1), (BLOCK, 9 * BLOCK), (size, size + 1)] {
@@ -55,7 +56,8 @@ async fn lists_copies_and_deletes_without_network() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_keep_their_order_and_appear_together() {
-    let (cluster, content) = (Cluster::of(3).await, random(5 * BLOCK));
+    let cluster = Cluster::of(3).await;
+    let content = random(5 * BLOCK);
     let mut upload = cluster.blobs[&1].put_multipart(&"a".into()).await.unwrap();
     let first = upload.put_part(content.slice(..3 * BLOCK + 1).into());
     upload.put_part(content.slice(3 * BLOCK + 1..).into()).await.unwrap();

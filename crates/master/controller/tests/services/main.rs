@@ -327,7 +327,8 @@ impl AlarmSource for FakeAlarms {
     fn fetch<'a>(&'a self, names: &'a BTreeSet<String>) -> FetchAlarms<'a> {
         let state = if self.is_triggered.load(Ordering::SeqCst) { AlarmState::Alarm } else { AlarmState::Ok };
         let alarm = |name: &String| {
-            let (name, reason) = (name.clone(), "5 of 5 datapoints".to_owned());
+            let name = name.clone();
+            let reason = "5 of 5 datapoints".to_owned();
             // A time ahead of the masters' clocks is treated as now.
             Alarm { name, state, reason, changed_at: Timestamp(u64::MAX) }
         };

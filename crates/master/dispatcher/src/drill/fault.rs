@@ -57,7 +57,8 @@ pub(crate) fn inject(
     let (responses, stream) = mpsc::channel(1);
     // The queue is empty, so the send succeeds.
     let _ = responses.try_send(Ok(InjectFaultResponse {}));
-    let (stop, replica) = (inner.stop.clone(), inner.replica.clone());
+    let stop = inner.stop.clone();
+    let replica = inner.replica.clone();
     inner.tasks.spawn(async move {
         let has_expired = stop.run_until_cancelled(fault.hold(responses.closed())).await == Some(true);
         // The coordinator's release may not arrive, because its connection to this master has timed out.

@@ -31,7 +31,8 @@ pub(super) fn report(inner: &Arc<Inner>, instance: InstanceId, detail: &str) {
     let replica = inner.replica.clone();
     inner.tasks.spawn(async move {
         let master = replica.consensus().name().unwrap_or_default();
-        let (action, instance) = ("barque:ReportDuplicateAgent", instance.to_string());
+        let action = "barque:ReportDuplicateAgent";
+        let instance = instance.to_string();
         replica
             .record_action(MasterAction { action, master: &master, others: &[&instance], message: &message })
             .await;

@@ -71,7 +71,8 @@ impl Endpoints {
         if before.is_failing_open != self.current.is_failing_open {
             self.dirty.extend(self.running.keys());
         }
-        let (mut tasks, mut left) = (Vec::new(), Vec::new());
+        let mut tasks = Vec::new();
+        let mut left = Vec::new();
         for id in mem::take(&mut self.dirty) {
             let running =
                 self.running.get(&id).filter(|(is_healthy, _)| *is_healthy || self.current.is_failing_open);

@@ -58,7 +58,8 @@ fn report_running(world: &mut Builder, task: u128, health: HealthStatus) {
 
 /// Returns the last octet of each address that the name resolves to.
 fn resolve(world: &Builder) -> Vec<u32> {
-    let (names, requested) = (Names::default(), [name_of(&world.key("site"))].into());
+    let names = Names::default();
+    let requested = [name_of(&world.key("site"))].into();
     let (current, _subscription) = names.subscribe(world.state(), &requested);
     numbers(&current[0])
 }
@@ -112,8 +113,10 @@ async fn try_next(subscription: &mut Subscription<'_>) -> Option<NamedService> {
 #[tokio::test]
 async fn subscriber_receives_only_relevant_changes() {
     let mut world = world(None);
-    let (names, site) = (Names::default(), world.key("site"));
-    let (requested, others) = ([("DEFAULT", "Site")], [("default", "other")]);
+    let names = Names::default();
+    let site = world.key("site");
+    let requested = [("DEFAULT", "Site")];
+    let others = [("default", "other")];
     let [requested, others] = [requested, others].map(|names| {
         names.map(|(cluster, name)| (cluster.to_ascii_lowercase(), name.to_ascii_lowercase())).into()
     });

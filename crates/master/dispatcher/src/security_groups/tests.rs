@@ -67,7 +67,9 @@ impl World {
     fn allow(&mut self, group: &str, peer: &str) {
         let peer = Peer::Group(SecurityGroupId::of(peer));
         let rule = SecurityGroupRule { direction: Direction::Ingress, traffic: Traffic::All, peer };
-        let (group, allowed, revoked) = (SecurityGroupId::of(group), vec![rule], Vec::new());
+        let group = SecurityGroupId::of(group);
+        let allowed = vec![rule];
+        let revoked = Vec::new();
         let change = ChangeSecurityGroupRules { group, allowed, revoked };
         self.builder.accept(Command::ChangeSecurityGroupRules(change));
     }
@@ -112,7 +114,8 @@ fn show(sent: Option<SecurityGroups>) -> String {
         text += &format!("{} has {} rules\n", name(&group.id), group.rules.len());
     }
     for members in &sent.members {
-        let (joined, left) = (addresses(&members.joined), addresses(&members.left));
+        let joined = addresses(&members.joined);
+        let left = addresses(&members.left);
         let verb = if members.complete { "are" } else { "join" };
         text += &format!("{}: {joined:?} {verb}, {left:?} leave\n", name(&members.group));
     }

@@ -181,7 +181,8 @@ async fn any_master_collects_usage_from_all_agents() {
     let world = World::three().await;
     let mut agents = Vec::new();
     for number in [1_u8, 2] {
-        let (instance, name) = (format!("{number:032x}"), format!("machine-{number}"));
+        let instance = format!("{number:032x}");
+        let name = format!("machine-{number}");
         let agent = world.agent_at(number.into(), Hello { instance, name, ..hello(1) }).await;
         let task = TaskUsage { task: vec![number; 16].into(), containers: Vec::new() };
         agent.send(agent_message::Message::Usage(UsageReport { tasks: vec![task] })).await;

@@ -61,7 +61,8 @@ pub(crate) fn access_requests(
             questions.push(if noun.is_role() {
                 pass_role_request(resource, service, facts)
             } else {
-                let (action, resource) = (rule.action.to_owned(), Some(resource.arn));
+                let action = rule.action.to_owned();
+                let resource = Some(resource.arn);
                 AccessRequest { action, resource, alias: None, facts }
             });
         }
@@ -88,7 +89,8 @@ pub(crate) fn access_requests(
 fn pass_role_request(role: Resource, service: &str, mut facts: RequestContext) -> AccessRequest {
     add_tag_facts(&mut facts, &role);
     facts.insert("iam:PassedToService".to_owned(), ConditionValue::One(service.to_owned()));
-    let (action, Resource { arn, alias, .. }) = (PASS_ROLE.to_owned(), role);
+    let action = PASS_ROLE.to_owned();
+    let Resource { arn, alias, .. } = role;
     AccessRequest { action, resource: Some(arn), alias, facts }
 }
 
@@ -236,7 +238,8 @@ fn facts(
         facts.insert("aws:TagKeys".to_owned(), ConditionValue::Many(tag_keys));
     }
     for field in attempt.vocabulary.fields.iter().chain(attempt.rule.fields) {
-        let (items, mut texts) = (items(attempt.input, field.path), texts(attempt.input, field.path));
+        let items = items(attempt.input, field.path);
+        let mut texts = texts(attempt.input, field.path);
         if let (Conversion::ContainerOf(task), []) = (field.conversion, texts.as_slice()) {
             texts
                 .extend(self::texts(attempt.input, task).first().and_then(|task| names.only_container(task)));

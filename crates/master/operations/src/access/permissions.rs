@@ -84,7 +84,8 @@ impl Operations {
         session: &RoleSession,
     ) -> Result<Option<Policies>, OperationError> {
         let Some(role) = self.role_of(state, session) else { return Ok(None) };
-        let (directory, snapshot) = (self.directory(), self.snapshot(state));
+        let directory = self.directory();
+        let snapshot = self.snapshot(state);
         let documents = match session.pull_repositories() {
             Some(repositories) => {
                 let policies = repositories.iter().map(|repository| pull_policy(self.scope(), repository));
@@ -121,7 +122,8 @@ impl Operations {
         documents: Option<Documents>,
     ) -> Policies {
         let Documents { policies, boundary } = documents.unwrap_or_default();
-        let (account, name) = (self.scope().account.clone(), name.to_owned());
+        let account = self.scope().account.clone();
+        let name = name.to_owned();
         let tags = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
         let principal = barque_policy::Principal { kind, arn, account, name, id, tags };
         Policies { principal, identity: Some(policies), boundary, session: None }
@@ -142,7 +144,8 @@ impl Operations {
     /// Parses a stored document, or returns it from the cache. If a later release accepted a document that this
     /// one cannot parse, every call to which it applies is denied.
     pub(crate) fn document(&self, kind: PolicyKind, text: String) -> Result<Document, OperationError> {
-        let (cache, key) = (&self.access.documents.0, (kind, text));
+        let cache = &self.access.documents.0;
+        let key = (kind, text);
         if let Some(document) = cache.lock().documents.get(&key) {
             return Ok(document.clone());
         }

@@ -121,7 +121,8 @@ impl Operations {
     #[must_use]
     pub fn access_key_secret(&self, id: &str) -> Option<(UserName, String)> {
         let found = self.replica().with_state(|state| {
-            let (directory, snapshot) = (self.directory(), self.snapshot(state));
+            let directory = self.directory();
+            let snapshot = self.snapshot(state);
             let Some(key) = directory.access_key(snapshot, id)?.filter(|key| key.is_active) else {
                 return Ok(None);
             };

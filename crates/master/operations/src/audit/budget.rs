@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn flood_adds_one_record_per_minute() {
-        let (mut budget, start) = (Budget::default(), Instant::now());
+        let mut budget = Budget::default();
+        let start = Instant::now();
         assert_eq!(count_recorded(&mut budget, "", 100_000, start), BURST);
         let mut records = 0;
         for minute in 1..=60 * 24 {
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn counts_every_rejected_call() {
-        let (mut budget, now) = (Budget::default(), Instant::now());
+        let mut budget = Budget::default();
+        let now = Instant::now();
         let roles = ["arn:aws:sts::1:assumed-role/web/a", "arn:aws:sts::1:assumed-role/web/b"];
         let sum = |budget: &mut Budget| {
             roles.map(|role| count_recorded(budget, role, BURST, now)).iter().sum::<u32>()
@@ -124,14 +126,16 @@ mod tests {
     /// A join token can register any number of agents.
     #[test]
     fn agents_share_one_budget() {
-        let (mut budget, now) = (Budget::default(), Instant::now());
+        let mut budget = Budget::default();
+        let now = Instant::now();
         let sum: u32 = (0..5).map(|id| count_recorded(&mut budget, &format!("agent/{id}"), BURST, now)).sum();
         assert_eq!(sum, BURST);
     }
 
     #[test]
     fn evicts_refilled_buckets() {
-        let (mut budget, now) = (Budget::default(), Instant::now());
+        let mut budget = Budget::default();
+        let now = Instant::now();
         for number in 0..CALLERS_MAX + 5 {
             assert!(budget.spend(&number.to_string(), now));
         }

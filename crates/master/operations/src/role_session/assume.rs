@@ -83,7 +83,8 @@ impl Operations {
             let message = if request.web_identity.is_some() {
                 format!("Not authorized to perform {action}")
             } else {
-                let (caller, role) = (permissions.principal.caller_arn(), &request.role_arn);
+                let caller = permissions.principal.caller_arn();
+                let role = &request.role_arn;
                 format!("User: {caller} is not authorized to perform: {action} on resource: {role}")
             };
             OperationError::new(ErrorKind::AccessDenied, message)

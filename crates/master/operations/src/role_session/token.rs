@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn token_is_bound_to_key_sealer_and_expiry() {
         let issued = issue(&sealer(), &session()).unwrap();
-        let (id, token) = (issued.access_key_id.as_str(), issued.session_token.as_str());
+        let id = issued.access_key_id.as_str();
+        let token = issued.session_token.as_str();
         let claims = open(&sealer(), id, token, Timestamp(999)).unwrap();
         assert_eq!((claims.session, &claims.secret), (session(), &issued.secret_access_key));
         assert!(open(&sealer(), id, token, Timestamp(1000)).is_none());

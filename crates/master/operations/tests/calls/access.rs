@@ -65,7 +65,8 @@ async fn trail(operations: &Operations) -> String {
 #[tokio::test]
 async fn change_and_audit_record_share_log_entry() {
     let world = World::empty().await;
-    let (operations, root) = (&world.operations, requester(Principal::Root));
+    let operations = &world.operations;
+    let root = requester(Principal::Root);
     let input = json!({"name": "blue"});
     let call = operations.begin(&[attempt(&root, &CREATE_CLUSTER, &input)]);
     let create = |name| operations.create_cluster(&world.caller, Some(name), Vec::new());
@@ -139,7 +140,8 @@ async fn each_call_reads_current_policies_once() {
     let directory =
         Arc::new(CountingDirectory { inner: world.operations.clone(), reads: AtomicUsize::new(0) });
     let operations = world.operations.clone().with_directory(Arc::<CountingDirectory>::clone(&directory));
-    let (ann, input) = (ann(), json!({}));
+    let ann = ann();
+    let input = json!({});
     let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
     let call = async || {
         assert!(
@@ -165,7 +167,9 @@ async fn detached_policy_is_enforced_on_followers() {
     let leader = operations_on(masters.leader().await);
     let follower = operations_on(masters.followers().await[0]);
     allow(&leader, &json!({"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"})).await;
-    let (ann, input, policies) = (ann(), json!({}), ["hers".to_owned()]);
+    let ann = ann();
+    let input = json!({});
+    let policies = ["hers".to_owned()];
     let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
     follower.replica().ready(Consistency::Linearizable).await.unwrap();
     for _ in 0..10 {
@@ -187,7 +191,8 @@ async fn detached_policy_is_enforced_on_followers() {
 #[tokio::test]
 async fn pass_role_is_rechecked_when_latest_revision_changes() {
     let world = World::new().await;
-    let (operations, ann) = (&world.operations, ann());
+    let operations = &world.operations;
+    let ann = ann();
     allow(operations, &json!({"Effect": "Allow", "Action": "ecs:*", "Resource": "*"})).await;
     let input = json!({"name": "site", "definition": "web"});
     let attempts = [attempt(&ann, &CREATE_SERVICE, &input)];
@@ -207,7 +212,8 @@ async fn pass_role_is_rechecked_when_latest_revision_changes() {
 #[tokio::test]
 async fn pass_role_is_checked_on_rollback() {
     let world = World::empty().await;
-    let (operations, ann) = (&world.operations, ann());
+    let operations = &world.operations;
+    let ann = ann();
     let mut definition = spec("web", 100, 100, &[]);
     definition.task_role_arn = "admin".to_owned();
     define(world.replica(), definition).await;

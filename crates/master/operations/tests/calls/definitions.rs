@@ -10,7 +10,8 @@ use expect_test::expect;
 #[tokio::test]
 async fn clusters_are_created_described_and_deleted() {
     let world = World::empty().await;
-    let (operations, caller) = (&world.operations, &world.caller);
+    let operations = &world.operations;
+    let caller = &world.caller;
     let blue = operations.create_cluster(caller, Some("blue"), Vec::new()).await.unwrap();
     assert_eq!(blue.arn, "arn:aws:ecs:us-east-1:000000000000:cluster/blue");
     let again = operations.create_cluster(caller, Some("blue"), Vec::new()).await.unwrap();
@@ -39,7 +40,8 @@ async fn clusters_are_created_described_and_deleted() {
 #[tokio::test]
 async fn rejects_invalid_cluster_operations() {
     let world = World::new().await;
-    let (operations, caller) = (&world.operations, &world.caller);
+    let operations = &world.operations;
+    let caller = &world.caller;
     assert_rejected(
         operations.create_cluster(caller, Some("a b"), Vec::new()).await,
         expect![[
@@ -71,7 +73,8 @@ async fn rejects_invalid_cluster_operations() {
 #[tokio::test]
 async fn revisions_increment_and_remain_describable() {
     let world = World::empty().await;
-    let (operations, caller) = (&world.operations, &world.caller);
+    let operations = &world.operations;
+    let caller = &world.caller;
     for revision in 1..=2 {
         let web = spec("web", 10, 10, &[]);
         let registered = operations.register_task_definition(caller, web).await.unwrap();

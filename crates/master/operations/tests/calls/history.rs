@@ -16,7 +16,8 @@ async fn evict_stopped(world: &World, count_max: u32) {
 
 /// Lists all stopped tasks in pages of two.
 async fn stopped(world: &World, filter: &StoppedFilter) -> Vec<TaskId> {
-    let (mut page, mut found) = (Page { limit: 2, token: None }, Vec::new());
+    let mut page = Page { limit: 2, token: None };
+    let mut found = Vec::new();
     loop {
         let listed =
             world.operations.list_stopped_tasks(None, filter, &page, Consistency::Linearizable).await;

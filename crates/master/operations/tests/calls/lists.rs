@@ -90,7 +90,8 @@ async fn pagination_is_complete_while_tasks_are_added() {
     ];
     for filter in filters {
         let expected = all(&world, filter.clone()).await;
-        let (mut seen, mut page) = (Vec::new(), Page { limit: 3, token: None });
+        let mut seen = Vec::new();
+        let mut page = Page { limit: 3, token: None };
         loop {
             let (tasks, next) = list(&world, &filter, &page).await.unwrap();
             assert!(tasks.len() <= 3);

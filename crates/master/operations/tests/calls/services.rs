@@ -58,7 +58,8 @@ async fn counts_exclude_tasks_on_disconnected_instance() {
 #[tokio::test]
 async fn service_lifecycle_from_creation_to_inactive() {
     let world = World::new().await;
-    let (operations, caller) = (&world.operations, &world.caller);
+    let operations = &world.operations;
+    let caller = &world.caller;
     let created = operations.create_service(caller, None, service("site", 2), None).await.unwrap();
     assert_eq!(created.arn, "arn:aws:ecs:us-east-1:000000000000:service/default/site");
     assert_eq!(created.service.created_by, caller.principal);
@@ -270,7 +271,8 @@ async fn services_are_listed_in_pages() {
     for name in ["b", "a-2", "a", "c", "aa"] {
         world.operations.create_service(&world.caller, None, service(name, 0), None).await.unwrap();
     }
-    let (mut seen, mut page) = (Vec::new(), Page { limit: 2, token: None });
+    let mut seen = Vec::new();
+    let mut page = Page { limit: 2, token: None };
     loop {
         let listed = world
             .operations
@@ -291,7 +293,8 @@ async fn services_are_listed_in_pages() {
 #[tokio::test]
 async fn rollback_restores_absent_network_configuration() {
     let world = World::new().await;
-    let (operations, caller) = (&world.operations, &world.caller);
+    let operations = &world.operations;
+    let caller = &world.caller;
     let mut awsvpc = spec("own", 100, 100, &[]);
     awsvpc.network_mode = NetworkMode::Awsvpc;
     define(world.replica(), awsvpc).await;

@@ -136,7 +136,8 @@ impl EventFormatter {
         Some(match event {
             Event::InstanceRegistered(_) if instance.registered_at == self.now => {
                 let size = instance.registered;
-                let (cpu_units, memory_mib) = (size.cpu_units, size.memory_mib);
+                let cpu_units = size.cpu_units;
+                let memory_mib = size.memory_mib;
                 format!(
                     "instance {name} joined: {cpu_units} CPU units, {memory_mib} MiB, {}",
                     instance.zone()

@@ -229,7 +229,8 @@ impl ArchiveWriter {
     }
 
     fn trim(&mut self) {
-        let (limits, now) = (self.limits, self.ageing.now());
+        let limits = self.limits;
+        let now = self.ageing.now();
         if let Err(error) = self.with_store(|store| store.trim(limits, now)) {
             tracing::debug!(%error, "failed to trim the archive");
         }
@@ -353,8 +354,8 @@ impl Store {
     }
 
     fn search(&self, search: &ArchiveSearch) -> io::Result<ArchivePage> {
-        let (from, end) =
-            (key::for_task((search.since, FIRST.1)), key::for_task(search.before.unwrap_or(LAST)));
+        let from = key::for_task((search.since, FIRST.1));
+        let end = key::for_task(search.before.unwrap_or(LAST));
         let filter = |value: &[u8]| {
             decode_task(value)
                 .filter(|task| task.cluster == search.cluster && (search.filter)(task))
@@ -385,7 +386,8 @@ fn scan_backwards<T>(
     count_max: usize,
     filter: impl Fn(&[u8]) -> Option<T>,
 ) -> io::Result<(Vec<T>, Option<Vec<u8>>)> {
-    let (mut found, mut searched) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut searched = 0;
     while from < end.as_slice() {
         let chunk = last(from..end.as_slice())?;
         for (key, value) in &chunk {

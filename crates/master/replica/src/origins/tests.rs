@@ -30,7 +30,8 @@ impl Fixture {
         let before = target(self.builder.state(), &command);
         let applied = self.builder.apply_as(request, command.clone());
         applied.outcome.unwrap();
-        let (proposed_at, principal) = (self.builder.now(), principal.to_owned());
+        let proposed_at = self.builder.now();
+        let principal = principal.to_owned();
         let entry = Entry { index, proposed_at, request, principal, calls: Vec::new(), command };
         self.origins.record(&entry, before, &applied.events, self.builder.state());
         RequestId::from_entry_id(request.0)
@@ -53,12 +54,14 @@ impl Fixture {
     }
 
     fn record_event(&mut self, key: &ServiceKey, message: &str) {
-        let (key, messages) = (key.clone(), vec![format!("(service web) {message}")]);
+        let key = key.clone();
+        let messages = vec![format!("(service web) {message}")];
         self.apply(CONTROLLER, Command::RecordServiceEvents(RecordServiceEvents { key, messages }));
     }
 
     fn report(&mut self, number: u128, status: TaskStatus) {
-        let (instance, reports) = (self.instance, vec![task_report(TaskId(number), status)]);
+        let instance = self.instance;
+        let reports = vec![task_report(TaskId(number), status)];
         self.apply(
             "barque:agent/1",
             Command::ReportTasks(barque_state::command::ReportTasks { instance, reports }),
@@ -77,7 +80,8 @@ fn keeps_request_until_task_reaches_requested_status() {
     assert_eq!(fixture.started_by(11), Some(run));
     assert_eq!(fixture.origins.get(TaskId(11), DesiredStatus::Stopped), None);
 
-    let (cluster, tasks) = (fixture.builder.key("web").cluster, vec![TaskId(11)]);
+    let cluster = fixture.builder.key("web").cluster;
+    let tasks = vec![TaskId(11)];
     let stop = StopTasks { cluster, tasks, stop_code: StopCode::UserInitiated, reason: String::new() };
     let stop = fixture.apply(USER, Command::StopTasks(stop));
     // The agent's report of the start arrives after the stop was requested.

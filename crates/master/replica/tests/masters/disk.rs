@@ -64,7 +64,8 @@ fn free_bytes(dir: &Path) -> usize {
 async fn register_large(replica: &Replica, number: u128, bytes: usize) -> Result<(), ProposeError> {
     let Command::RegisterInstance(instance) = register_instance(number, 1000, 1000) else { unreachable!() };
     let command = RegisterInstance { runtime_version: "x".repeat(bytes), ..instance };
-    let (request, timeout) = (RequestId(number), Duration::from_secs(2));
+    let request = RequestId(number);
+    let timeout = Duration::from_secs(2);
     let applied =
         replica.propose_with_id(request, AGENT, Command::RegisterInstance(command), timeout).await?;
     applied.outcome.expect("the command is accepted");

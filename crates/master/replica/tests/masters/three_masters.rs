@@ -12,7 +12,8 @@ async fn follower_write_is_visible_locally_and_after_barrier() {
     let followers = masters.followers().await;
     for round in 0..20 {
         let name = format!("c-{round}");
-        let (writer, reader) = (&masters.running[&followers[round % 2]], followers[(round + 1) % 2]);
+        let writer = &masters.running[&followers[round % 2]];
+        let reader = followers[(round + 1) % 2];
         let applied = writer.propose("test", create_cluster(&name)).await.unwrap();
         assert!(has_cluster(writer, &name), "read your writes");
         let reader = &masters.running[&reader];

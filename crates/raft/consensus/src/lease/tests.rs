@@ -54,7 +54,8 @@ fn response_without_lease_grants_nothing() {
 
 #[test]
 fn grants_and_revocation_apply_to_one_leadership() {
-    let (leases, voters): (_, &[&[u64]]) = (granted_by(&[2]), &[&[1, 2, 3]]);
+    let leases = granted_by(&[2]);
+    let voters: &[&[u64]] = &[&[1, 2, 3]];
     leases.revoke(in_term(7));
     leases.record(in_term(7), 3, Duration::ZERO, GRANT);
     assert!(!is_held(&leases, 7, voters, 0));

@@ -90,7 +90,8 @@ impl<S: StateMachine> Consensus<S> {
     pub fn has_vote(&self) -> bool {
         let committed =
             Arc::clone(&self.core.raft.server_metrics().borrow_watched().committed_membership_config);
-        let (members, id) = (committed.membership(), self.core.node_id);
+        let members = committed.membership();
+        let id = self.core.node_id;
         matches!(members.get_joint_config().as_slice(), [voters] if voters.contains(&id))
             && members.get_node(&id).is_some_and(|node| node.directory_id == self.directory_id())
     }
@@ -121,7 +122,8 @@ async fn update_identity<F: FileSystem>(
     committed: &StoredMembership,
 ) -> io::Result<()> {
     let directory = &core.directory;
-    let (identity, lost) = (directory.identity(), directory.lost.lock().take());
+    let identity = directory.identity();
+    let lost = directory.lost.lock().take();
     if log.last() < lost && !core.leadership.borrow().is_local {
         tracing::error!(
             dir = %directory.path.display(),

@@ -96,8 +96,10 @@ pub(super) fn have_same_addresses(left: &Node, right: &Node) -> bool {
 
 /// Probes peers until the node shuts down.
 pub(crate) async fn run(core: Arc<Core>) {
-    let (mut probes, mut in_flight) = (FuturesUnordered::new(), BTreeSet::new());
-    let (core, mut has_warned) = (&core, false);
+    let mut probes = FuturesUnordered::new();
+    let mut in_flight = BTreeSet::new();
+    let core = &core;
+    let mut has_warned = false;
     let mut next_round = Instant::now();
     loop {
         tokio::select! {
@@ -265,7 +267,8 @@ impl Core {
             return Err(Status::unavailable(format!("this node has stopped: {halt}")));
         }
         let node = Node { directory_id: identity.id, ..self.discovery.configured.clone() };
-        let (has_log, is_established) = (self.has_log().await, identity.is_established);
+        let has_log = self.has_log().await;
+        let is_established = identity.is_established;
         Ok(proto::ProbeResponse { node: Some(wire::node(&node)), has_log, is_established })
     }
 }

@@ -120,7 +120,8 @@ impl Core {
         new: &BTreeSet<u64>,
     ) -> Result<(), ChangeFailure> {
         let Some(old) = members.get_joint_config().last().filter(|old| *old != new) else { return Ok(()) };
-        let (since, mut metrics) = (Instant::now(), self.raft.metrics());
+        let since = Instant::now();
+        let mut metrics = self.raft.metrics();
         self.raft.trigger().heartbeat().await.map_err(|_| ChangeFailure::NotLeader(None))?;
         loop {
             let heartbeats =

@@ -72,7 +72,8 @@ impl Core {
         let Some(step) = next_step(recorded, &peer, is_voter, self.has_caught_up(id)?) else {
             return Ok(false);
         };
-        let (found, node) = (peer.node.clone(), recorded.clone());
+        let found = peer.node.clone();
+        let node = recorded.clone();
         let edit = Edit::new(before.membership());
         let (edit, message) = match step {
             Step::Reject => return self.reject(id, recorded, &peer).await.map(|()| false),

@@ -173,7 +173,9 @@ impl Core {
             }
             let mut others = members.nodes().filter(|(other, _)| Some(**other) != replaces);
             if let Some((_, other)) = others.find(|(_, other)| other.raft_addr == node.raft_addr) {
-                let (old, new, address) = (&other.name, &node.name, &node.raft_addr);
+                let old = &other.name;
+                let new = &node.name;
+                let address = &node.raft_addr;
                 return Err(rejected(format!(
                     "{old} already has the Raft address {address}; if {new} is its successor, run \
                      `barque master replace --old {old} {new}`"

@@ -174,7 +174,8 @@ async fn submit(core: &Arc<Core>, leader: LeaderId, command: Bytes) -> Submissio
 async fn forward_all(core: Arc<Core>) {
     while let Some(mut batch) = core.proposals.next() {
         let Some(((leader, _), _)) = batch.first() else { continue };
-        let (leader, mut bytes) = (*leader, 0);
+        let leader = *leader;
+        let mut bytes = 0;
         let end = batch.iter().position(|((expected, command), _)| {
             bytes += command.len();
             *expected != leader || bytes > BATCH_BYTES_MAX || buggify!(ForwardsOne)

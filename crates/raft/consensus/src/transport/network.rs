@@ -73,7 +73,8 @@ impl HeartbeatStream {
 
 impl Network {
     fn connection(&self, target: u64, node: &Node, lane: Lane) -> Connection {
-        let (peers, workers) = (Arc::clone(&self.peers), Arc::clone(&self.workers));
+        let peers = Arc::clone(&self.peers);
+        let workers = Arc::clone(&self.workers);
         let addr = node.raft_addr.clone();
         Connection { peers, node_id: self.node_id, target, addr, lane, workers, heartbeats: None }
     }
@@ -111,7 +112,8 @@ impl Connection {
         &mut self,
         beat: AppendEntriesRequest<TypeConfig>,
     ) -> Result<StreamAppendResult<TypeConfig>, Error> {
-        let (leader, sent_at) = (beat.vote.leader_id, self.workers.uptime());
+        let leader = beat.vote.leader_id;
+        let sent_at = self.workers.uptime();
         let beat = message::append_request(&beat);
         // The cached stream may have ended with its connection.
         let cached = match self.heartbeats.take() {
@@ -216,7 +218,8 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 let result = check.check_heartbeat(self.heartbeat(first).await?)?;
                 return Ok(stream::once(future::ready(Ok(result))).boxed());
             }
-            let (peers, timeout) = (Arc::clone(&self.peers), self.peers.timing.call_timeout());
+            let peers = Arc::clone(&self.peers);
+            let timeout = self.peers.timing.call_timeout();
             let input = input.take_while(move |_| future::ready(!peers.is_muted()));
             let requests = stream::once(future::ready(first)).chain(input);
             let unanswered = Arc::new(Unanswered::default());

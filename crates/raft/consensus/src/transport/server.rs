@@ -105,7 +105,8 @@ impl RaftService for Service {
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let (expected, core) = (self.check_directory(&request)?, Arc::clone(&self.core));
+        let expected = self.check_directory(&request)?;
+        let core = Arc::clone(&self.core);
         // The stream ends if it fails, carries a malformed request, or the directory ID changes. The leader
         // then opens a new one.
         let requests = tokio_stream::StreamExt::map_while(request.into_inner(), move |request| {
@@ -233,7 +234,8 @@ impl RaftService for Service {
         &self,
         request: Request<proto::SendToLeaderRequest>,
     ) -> Result<Response<proto::SendToLeaderResponse>, Status> {
-        let (core, message) = (Arc::clone(&self.core), request.into_inner().message);
+        let core = Arc::clone(&self.core);
+        let message = request.into_inner().message;
         let handling = self
             .core
             .handler_runtime

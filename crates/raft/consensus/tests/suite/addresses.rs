@@ -28,7 +28,8 @@ async fn wait_for_recorded_addresses(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread")]
 async fn moved_follower_is_found_and_keeps_vote() {
     let mut cluster = Cluster::with_stable_leader(3).await;
-    let (leader, moved) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let moved = cluster.follower().await;
     cluster.members[&moved].propose("before").await.expect("proposal applies");
     cluster.stop(moved).await;
     start_elsewhere(&mut cluster, moved).await;

@@ -75,7 +75,8 @@ async fn wiped_node_cannot_elect_leader_missing_acknowledged_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_with_lost_log_rejoins_under_same_leader() {
     let mut cluster = Cluster::with_stable_leader(3).await;
-    let (leader, lost) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let lost = cluster.follower().await;
     write(&cluster, lost, 10).await;
     cluster.stop(lost).await;
     fs::remove_dir_all(cluster.data_dir(lost).join("raft/log")).expect("the log is removed");
@@ -187,9 +188,11 @@ async fn directory_with_other_history_halts_until_moved_aside() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rolled_back_follower_gets_new_identity_and_rejoins() {
     let mut cluster = Cluster::with_stable_leader(3).await;
-    let (leader, restored) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let restored = cluster.follower().await;
     wait_until_all_vote(&cluster).await;
-    let (dir, backup) = (cluster.data_dir(restored), cluster.dir.path().join("backup"));
+    let dir = cluster.data_dir(restored);
+    let backup = cluster.dir.path().join("backup");
     let identity = cluster.members[&restored].consensus.directory_id();
     cluster.stop(restored).await;
     copy(&dir, &backup);

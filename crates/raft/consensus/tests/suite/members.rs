@@ -90,7 +90,8 @@ async fn replaces_lost_voter_in_one_step() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replacement_can_have_address_of_replaced_voter() {
     let mut cluster = Cluster::bootstrap(3).await;
-    let (leader, lost) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let lost = cluster.follower().await;
     write(&cluster, leader, 3).await;
     cluster.crash(lost).await;
     cluster.nodes.insert(7, cluster.nodes[&lost].clone());
@@ -139,7 +140,8 @@ async fn leader_can_be_removed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replaced_leader_defers_duplicate_request_to_successor() {
     let mut cluster = Cluster::bootstrap(3).await;
-    let (leader, requester) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let requester = cluster.follower().await;
     let node = cluster.start(7).await.node.clone();
     // The second request runs when the leader is no longer a member but has not yet transferred leadership.
     let replace = || cluster.members[&requester].consensus.replace(leader, 7, &node);
@@ -253,7 +255,8 @@ async fn lagging_follower_receives_snapshot() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_changes_that_would_lose_quorum() {
     let mut cluster = Cluster::bootstrap(3).await;
-    let (leader, dead) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let dead = cluster.follower().await;
     let live = 6 - leader - dead;
     let requester = cluster.members[&live].consensus.clone();
     let learner = cluster.start(4).await.node.clone();

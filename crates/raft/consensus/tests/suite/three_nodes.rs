@@ -57,7 +57,8 @@ async fn concurrent_writes_apply_exactly_once() {
 async fn read_barrier_sees_writes_from_other_nodes() {
     let cluster = Cluster::with_stable_leader(3).await;
     for round in 0..20 {
-        let (writer, reader) = (round % 3 + 1, (round + 1) % 3 + 1);
+        let writer = round % 3 + 1;
+        let reader = (round + 1) % 3 + 1;
         let line = format!("line {round}");
         let written = cluster.members[&writer].propose(&line).await.expect("proposal applies");
         let member = &cluster.members[&reader];

@@ -65,7 +65,8 @@ fn recover<F: FileSystem>(
     };
     let vote =
         engine.get(REGION, VOTE).map(|bytes| record::read_vote(&bytes)).transpose().map_err(corrupt)?;
-    let (committed, purged) = (log_id(COMMITTED)?, log_id(PURGED)?);
+    let committed = log_id(COMMITTED)?;
+    let purged = log_id(PURGED)?;
     let void_from = engine.get(REGION, VOID_FROM).map_or(Ok(u64::MAX), |bytes| {
         bytes
             .first_chunk::<8>()

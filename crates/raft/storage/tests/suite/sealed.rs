@@ -112,8 +112,8 @@ async fn plaintext_directory_continues_with_key() {
 
 #[tokio::test]
 async fn snapshot_is_sent_decrypted_and_stored_with_receiver_key() {
-    let (sender_dir, receiver_dir) =
-        (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+    let sender_dir = TempDir::new().expect("a directory");
+    let receiver_dir = TempDir::new().expect("a directory");
     let mut sender = open(sender_dir.path(), &Sealer::new(DataKey::generate())).expect("opens");
     append(&mut sender, 1, 0..5).await;
     let _machine = snapshot(&mut sender).await;

@@ -163,7 +163,8 @@ async fn transfer_rejects_incomplete_or_corrupt_file() {
 
 #[tokio::test]
 async fn received_snapshot_leaves_no_temporary_file() {
-    let (sender, dir) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+    let sender = TempDir::new().expect("a directory");
+    let dir = TempDir::new().expect("a directory");
     let sent = three_snapshots(sender.path()).await.snapshots.current().expect("a snapshot");
     let storage = open(dir.path()).expect("a new directory opens");
     let receive = || {

@@ -117,15 +117,16 @@ impl Scaled {
 
     /// Starts or stops tasks until `count` are running.
     async fn run_tasks(&self, count: u32) {
-        let (replica, primary) =
-            (self.master.operations.replica(), self.service().primary().unwrap().clone());
+        let replica = self.master.operations.replica();
+        let primary = self.service().primary().unwrap().clone();
         let (live, total): (Vec<TaskId>, _) = replica.with_state(|state| {
             let key = key();
             let live = state.tasks_of_service(&key).filter(|task| !task.is_terminating());
             (live.map(|task| task.id).collect(), state.task_counts().0 as u128)
         });
         if let Some(tasks) = live.get(count as usize..).filter(|extra| !extra.is_empty()) {
-            let (stop_code, reason) = (StopCode::UserInitiated, String::new());
+            let stop_code = StopCode::UserInitiated;
+            let reason = String::new();
             let stop = StopTasks { cluster: key().cluster, tasks: tasks.to_vec(), stop_code, reason };
             return self.master.propose(Command::StopTasks(stop)).await;
         }
@@ -145,7 +146,8 @@ impl Scaled {
     }
 
     async fn complete_deployment(&self) {
-        let (deployment, step) = (self.service().primary().unwrap().id, DeploymentStep::Complete);
+        let deployment = self.service().primary().unwrap().id;
+        let step = DeploymentStep::Complete;
         self.master
             .propose(Command::AdvanceDeployment(AdvanceDeployment {
                 key: key(),

@@ -105,9 +105,11 @@ async fn full_queue_throttles_and_stores_the_rest() {
 async fn compaction_keeps_records_and_spares_readers() {
     let master = Master::start().await;
     let operations = &master.operations;
-    let (mut early, mut late) = (PLAIN.follow(operations), PLAIN.follow(operations));
+    let mut early = PLAIN.follow(operations);
+    let mut late = PLAIN.follow(operations);
     for at_ms in 0..16 {
-        let (plain, joined) = (vec![record("a", at_ms), record("b", at_ms)], vec![record("a", at_ms % 10)]);
+        let plain = vec![record("a", at_ms), record("b", at_ms)];
+        let joined = vec![record("a", at_ms % 10)];
         futures::try_join!(PLAIN.append(operations, plain), JOINED.append(operations, joined)).unwrap();
     }
     assert_eq!(early.poll(operations, |partition| partition == "a").unwrap().len(), 16);
@@ -133,7 +135,8 @@ async fn compaction_keeps_records_and_spares_readers() {
 #[tokio::test]
 async fn cache_releases_only_the_blocks_of_deleted_chunks() {
     let master = Master::start().await;
-    let (operations, expiring) = (&master.operations, format!("expires-{DAY_MS}"));
+    let operations = &master.operations;
+    let expiring = format!("expires-{DAY_MS}");
     let mut cached = Vec::new();
     for partition in [expiring.as_str(), "a"] {
         PLAIN.append(operations, vec![record(partition, 1)]).await.unwrap();
@@ -151,7 +154,8 @@ async fn cache_releases_only_the_blocks_of_deleted_chunks() {
 #[tokio::test]
 async fn expiry_removes_only_expired_records() {
     let master = Master::start().await;
-    let (operations, expiring) = (&master.operations, format!("expires-{DAY_MS}"));
+    let operations = &master.operations;
+    let expiring = format!("expires-{DAY_MS}");
     PLAIN.append(operations, vec![record(&expiring, 1)]).await.unwrap();
     let mixed = vec![record(&expiring, 2), record(&expiring, DAY_MS), record("a", 3)];
     PLAIN.append(operations, mixed).await.unwrap();
@@ -206,10 +210,12 @@ async fn only_the_largest_partition_is_throttled_and_evicted() {
 #[tokio::test]
 async fn sweep_deletes_own_orphans_and_a_lost_object_fails_reads() {
     let master = Master::start().await;
-    let (operations, blobs) = (&master.operations, master.operations.blobs().unwrap());
+    let operations = &master.operations;
+    let blobs = master.operations.blobs().unwrap();
     PLAIN.append(operations, vec![record("a", 1)]).await.unwrap();
     let [named] = objects(&master).await.try_into().unwrap();
-    let (orphan, foreign) = (Path::from(format!("{named}0")), Path::from("chunks/plain/0-other/1"));
+    let orphan = Path::from(format!("{named}0"));
+    let foreign = Path::from("chunks/plain/0-other/1");
     for path in [&orphan, &foreign] {
         blobs.put(path, "x".into()).await.unwrap();
     }

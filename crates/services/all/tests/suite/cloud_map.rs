@@ -70,8 +70,8 @@ async fn namespace_names_are_unique_in_each_vpc() {
 #[tokio::test]
 async fn rejects_invalid_services_and_instances() {
     let master = Master::start().await;
-    let (dns, http) =
-        (namespace(&master, "shop", Some(&default_vpc())).await, namespace(&master, "api", None).await);
+    let dns = namespace(&master, "shop", Some(&default_vpc())).await;
+    let http = namespace(&master, "api", None).await;
     let web = service(&master, &dns, "web", "SRV").await;
     let register =
         |id: &str, attributes: Value| json!({"ServiceId": web, "InstanceId": id, "Attributes": attributes});

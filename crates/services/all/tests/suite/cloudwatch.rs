@@ -46,7 +46,8 @@ fn metric_query(id: &str, name: &str) -> Value {
 #[tokio::test]
 async fn aggregates_by_period_dimensions_and_unit() {
     let master = Master::start().await;
-    let (start_ms, site) = (start_ms(&master), json!([{"Name": "Site", "Value": "a"}]));
+    let start_ms = start_ms(&master);
+    let site = json!([{"Name": "Site", "Value": "a"}]);
     let at = |offset_s: u64, members| {
         with(json!({"MetricName": "Delay", "Timestamp": start_ms / 1000 + offset_s}), members)
     };
@@ -87,8 +88,8 @@ async fn aggregates_by_period_dimensions_and_unit() {
 #[tokio::test]
 async fn rejects_whole_batch_with_invalid_datum() {
     let master = Master::start().await;
-    let (valid, dimension) =
-        (json!({"MetricName": "Orders", "Value": 1}), json!({"Name": "a", "Value": "b"}));
+    let valid = json!({"MetricName": "Orders", "Value": 1});
+    let dimension = json!({"Name": "a", "Value": "b"});
     for (changes, code) in [
         (json!({"Timestamp": 1}), "InvalidParameterValue"),
         (json!({"Value": 1e200}), "InvalidParameterValue"),
@@ -163,7 +164,8 @@ async fn lists_active_metrics() {
 #[ignore = "full/services: slow"]
 async fn explosion_of_dimensions_meets_quota() {
     let master = Master::start().await;
-    let (operations, start_ms) = (&master.operations, start_ms(&master));
+    let operations = &master.operations;
+    let start_ms = start_ms(&master);
     let point = |namespace, id: u32| {
         Point::new(Metric::new(namespace, "Hits", [("Id", id.to_string())]), start_ms, 1.0)
     };
@@ -183,7 +185,8 @@ async fn explosion_of_dimensions_meets_quota() {
 #[tokio::test]
 async fn rolls_up_with_age_and_keeps_totals() {
     let master = Master::start().await;
-    let (operations, start_ms) = (&master.operations, start_ms(&master));
+    let operations = &master.operations;
+    let start_ms = start_ms(&master);
     put(&master, (0..120).map(|step| datum("Orders", start_ms + step * 30_000, step as f64))).await;
     let metric = Metric { namespace: "Shop".into(), name: "Orders".into(), ..Metric::default() };
     let selection = [Selection { metric, unit: None, start_ms, end_ms: start_ms + HOUR_MS, period_ms: 1000 }];

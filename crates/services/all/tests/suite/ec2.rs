@@ -106,7 +106,8 @@ async fn validates_ranges_and_zones() {
     ] {
         assert_fails(&master, "CreateVpc", json!({"CidrBlock": range}), code).await;
     }
-    let (vpc, overlapping) = (create_vpc(&master).await, create_vpc(&master).await);
+    let vpc = create_vpc(&master).await;
+    let overlapping = create_vpc(&master).await;
     register_instance(&master, 1, "rack-1").await;
     create_subnet(&master, &overlapping, 1).await;
     create_subnet(&master, &vpc, 1).await;
@@ -160,8 +161,8 @@ async fn deletion_respects_dependencies_and_leaves_nothing() {
         address: None,
     })
     .await;
-    let (by_name, pointer) =
-        (filter("description", &["ELB app/web/1"]), "/NetworkInterfaces/0/PrivateIpAddress");
+    let by_name = filter("description", &["ELB app/web/1"]);
+    let pointer = "/NetworkInterfaces/0/PrivateIpAddress";
     assert_eq!(text(&master, "DescribeNetworkInterfaces", by_name, pointer).await, "10.0.1.4");
     let subnets = master.ok("ec2:DescribeSubnets", json!({"SubnetIds": [subnet]})).await;
     assert_eq!(subnets["Subnets"][0]["AvailableIpAddressCount"], 250);
@@ -240,8 +241,8 @@ async fn changes_tags_of_all_resources_or_none() {
 async fn dry_run_reports_permissions_and_changes_nothing() {
     let master = Master::start().await;
     let input = json!({"CidrBlock": "10.0.0.0/16", "TagSpecifications": tagged("vpc", "team", "red")});
-    let (own, other) =
-        (text(&master, "CreateVpc", input.clone(), "/Vpc/VpcId").await, create_vpc(&master).await);
+    let own = text(&master, "CreateVpc", input.clone(), "/Vpc/VpcId").await;
+    let other = create_vpc(&master).await;
     let condition = json!({"StringEquals": {"ec2:ResourceTag/team": "red"}});
     let statements = [
         json!({"Effect": "Allow", "Action": "ec2:DeleteVpc", "Resource": "*", "Condition": condition}),

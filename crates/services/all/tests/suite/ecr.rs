@@ -103,7 +103,8 @@ impl Ecr {
 }
 
 fn part(upload: &Value, offset: usize, content: &[u8]) -> Value {
-    let (last, blob) = (offset + content.len() - 1, Blob(content.to_vec()).to_base64());
+    let last = offset + content.len() - 1;
+    let blob = Blob(content.to_vec()).to_base64();
     json!({"uploadId": upload, "partFirstByte": offset, "partLastByte": last, "layerPartBlob": blob})
 }
 
@@ -155,7 +156,8 @@ async fn creates_describes_and_deletes_repositories() {
 #[tokio::test]
 async fn repository_policy_grants_and_denies_access() {
     let ecr = Ecr::start().await;
-    let (ann, bob) = (ecr.master.user("ann", &[]).await, ecr.master.user("bob", &[]).await);
+    let ann = ecr.master.user("ann", &[]).await;
+    let bob = ecr.master.user("bob", &[]).await;
     let may_list = async |principal: &Principal| {
         let error = ecr.master.call_as(principal, "ecr:ListImages", in_web(json!({}))).await.err();
         error.inspect(|error| assert_eq!(error.code, Code::AccessDenied)).is_none()
@@ -183,7 +185,8 @@ async fn repository_policy_grants_and_denies_access() {
 #[tokio::test]
 async fn uploads_layer_in_parts_and_downloads_it_by_url() {
     let ecr = Ecr::start().await;
-    let (upload, layer) = (ecr.start_upload().await, digest(b"onetwo"));
+    let upload = ecr.start_upload().await;
+    let layer = digest(b"onetwo");
     let complete = |digest: &str| json!({"uploadId": upload, "layerDigests": [digest]});
     assert_eq!(ecr.error("CompleteLayerUpload", complete(&layer)).await, "EmptyUploadException");
     ecr.ok("UploadLayerPart", part(&upload, 0, b"one")).await;
@@ -248,7 +251,8 @@ async fn lists_and_deletes_images() {
     let (parent, child) = ecr.push_index("multi", "one").await;
     let single = ecr.push("a", "two").await;
     ecr.push("b", "two").await;
-    let (mut listed, mut token) = (Vec::new(), Value::Null);
+    let mut listed = Vec::new();
+    let mut token = Value::Null;
     while listed.is_empty() || !token.is_null() {
         let mut page = ecr.ok("ListImages", json!({"maxResults": 1, "nextToken": token})).await;
         listed.push(page["imageIds"][0].take());

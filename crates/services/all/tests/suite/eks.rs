@@ -33,8 +33,10 @@ pub(crate) async fn create_network(master: &Master) {
         let vpc = VpcId(0xe000);
         tx.change_network(NetworkChange::CreateVpc { id: vpc, range: "10.90.0.0/16".parse().unwrap() })?;
         for (number, zone) in (1..).zip(["us-east-1a", "us-east-1b", "us-east-1c"]) {
-            let (id, range) = (SubnetId(0xe000 + number), format!("10.90.{number}.0/24").parse().unwrap());
-            let (zone, egress) = (zone.to_owned(), Egress::None);
+            let id = SubnetId(0xe000 + number);
+            let range = format!("10.90.{number}.0/24").parse().unwrap();
+            let zone = zone.to_owned();
+            let egress = Egress::None;
             tx.change_network(NetworkChange::CreateSubnet { id, vpc, zone, range, egress })?;
         }
         Ok(())
@@ -60,8 +62,8 @@ pub(crate) async fn settle(master: &Master) {
                 tx.delete::<Cluster>(&cluster.id())?;
             } else {
                 if tx.get::<ControlPlane>(&cluster.name)?.is_none() {
-                    let (name, port) =
-                        (cluster.name.clone(), tx.random_string(b"123456789", 9).parse().unwrap());
+                    let name = cluster.name.clone();
+                    let port = tx.random_string(b"123456789", 9).parse().unwrap();
                     let snapshots = vec![Snapshot { id: "first".to_owned(), ..Snapshot::default() }];
                     tx.put(&ControlPlane {
                         resource_id: name.clone(),

@@ -39,7 +39,8 @@ fn every_operation_has_example() {
 
 /// Checks that every principal is denied and changes nothing. Returns the resource that the last denial names.
 async fn denied_resource(master: &Master, principals: &[Principal], action: &str, input: &Value) -> String {
-    let (before, mut message) = (master.rows(), String::new());
+    let before = master.rows();
+    let mut message = String::new();
     for principal in principals {
         let result = master.call_as(principal, action, input.clone()).await;
         let error = result.err().unwrap_or_else(|| panic!("{action} by {principal:?} succeeded"));
@@ -61,9 +62,11 @@ async fn authorization_matrix_matches_snapshot() {
         replay.master.user("ecs-only", &[statement("Allow", "ecs:*")]).await,
         replay.master.user("denied", &[statement("Allow", "*")]).await,
     ];
-    let (mut table, mut recorded) = (String::new(), 0);
+    let mut table = String::new();
+    let mut recorded = 0;
     for (action, template) in examples::all() {
-        let (master, input) = (&replay.master, replay.input(template));
+        let master = &replay.master;
+        let input = replay.input(template);
         let mut entry = if WITHOUT_PERMISSION.contains(&action) {
             format!("{action} needs no permission\n")
         } else {
@@ -149,7 +152,8 @@ fn refused(schema: &Schema, shape: ShapeId, fields: &[&str], input: &Value) -> V
     let Kind::Structure { members } = &schema.shape(shape).kind else { return Vec::new() };
     let set = |path: &String| {
         let (name, accepted) = path.split_once('=').unwrap_or((path, ""));
-        let (mut input, kind) = (input.clone(), &schema.shape(members.get(name)?.shape).kind);
+        let mut input = input.clone();
+        let kind = &schema.shape(members.get(name)?.shape).kind;
         input[name] = if let Kind::String { values, .. } = kind {
             json!(values.iter().find(|value| !accepted.contains(*value)).map_or("other", String::as_str))
         } else {
@@ -165,9 +169,11 @@ async fn rejects_invalid_and_refused_members_by_name() {
     let mut failures = Vec::new();
     let mut replay = Replay::start().await;
     for (action, template) in examples::all() {
-        let (master, input) = (&replay.master, replay.input(template));
+        let master = &replay.master;
+        let input = replay.input(template);
         let (service, operation) = master.find(action);
-        let (schema, fields) = (service.schema(), service.support(operation).unwrap().fields);
+        let schema = service.schema();
+        let fields = service.support(operation).unwrap().fields;
         if let Some(shape) = schema.operation(operation).unwrap().input {
             let invalid = defects(schema, shape, "the request", &input);
             // A defect within a refused structure is reported as that structure.

@@ -142,7 +142,8 @@ async fn delegated_administrator_must_keep_the_boundary() {
 #[tokio::test]
 async fn boundary_limits_but_grants_nothing() {
     let master = Master::start().await;
-    let (ann, bob) = (master.user("ann", &[allow("*", "*")]).await, master.user("bob", &[]).await);
+    let ann = master.user("ann", &[allow("*", "*")]).await;
+    let bob = master.user("bob", &[]).await;
     for name in ["ann", "bob"] {
         master
             .ok(

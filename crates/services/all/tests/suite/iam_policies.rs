@@ -43,7 +43,8 @@ async fn policy_has_five_versions_whose_numbers_are_not_reused() {
     let master = Master::start().await;
     let text = document(&allow("ecs:*", "*"));
     let arn = create(&master, "p", &text).await;
-    let (policy, new) = (json!({"PolicyArn": arn}), json!({"PolicyArn": arn, "PolicyDocument": text}));
+    let policy = json!({"PolicyArn": arn});
+    let new = json!({"PolicyArn": arn, "PolicyDocument": text});
     let version = |id: &str| json!({"PolicyArn": arn, "VersionId": id});
     for _ in 2..=5 {
         master.ok("iam:CreatePolicyVersion", new.clone()).await;

@@ -123,7 +123,8 @@ async fn instance_profile_holds_one_role() {
     let found = master.ok("iam:GetInstanceProfile", profile).await;
     assert_eq!(found["InstanceProfile"]["Roles"][0]["RoleName"], "a");
     for (role, expected) in [("a", &["hosts"][..]), ("b", &[])] {
-        let (operation, input) = ("ListInstanceProfilesForRole", json!({"RoleName": role}));
+        let operation = "ListInstanceProfilesForRole";
+        let input = json!({"RoleName": role});
         assert_eq!(
             list(&master, operation, input, "InstanceProfiles", "InstanceProfileName").await,
             expected
@@ -179,7 +180,8 @@ async fn github_trust_policy_must_limit_the_subject() {
 #[tokio::test]
 async fn recreated_namesake_is_not_trusted() {
     let master = Master::start().await;
-    let (ann, name) = (master.user("ann", &[]).await, json!({"UserName": "ann"}));
+    let ann = master.user("ann", &[]).await;
+    let name = json!({"UserName": "ann"});
     let first_id = master.ok("iam:GetUser", name.clone()).await["User"]["UserId"].take();
     let policy = trust(&json!({"AWS": format!("{ARN}:user/ann")}));
     master.ok("iam:CreateRole", json!({"RoleName": "web", "AssumeRolePolicyDocument": policy})).await;
@@ -205,8 +207,8 @@ async fn recreated_namesake_is_not_trusted() {
 #[tokio::test]
 async fn service_linked_role_is_protected() {
     let master = Master::start().await;
-    let (create, name) =
-        (json!({"AWSServiceName": "ecs.amazonaws.com"}), json!({"RoleName": "AWSServiceRoleForECS"}));
+    let create = json!({"AWSServiceName": "ecs.amazonaws.com"});
+    let name = json!({"RoleName": "AWSServiceRoleForECS"});
     let created = master.ok("iam:CreateServiceLinkedRole", create.clone()).await;
     assert_eq!(
         created["Role"]["Arn"],

@@ -93,7 +93,8 @@ async fn group_policies_apply_to_members_and_their_certificates() {
     let policy =
         json!({"GroupName": "readers", "PolicyName": "list", "PolicyDocument": allow("iam:ListUsers")});
     master.ok("iam:PutGroupPolicy", policy).await;
-    let (ann, operator) = (user("ann"), Principal::Operator("ann".to_owned(), Timestamp(0)));
+    let ann = user("ann");
+    let operator = Principal::Operator("ann".to_owned(), Timestamp(0));
     assert!(!is_allowed(&master, &ann, "iam:ListUsers").await);
     assert!(is_allowed(&master, &operator, "iam:ListGroups").await);
 
@@ -162,7 +163,8 @@ async fn rename_keeps_keys_and_policies_and_revokes_old_certificate() {
 #[tokio::test]
 async fn native_api_shows_and_deletes_iam_user() {
     let master = Master::start().await;
-    let (operations, managed) = (&master.operations, "arn:aws:iam::aws:policy/AdministratorAccess");
+    let operations = &master.operations;
+    let managed = "arn:aws:iam::aws:policy/AdministratorAccess";
     master
         .ok("iam:CreateUser", json!({"UserName": "ann", "Path": "/staff/", "PermissionsBoundary": managed}))
         .await;
@@ -200,7 +202,8 @@ async fn native_api_shows_and_deletes_iam_user() {
 #[tokio::test]
 async fn native_put_policy_rotates_versions() {
     let master = Master::start().await;
-    let (operations, arn) = (&master.operations, "arn:aws:iam::000000000000:policy/deploy");
+    let operations = &master.operations;
+    let arn = "arn:aws:iam::000000000000:policy/deploy";
     let ann = master.user("ann", &[]).await;
     for number in 1..=6 {
         operations.put_policy(&root(), "deploy", &allow(&format!("ecs:Action{number}"))).await.unwrap();

@@ -52,7 +52,8 @@ impl Loops {
 
     /// Runs the loops until they wait. Returns whether they had been woken.
     fn run(&mut self) -> bool {
-        let (waker, _entered) = (Waker::from(Arc::clone(&self.is_woken)), self.clock.enter());
+        let waker = Waker::from(Arc::clone(&self.is_woken));
+        let _entered = self.clock.enter();
         let mut was_woken = false;
         while self.is_woken.0.swap(false, Ordering::SeqCst) {
             was_woken = true;

@@ -40,7 +40,8 @@ impl Streams for Agent {
             FunctionResult { status: status.into(), payload: request.task.into(), ..Default::default() };
         let output = Frame::Output(Output { data: result.encode_to_vec().into(), stderr: false });
         let connected = (!is_busy).then_some(Frame::Connected(Connected {}));
-        let ((to_agent, _), (frames, from_agent)) = (mpsc::channel(1), mpsc::channel(3));
+        let (to_agent, _) = mpsc::channel(1);
+        let (frames, from_agent) = mpsc::channel(3);
         for frame in connected.into_iter().chain([output, Frame::End(StreamEnd::default())]) {
             frames.try_send(StreamFrame { frame: Some(frame) }).unwrap();
         }
@@ -49,8 +50,8 @@ impl Streams for Agent {
 }
 
 fn definition(name: &str) -> Value {
-    let (code, environment) =
-        (json!({"ImageUri": "images.example/f:1"}), json!({"Variables": {"TOKEN": "hunter2"}}));
+    let code = json!({"ImageUri": "images.example/f:1"});
+    let environment = json!({"Variables": {"TOKEN": "hunter2"}});
     json!({"FunctionName": name, "Role": ROLE, "PackageType": "Image", "Code": code, "Environment": environment})
 }
 
@@ -142,7 +143,8 @@ async fn reuses_free_tasks_up_to_concurrency_and_replaces_outdated_ones() {
 async fn only_own_tasks_get_role_environment_and_invocations() {
     let master = start(&Arc::default()).await;
     add_instance(&master).await;
-    let (operations, task) = (&master.operations, invoke(&master).await);
+    let operations = &master.operations;
+    let task = invoke(&master).await;
     assert_eq!(operations.role_credentials(&task).unwrap().role_arn, ROLE);
     assert_eq!(operations.function_package(&task).await.unwrap().environment["TOKEN"], "hunter2");
     let contains_secret = |bytes: &[u8]| bytes.windows(7).any(|window| window == b"hunter2");
@@ -195,7 +197,8 @@ async fn roles_must_be_passed_but_invoking_needs_only_its_own_permission() {
     }
     master.call_as(&user, "lambda:Invoke", json!({"FunctionName": "f"})).await.unwrap();
 
-    let (user, container) = (requester(user), json!({"name": "web", "image": "web", "memory": 64}));
+    let user = requester(user);
+    let container = json!({"name": "web", "image": "web", "memory": 64});
     ecs(
         &master,
         &user,
@@ -222,10 +225,8 @@ async fn resource_policy_admits_a_service_for_one_source() {
     let master = start(&Arc::default()).await;
     let rule = |name: &str| format!("arn:aws:events:us-east-1:000000000000:rule/{name}");
     let is_allowed = async |service: &'static str, name: &str| {
-        let (requester, input) = (
-            Requester::service(service, &rule(name)),
-            json!({"FunctionName": FUNCTION, "InvocationType": "DryRun"}),
-        );
+        let requester = Requester::service(service, &rule(name));
+        let input = json!({"FunctionName": FUNCTION, "InvocationType": "DryRun"});
         barque_services::shared().invoke(&master.operations, &requester, "lambda:Invoke", input).await.is_ok()
     };
     let events = "events.amazonaws.com";
@@ -287,7 +288,8 @@ async fn upload_deletes_old_zip_files_that_no_function_names() {
     let runtimes = [("python3.13".to_owned(), "python:1".to_owned())].into();
     let settings = barque_operations::function::FunctionSettings { runtimes, ..Default::default() };
     master.operations.update_settings(|all| all.functions = settings);
-    let (blobs, now_ms) = (master.operations.blobs().unwrap(), master.operations.replica().now().0);
+    let blobs = master.operations.blobs().unwrap();
+    let now_ms = master.operations.replica().now().0;
     let paths = [1, now_ms].map(|at_ms| object_store::path::Path::from(format!("lambda/{at_ms}-0")));
     for path in &paths {
         blobs.put(path, "zip".into()).await.unwrap();

@@ -27,7 +27,8 @@ fn from<T>(role: Role, name: &str, message: T) -> Request<T> {
 }
 
 async fn start() -> Master {
-    let (master, cluster) = (Master::start().await, ClusterName::new("default").unwrap());
+    let master = Master::start().await;
+    let cluster = ClusterName::new("default").unwrap();
     master.propose(Command::CreateCluster(CreateCluster { name: cluster.clone(), tags: vec![] })).await;
     let instance = RegisterInstance {
         id: HOST,
@@ -66,7 +67,8 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
         }),
         ..Default::default()
     };
-    let (family, execution_role_arn) = (format!("task-{number}"), role.to_owned());
+    let family = format!("task-{number}");
+    let execution_role_arn = role.to_owned();
     let spec = wire::TaskDefinitionSpec {
         family,
         execution_role_arn,
@@ -74,7 +76,8 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
         ..Default::default()
     };
     let node = barque_control::NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-    let (catalog, services) = (barque_services::catalog(), barque_services::shared());
+    let catalog = barque_services::catalog();
+    let services = barque_services::shared();
     let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
     let register = from(Role::Operator, "admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
     TaskDefinitionsClient::new(routes).register_task_definition(register).await.unwrap();
@@ -82,7 +85,8 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
         family: barque_model::Family::new(&format!("task-{number}")).unwrap(),
         revision: 1,
     };
-    let (cluster, tasks) = (ClusterName::new("default").unwrap(), vec![new_task(number, &definition, HOST)]);
+    let cluster = ClusterName::new("default").unwrap();
+    let tasks = vec![new_task(number, &definition, HOST)];
     master.propose(Command::StartTasks(StartTasks { cluster, tasks, token: None })).await;
     let reports = vec![task_report(TaskId(number), TaskStatus::Stopped)];
     master.propose(Command::ReportTasks(ReportTasks { instance: HOST, reports })).await;
@@ -132,7 +136,8 @@ async fn agent_writes_only_to_groups_of_its_tasks() {
 #[tokio::test]
 async fn task_without_role_has_fixed_permissions() {
     let master = start().await;
-    let (own, reserved) = ("app", "/aws/lambda/hook");
+    let own = "app";
+    let reserved = "/aws/lambda/hook";
     let batch = stopped_task(&master, 1, own, "").await;
     assert_eq!(put(&master, HOST, &batch).await, Err(Code::FailedPrecondition));
     for group in [own, reserved] {
@@ -154,8 +159,8 @@ async fn execution_role_authorizes_last_lines_of_stopped_task() {
     master.ok("logs:CreateLogGroup", json!({"logGroupName": "/ecs/web"})).await;
     let batch = stopped_task(&master, 1, "/ecs/web", role["Role"]["Arn"].as_str().unwrap()).await;
     assert_eq!(put(&master, HOST, &batch).await, Err(Code::FailedPrecondition));
-    let (actions, group) =
-        (["logs:CreateLogStream", "logs:PutLogEvents"], "arn:aws:logs:*:*:log-group:/ecs/web:*");
+    let actions = ["logs:CreateLogStream", "logs:PutLogEvents"];
+    let group = "arn:aws:logs:*:*:log-group:/ecs/web:*";
     let document = policy(json!({"Effect": "Allow", "Action": actions, "Resource": group}));
     master
         .ok("iam:PutRolePolicy", json!({"RoleName": "run", "PolicyName": "logs", "PolicyDocument": document}))

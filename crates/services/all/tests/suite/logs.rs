@@ -130,7 +130,8 @@ async fn streams_are_paged_in_each_order() {
 #[tokio::test]
 async fn upkeep_removes_only_streams_without_events() {
     let (master, now_ms) = start().await;
-    let (operations, root) = (&master.operations, requester(Principal::Root));
+    let operations = &master.operations;
+    let root = requester(Principal::Root);
     ingest(operations, &root, lines("task", now_ms, 0..1)).await.unwrap();
     let names = async || {
         texts(&master.ok("logs:DescribeLogStreams", in_group(json!({}))).await["logStreams"], "logStreamName")
@@ -175,7 +176,8 @@ impl Resource for StreamRow {
 #[tokio::test]
 async fn upkeep_keeps_new_events_of_long_silent_stream() {
     let (master, now_ms) = start().await;
-    let (operations, root) = (&master.operations, requester(Principal::Root));
+    let operations = &master.operations;
+    let root = requester(Principal::Root);
     ingest(operations, &root, lines("task", now_ms, 0..0)).await.unwrap();
     let backdate = transact(operations, &barque_operations::Caller { principal: "test".into() }, |tx| {
         for row in tx.list::<StreamRow>("", None).collect::<Result<Vec<_>, _>>()? {

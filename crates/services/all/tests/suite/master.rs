@@ -47,8 +47,8 @@ impl Master {
 
     /// Creates a user whose policy has these statements. Without statements, the user has no policy.
     pub(crate) async fn user(&self, name: &str, statements: &[Value]) -> Principal {
-        let (operations, root) =
-            (&self.operations, barque_operations::Caller { principal: "root".to_owned() });
+        let operations = &self.operations;
+        let root = barque_operations::Caller { principal: "root".to_owned() };
         operations.create_user(&root, name, Vec::new()).await.expect("the user is new");
         if !statements.is_empty() {
             let policy = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
@@ -71,8 +71,11 @@ impl Master {
         action: &str,
         input: Value,
     ) -> Result<Value, Error> {
-        let ((service, operation), scope) = (self.find(action), self.operations.scope());
-        let (account, arn, principal) = (scope.account.clone(), principal.arn(scope), principal.clone());
+        let (service, operation) = self.find(action);
+        let scope = self.operations.scope();
+        let account = scope.account.clone();
+        let arn = principal.arn(scope);
+        let principal = principal.clone();
         let requester =
             Requester { principal: principal.clone(), access_key_id: None, source: None, is_tls: false };
         let caller = Caller { account, arn, user_id: String::new(), principal };

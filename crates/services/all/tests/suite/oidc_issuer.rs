@@ -42,7 +42,8 @@ impl Issuer {
     pub(crate) async fn start(defect: Option<Defect>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
         let name = listener.local_addr().expect("the socket is bound").to_string();
-        let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+        let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
+        let random = SystemRandom::new();
         let pkcs8 = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("a key is generated");
         let key = EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).expect("the key is valid");
         let (x, y) = key.public_key().as_ref()[1..].split_at(32);
@@ -54,8 +55,10 @@ impl Issuer {
             "keys": [{"kid": "1", "kty": "EC", "crv": "P-256", "x": encode(x), "y": encode(y)}],
         });
         let (acceptor, thumbprint) = tls(defect).expect("the certificates are generated");
-        let (connections, mut server) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
-        let (count, body) = (Arc::clone(&connections), format!("{document}{padding}"));
+        let connections = Arc::new(AtomicUsize::new(0));
+        let mut server = JoinSet::new();
+        let count = Arc::clone(&connections);
+        let body = format!("{document}{padding}");
         server.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 count.fetch_add(1, Ordering::Relaxed);
@@ -84,7 +87,9 @@ fn tls(defect: Option<Defect>) -> Result<(TlsAcceptor, String), Box<dyn std::err
         parameters.distinguished_name.push(DnType::CommonName, "CA");
         CertifiedIssuer::self_signed(parameters, KeyPair::generate()?)
     };
-    let (ca, foreign, key) = (authority()?, authority()?, KeyPair::generate()?);
+    let ca = authority()?;
+    let foreign = authority()?;
+    let key = KeyPair::generate()?;
     let host = if defect == Some(Defect::WrongHost) { "other.test" } else { "127.0.0.1" };
     let signer = if defect == Some(Defect::ForeignChain) { &foreign } else { &ca };
     let certificate = CertificateParams::new([host.to_owned()])?.signed_by(&key, signer)?;
@@ -99,7 +104,8 @@ fn tls(defect: Option<Defect>) -> Result<(TlsAcceptor, String), Box<dyn std::err
 }
 
 async fn respond(acceptor: &TlsAcceptor, stream: TcpStream, body: &str) -> std::io::Result<()> {
-    let (mut stream, mut head) = (BufReader::new(acceptor.accept(stream).await?), String::new());
+    let mut stream = BufReader::new(acceptor.accept(stream).await?);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") && stream.read_line(&mut head).await? > 0 {}
     let response =
         format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());

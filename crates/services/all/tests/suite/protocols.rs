@@ -26,8 +26,8 @@ fn decode(protocol: Protocol, schema: &Schema, parts: &Parts, body: &[u8]) -> Re
 
 #[test]
 fn decodes_every_form_of_cbor_item() {
-    let (schema, parts) =
-        (Schema::from_table(CLOUDWATCH).unwrap(), head(&format!("POST {CBOR_PATH}/X"), &[]));
+    let schema = Schema::from_table(CLOUDWATCH).unwrap();
+    let parts = head(&format!("POST {CBOR_PATH}/X"), &[]);
     let decode = |body: &[u8]| decode(Protocol::Cbor, &schema, &parts, body).map(|(_, input)| input);
     // Indefinite lengths, a half-precision float, a negative integer, a timestamp and bytes.
     let body =

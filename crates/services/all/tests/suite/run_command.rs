@@ -17,7 +17,8 @@ async fn delivers_script_and_stores_truncated_output_encrypted() {
     let id = fleet.send(json!({"InstanceIds": ["host-2"], "Parameters": parameters})).await;
     let invocation = fleet.invocation(&id, 2).await;
     assert_eq!((&invocation["ResponseCode"], &invocation["ExecutionEndDateTime"]), (&json!(-1), &json!("")));
-    let (stdout, stderr) = ("é".repeat(30_000).into(), [b"MARKER\xff".as_slice(); 2000].concat().into());
+    let stdout = "é".repeat(30_000).into();
+    let stderr = [b"MARKER\xff".as_slice(); 2000].concat().into();
     fleet.end(&id, 2, InvocationStatus { stdout, stderr, ..exited(3) }).await;
     fleet.wait_for(&id, "Failed: Failed").await;
 
@@ -72,7 +73,8 @@ async fn rejects_invalid_requests() {
         let error = fleet.master.rejected("ssm:SendCommand", request(members)).await;
         assert_eq!(error.code.json_name(), code, "{error}");
     }
-    let (id, unknown) = (fleet.send(json!({"InstanceIds": ["host-1"]})).await, "0".repeat(36));
+    let id = fleet.send(json!({"InstanceIds": ["host-1"]})).await;
+    let unknown = "0".repeat(36);
     let cases = [
         ("GetCommandInvocation", json!({"CommandId": id, "InstanceId": "host-2"}), "InvocationDoesNotExist"),
         (

@@ -85,7 +85,8 @@ async fn moving_current_moves_previous_and_labelled_versions_are_kept() {
 async fn deleted_secret_is_restorable_until_its_window_ends() {
     let master = Master::start().await;
     create(&master, "db", "one").await;
-    let (id, delete) = (json!({"SecretId": "db"}), json!({"SecretId": "db", "RecoveryWindowInDays": 7}));
+    let id = json!({"SecretId": "db"});
+    let delete = json!({"SecretId": "db", "RecoveryWindowInDays": 7});
     master.ok("secretsmanager:DeleteSecret", delete.clone()).await;
     assert!(master.ok("secretsmanager:DescribeSecret", id.clone()).await["DeletedDate"].is_number());
     assert_eq!(master.ok("secretsmanager:ListSecrets", json!({})).await["SecretList"], json!([]));
@@ -96,7 +97,8 @@ async fn deleted_secret_is_restorable_until_its_window_ends() {
     assert_eq!(value(&master, id).await, "one");
 
     master.ok("secretsmanager:DeleteSecret", delete).await;
-    let (replica, scope) = (master.operations.replica(), master.operations.scope());
+    let replica = master.operations.replica();
+    let scope = master.operations.scope();
     let purge_after = |days: u64| {
         let now = Timestamp(replica.now().0 + days * 24 * 60 * 60 * 1000);
         let mut tx =

@@ -196,7 +196,8 @@ fn contains(path: &Path, marker: &str) -> bool {
 #[tokio::test]
 async fn secure_string_is_never_stored_or_reported_in_plain_text() {
     const MARKER: &str = "marker-7f3a9c";
-    let (master, secret) = (Master::start().await, format!("-----BEGIN $KEY\r\n{MARKER}\u{e9}\n"));
+    let master = Master::start().await;
+    let secret = format!("-----BEGIN $KEY\r\n{MARKER}\u{e9}\n");
     master.ok(PUT, put("plain", json!({"Value": "visible-51c2"}))).await;
     master.ok(PUT, put("a", json!({"Type": "SecureString", "Value": secret}))).await;
     master.ok(PUT, json!({"Name": "a", "Value": secret, "Overwrite": true})).await;

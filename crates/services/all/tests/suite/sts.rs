@@ -88,7 +88,8 @@ async fn start() -> (Master, Principal) {
 #[tokio::test]
 async fn trust_policy_decides_who_assumes_role() {
     let (master, ann) = start().await;
-    let (bob, administrator) = (master.user("bob", &[]).await, master.user("admin", &[allow("*")]).await);
+    let bob = master.user("bob", &[]).await;
+    let administrator = master.user("admin", &[allow("*")]).await;
     let session = assume(&master, &ann, json!({})).await;
     assert_eq!(session.arn(master.operations.scope()), "arn:aws:sts::000000000000:assumed-role/deploy/build");
     assert!(can_read(&master, &session).await && !can_read(&master, &ann).await);

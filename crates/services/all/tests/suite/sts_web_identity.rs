@@ -17,7 +17,8 @@ async fn register(master: &Master, issuer: &Issuer, thumbprint: &str) -> Value {
 
 /// Starts a master with a role that trusts the subjects `repo:acme/*` of a provider.
 async fn start() -> (Master, Issuer) {
-    let (master, issuer) = (Master::start().await, Issuer::start(None).await);
+    let master = Master::start().await;
+    let issuer = Issuer::start(None).await;
     let arn = register(&master, &issuer, &issuer.thumbprint).await;
     let condition = json!({"StringLike": {format!("{}:sub", issuer.name): "repo:acme/*"}});
     let trust = json!({"Effect": "Allow", "Action": "sts:*", "Principal": {"Federated": arn}, "Condition": condition});
@@ -98,7 +99,8 @@ async fn checks_claims_and_trust_policy() {
 
 #[tokio::test]
 async fn rejects_forged_tokens_without_a_fetch_for_each() {
-    let ((master, issuer), forger) = (start().await, Issuer::start(None).await);
+    let (master, issuer) = start().await;
+    let forger = Issuer::start(None).await;
     let claims = claims(&issuer, &json!({}));
     let mut forged = vec![
         forger.sign(&json!({"alg": "ES256", "kid": "1"}), &claims),

@@ -83,7 +83,8 @@ impl Configuration {
                 .map(|seconds| seconds * 1000)
                 .map_err(|_| Error::invalid("A cooldown cannot be negative."))
         };
-        let (scale_out_cooldown_ms, scale_in_cooldown_ms) = (cooldown_ms(out_s)?, cooldown_ms(in_s)?);
+        let scale_out_cooldown_ms = cooldown_ms(out_s)?;
+        let scale_in_cooldown_ms = cooldown_ms(in_s)?;
         Ok(Policy { rule, scale_out_cooldown_ms, scale_in_cooldown_ms, signals: Vec::new() })
     }
 

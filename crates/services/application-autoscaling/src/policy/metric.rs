@@ -38,8 +38,8 @@ fn predefined(specification: &PredefinedMetricSpecification, resource_id: &str) 
         (MetricType::ECSServiceAverageCPUUtilizationHighResolution, "CPUUtilization", HIGH),
         (MetricType::ECSServiceAverageMemoryUtilizationHighResolution, "MemoryUtilization", HIGH),
     ];
-    let (metric_type, label) =
-        (specification.predefined_metric_type, specification.resource_label.as_deref());
+    let metric_type = specification.predefined_metric_type;
+    let label = specification.resource_label.as_deref();
     if metric_type == MetricType::ALBRequestCountPerTarget {
         return requests_per_target(label.unwrap_or_default());
     }
@@ -68,7 +68,8 @@ fn requests_per_target(label: &str) -> Result<MetricStat, Error> {
     if !matches!(parts[..], ["app", _, _, "targetgroup", _, _]) || parts.contains(&"") {
         return Err(Error::invalid("ResourceLabel must have the form app/NAME/ID/targetgroup/NAME/ID."));
     }
-    let (balancer, group) = (parts[..3].join("/"), parts[3..].join("/"));
+    let balancer = parts[..3].join("/");
+    let group = parts[3..].join("/");
     let dimensions = [("LoadBalancer", balancer.as_str()), ("TargetGroup", group.as_str())];
     let metric = Metric::new("AWS/ApplicationELB", "RequestCountPerTarget", dimensions);
     Ok(MetricStat { metric: Some(metric), period_s: PERIOD_S, stat: "Sum".to_owned(), unit: String::new() })
@@ -83,7 +84,8 @@ fn customized(
     match (metrics.as_deref().unwrap_or_default(), metric_name, namespace, statistic) {
         ([], Some(name), Some(namespace), Some(statistic)) => {
             let metric = Some(metric(namespace, name, &dimensions)?);
-            let (stat, unit) = (statistic.as_str().to_owned(), unit.clone().unwrap_or_default());
+            let stat = statistic.as_str().to_owned();
+            let unit = unit.clone().unwrap_or_default();
             Ok((Some(MetricStat { metric, period_s: PERIOD_S, stat, unit }), Vec::new()))
         }
         (queries @ [_, ..], None, None, None) if dimensions.is_empty() && unit.is_none() => {
@@ -99,7 +101,8 @@ fn query(query: &TargetTrackingMetricDataQuery) -> Result<MetricQuery, Error> {
     let metric_stat = query.metric_stat.as_ref().map(|stat| {
         let dimensions: Vec<_> =
             stat.metric.dimensions.iter().flatten().map(|it| (&it.name, &it.value)).collect();
-        let (namespace, name) = (stat.metric.namespace.as_deref(), stat.metric.metric_name.as_deref());
+        let namespace = stat.metric.namespace.as_deref();
+        let name = stat.metric.metric_name.as_deref();
         let metric = Some(metric(namespace.unwrap_or_default(), name.unwrap_or_default(), &dimensions)?);
         let unit = stat.unit.clone().unwrap_or_default();
         Ok::<_, Error>(MetricStat { metric, period_s: PERIOD_S, stat: stat.stat.clone(), unit })

@@ -35,7 +35,8 @@ pub(super) fn next(
     snapshot: &Snapshot,
     leader_since_ms: u64,
 ) -> Result<Option<Change>, Error> {
-    let (Snapshot { group, instances, .. }, now_ms) = (snapshot, view.now().0);
+    let Snapshot { group, instances, .. } = snapshot;
+    let now_ms = view.now().0;
     if group.is_deleting && instances.is_empty() {
         return Ok(Some(Change::Delete));
     }
@@ -139,8 +140,10 @@ fn apply_step(tx: &mut Transaction<'_>, snapshot: &mut Snapshot, step: Step) -> 
 }
 
 fn launch(tx: &mut Transaction<'_>, snapshot: &mut Snapshot, zone: String) -> Result<(), Error> {
-    let (Snapshot { group, instances, source, resolved, .. }, now_ms) = (snapshot, tx.now().0);
-    let (live, desired) = (instances.iter().filter(|instance| is_live(instance)).count(), group.desired);
+    let Snapshot { group, instances, source, resolved, .. } = snapshot;
+    let now_ms = tx.now().0;
+    let live = instances.iter().filter(|instance| is_live(instance)).count();
+    let desired = group.desired;
     let now = time_text(now_ms);
     let cause = if live < desired as usize {
         format!("{} At {now} an instance was started because the group had {live} of {desired}.", group.cause)

@@ -34,7 +34,8 @@ impl Leader<'_> {
     }
 
     async fn assign_profile(&self, container: &ContainerInstance, profile: &str) -> Result<(), Error> {
-        let (cluster, id) = (Some(container.cluster.as_str()), container.id.to_string());
+        let cluster = Some(container.cluster.as_str());
+        let id = container.id.to_string();
         match self.operations.set_instance_profile(&self.caller, cluster, &id, Some(profile)).await {
             Err(error) if error.kind == ErrorKind::ResourceNotFound => {
                 tracing::warn!(instance = container.name, profile, %error, "failed to assign an instance profile");
@@ -56,7 +57,8 @@ impl Leader<'_> {
 fn drain(state: &State, container: &ContainerInstance) -> Option<Command> {
     let cluster = container.cluster.clone();
     if container.status == InstanceStatus::Active {
-        let (instance, status) = (container.id, InstanceStatus::Draining);
+        let instance = container.id;
+        let status = InstanceStatus::Draining;
         return Some(Command::SetInstanceStatus(SetInstanceStatus { cluster, instance, status }));
     }
     let is_replica = |task: &Task| {

@@ -81,7 +81,8 @@ impl Leader<'_> {
         if order.leaving.is_empty() {
             return Ok(());
         }
-        let (ids, phase) = (&order.leaving, Phase::TerminatingProceed);
+        let ids = &order.leaving;
+        let phase = Phase::TerminatingProceed;
         if let Err(error) = self.send(&order).await {
             return self.fail(ids, (phase, Status::InProgress), error).await;
         }
@@ -104,7 +105,8 @@ impl Leader<'_> {
     }
 
     async fn launch(&self, order: FleetOrder, ids: &[String]) -> Result<(), Error> {
-        let (mut launches, mut outcome) = (Vec::new(), Ok(()));
+        let mut launches = Vec::new();
+        let mut outcome = Ok(());
         for id in ids {
             match read(self.operations, Consistency::Stale, |view| self.describe(view, id)).await {
                 Ok(launch) => launches.extend(launch),
@@ -136,7 +138,8 @@ impl Leader<'_> {
         };
         let user_data = user_data(view, stored.secret.as_ref())?.and_then(|text| Blob::from_base64(&text));
         let Instance { zone, subnet, source, spec, .. } = stored.value;
-        let (source, spec) = (source.unwrap_or_default(), spec.unwrap_or_default());
+        let source = source.unwrap_or_default();
+        let spec = spec.unwrap_or_default();
         let issue =
             || self.operations.instance_credentials(&spec.instance_profile, id).map_err(from_operation);
         let issued = (!spec.instance_profile.is_empty()).then(issue).transpose()?;

@@ -47,7 +47,8 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn read(view: &View<'_>, group: Group) -> Result<Self, Error> {
-        let (instances, refresh) = (instance::of_group(view, &group.name)?, refresh::active(view, &group)?);
+        let instances = instance::of_group(view, &group.name)?;
+        let refresh = refresh::active(view, &group)?;
         let source = refresh.as_ref().and_then(|refresh| refresh.source.as_ref()).or(group.source.as_ref());
         let source = source.cloned().unwrap_or_default();
         let resolved = source::resolve(view, &source)?;

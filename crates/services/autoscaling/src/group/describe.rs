@@ -58,7 +58,8 @@ fn describe(
 }
 
 fn matches(tags: &[Tag], filter: &Filter) -> Result<bool, Error> {
-    let (name, values) = (filter.name.as_deref().unwrap_or_default(), filter.values.as_ref());
+    let name = filter.name.as_deref().unwrap_or_default();
+    let values = filter.values.as_ref();
     Ok(match (name, name.strip_prefix("tag:")) {
         (_, Some(key)) => tags.iter().any(|tag| tag.key == key && selects(values, &tag.value)),
         ("tag-key", _) => tags.iter().any(|tag| selects(values, &tag.key)),

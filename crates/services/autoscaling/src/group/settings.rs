@@ -142,7 +142,8 @@ impl Settings<'_> {
 
 /// Returns the zone of each subnet in a comma-separated list.
 fn subnets(view: &View<'_>, list: &str) -> Result<BTreeMap<String, String>, Error> {
-    let (mut zones, mut vpcs) = (BTreeMap::new(), BTreeSet::new());
+    let mut zones = BTreeMap::new();
+    let mut vpcs = BTreeSet::new();
     for id in list.split(',').map(str::trim) {
         let subnet = id.parse().ok().and_then(|id| view.network().subnet(id));
         let subnet = subnet

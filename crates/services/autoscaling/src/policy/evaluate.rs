@@ -57,7 +57,8 @@ impl Inputs<'_> {
     }
 
     pub(super) fn simple(&self, policy: &Policy) -> Option<Resize> {
-        let (rules, adjustment) = (policy.adjustments()?, policy.adjustment?);
+        let rules = policy.adjustments()?;
+        let adjustment = policy.adjustment?;
         let desired = self.capacity(policy).simple(
             rules.adjustment_type,
             adjustment,
@@ -97,9 +98,12 @@ impl Inputs<'_> {
     /// Returns the policies that have new triggers, with these consumed, and the largest capacity that they propose.
     pub(crate) fn consume(&self, view: &View<'_>) -> Result<(Vec<Policy>, Option<Resize>), Error> {
         let policies = stored::of_group::<Policy>(view, &self.group.name)?;
-        let (mut changed, mut proposals) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut proposals = Vec::new();
         for policy in &policies {
-            let (arn, mut consumed, mut has_new) = (policy.arn(view), BTreeMap::new(), false);
+            let arn = policy.arn(view);
+            let mut consumed = BTreeMap::new();
+            let mut has_new = false;
             for alarm in alarm::with_action(view, &arn)? {
                 let Some(trigger) = alarm.trigger_for(&arn) else { continue };
                 consumed.insert(alarm.name.clone(), trigger.sequence);

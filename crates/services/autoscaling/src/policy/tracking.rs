@@ -74,7 +74,8 @@ impl Policy {
 }
 
 pub(super) fn put_alarms(tx: &mut Transaction<'_>, policy: &Policy) -> Result<(), Error> {
-    let (target, arn) = (policy.target(), policy.arn(tx));
+    let target = policy.target();
+    let arn = policy.arn(tx);
     if target <= 0.0 {
         return Err(Error::invalid("TargetValue must be positive."));
     }

@@ -106,7 +106,8 @@ fn plan(mut entries: &[Arc<Entry>], bytes_max: u64) -> Vec<&[Arc<Entry>]> {
 
 /// Returns how many of the first chunks fit in one object and one row.
 fn fitting(entries: &[Arc<Entry>], bytes_max: u64) -> usize {
-    let (mut size_bytes, mut row_bytes) = (0, 0);
+    let mut size_bytes = 0;
+    let mut row_bytes = 0;
     // The size of the key filter of each partition and day.
     let mut filters = BTreeMap::<(&str, u64), usize>::new();
     for (count, entry) in entries.iter().enumerate() {
@@ -152,7 +153,9 @@ fn merge(
     }
     let mut builder = Builder::default();
     for ((partition, _), blocks) in groups {
-        let (mut records, mut decoded_bytes, count) = (Vec::<Record>::new(), 0, blocks.len());
+        let mut records = Vec::<Record>::new();
+        let mut decoded_bytes = 0;
+        let count = blocks.len();
         for (number, (entry, info, sealed)) in (1..).zip(blocks) {
             if family.merge.is_none() && (count == 1 || info.raw_bytes >= LARGE_BLOCK_BYTES) {
                 builder.blocks.push((info.clone(), sealed));

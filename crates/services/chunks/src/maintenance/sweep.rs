@@ -53,13 +53,15 @@ impl Maintenance<'_> {
         self.unreadable.clear();
         self.operations.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
         // A chunk that is retired between these two reads appears in both.
-        let (entries, retired) = (self.entries()?, self.retired().await?);
+        let entries = self.entries()?;
+        let retired = self.retired().await?;
         let ids = entries.iter().map(|entry| &entry.chunk.id).chain(retired.iter().flat_map(|row| &row.ids));
-        let (named, prefix): (BTreeSet<_>, _) =
-            (ids.collect(), object::own_prefix(self.operations, self.family.name));
+        let named: BTreeSet<_> = ids.collect();
+        let prefix = object::own_prefix(self.operations, self.family.name);
         let directories =
             entries.iter().map(|entry| entry.directory()).filter(|name| name.starts_with(&prefix));
-        let (directories, mut unnamed): (BTreeSet<_>, _) = (directories.collect(), BTreeSet::new());
+        let directories: BTreeSet<_> = directories.collect();
+        let mut unnamed = BTreeSet::new();
         for directory in directories {
             let mut objects = self.operations.blobs()?.list(Some(&object::path(directory)));
             while let Some(listed) =
@@ -84,7 +86,8 @@ impl Maintenance<'_> {
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn remove_lost(&self) -> Result<(), ChunkError> {
         self.operations.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
-        let (mut entries, prefix) = (self.entries()?, object::own_prefix(self.operations, self.family.name));
+        let mut entries = self.entries()?;
+        let prefix = object::own_prefix(self.operations, self.family.name);
         entries.retain(|entry| !entry.chunk.id.starts_with(&prefix));
         let checks = stream::iter(entries).map(|entry| async move {
             object::exists(self.operations, &entry.chunk.id).await.map(|exists| (!exists).then_some(entry))
@@ -92,7 +95,8 @@ impl Maintenance<'_> {
         let lost: Vec<_> = checks.buffered(CONCURRENT_REQUESTS).boxed().try_collect().await?;
         let lost: Vec<_> = lost.into_iter().flatten().collect();
         if !lost.is_empty() {
-            let (family, chunks) = (self.family.name, lost.len());
+            let family = self.family.name;
+            let chunks = lost.len();
             let size_bytes: u64 = lost.iter().map(|entry| entry.size_bytes).sum();
             tracing::warn!(family, chunks, size_bytes, "removing chunks whose objects were not restored");
         }

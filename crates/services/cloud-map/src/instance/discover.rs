@@ -35,7 +35,8 @@ impl Query for op::DiscoverInstances {
     }
 
     fn run(view: &View<'_>, input: &DiscoverInstancesRequest) -> Result<DiscoverInstancesResponse, Error> {
-        let (namespace_name, service_name) = (&input.namespace_name, &input.service_name);
+        let namespace_name = &input.namespace_name;
+        let service_name = &input.service_name;
         let namespace =
             Namespace::named(view, namespace_name)?.ok_or_else(|| namespace::not_found(namespace_name))?;
         let service = service::named(view, &namespace, service_name)?

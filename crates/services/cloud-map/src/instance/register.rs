@@ -115,8 +115,10 @@ impl Mutation for op::DeregisterInstance {
         _: &Caller,
         input: &DeregisterInstanceRequest,
     ) -> Result<DeregisterInstanceResponse, Error> {
-        let (service, id) = (service::find(tx, &input.service_id)?.value, &input.instance_id);
-        let (registrations, row) = (registrations(tx), blank(&service, id));
+        let service = service::find(tx, &input.service_id)?.value;
+        let id = &input.instance_id;
+        let registrations = registrations(tx);
+        let row = blank(&service, id);
         let is_task = |id: &str| registrations.tasks(&service).iter().any(|task| task.id == id);
         if !tx.get::<Instance>(&row.id())?.map_or_else(|| is_task(id), |found| !found.is_deregistered) {
             return Err(not_found(id));
@@ -151,7 +153,8 @@ impl Mutation for op::UpdateInstanceCustomHealthStatus {
         _: &Caller,
         input: &UpdateInstanceCustomHealthStatusRequest,
     ) -> Result<Self::Output, Error> {
-        let (service, id) = (service::find(tx, &input.service_id)?.value, &input.instance_id);
+        let service = service::find(tx, &input.service_id)?.value;
+        let id = &input.instance_id;
         if !service.has_custom_health {
             let message = format!("The service {} has no HealthCheckCustomConfig.", service.id);
             return Err(Error::new(code::CUSTOM_HEALTH_NOT_FOUND, message));

@@ -17,7 +17,8 @@ const NAME_LENGTH_MAX: usize = 127;
 fn parse_records(given: &[DnsRecord]) -> Result<Vec<Record>, Error> {
     let mut records: Vec<Record> = Vec::new();
     for record in given {
-        let (kind, is_srv) = (record.r#type.as_str(), record.r#type == RecordType::Srv);
+        let kind = record.r#type.as_str();
+        let is_srv = record.r#type == RecordType::Srv;
         if !is_srv && record.r#type != RecordType::A {
             return Err(Error::invalid(format!(
                 "DnsRecords of Type {kind} are not supported. Specify A or SRV."

@@ -34,7 +34,8 @@ pub(super) fn children(view: &View<'_>, rule: &str) -> Result<Vec<String>, Error
 
 /// Checks that the children exist, and that none of them depends on `alarm`.
 pub(super) fn check_children(view: &View<'_>, alarm: &Alarm) -> Result<(), Error> {
-    let (mut pending, mut seen) = (alarm.children.clone(), BTreeSet::new());
+    let mut pending = alarm.children.clone();
+    let mut seen = BTreeSet::new();
     while let Some(name) = pending.pop() {
         if name == alarm.name {
             return Err(Error::invalid(

@@ -45,7 +45,8 @@ impl Query for op::DescribeAlarms {
     }
 
     fn run(view: &View<'_>, input: &DescribeAlarmsInput) -> Result<DescribeAlarmsOutput, Error> {
-        let (parent, child) = (input.children_of_alarm_name.as_ref(), input.parents_of_alarm_name.as_ref());
+        let parent = input.children_of_alarm_name.as_ref();
+        let child = input.parents_of_alarm_name.as_ref();
         let names = input.alarm_names.clone().filter(|names| !names.is_empty());
         let selectors =
             [names.is_some(), input.alarm_name_prefix.is_some(), parent.is_some(), child.is_some()];
@@ -120,7 +121,8 @@ impl Query for op::DescribeAlarmsForMetric {
 }
 
 fn metric_alarm(view: &View<'_>, alarm: &Alarm) -> MetricAlarm {
-    let (status, stat) = (alarm.status.clone().unwrap_or_default(), alarm.metric.clone().unwrap_or_default());
+    let status = alarm.status.clone().unwrap_or_default();
+    let stat = alarm.metric.clone().unwrap_or_default();
     let shapes::Metric { namespace, metric_name, dimensions } = stat.metric.unwrap_or_default().into();
     let statistic = Statistic::parse(&stat.stat);
     MetricAlarm {

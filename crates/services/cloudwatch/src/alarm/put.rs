@@ -14,7 +14,8 @@ fn put_access(
     actions: [&Option<Vec<String>>; 3],
     tags: Option<&[Tag]>,
 ) -> Result<Vec<Access>, Error> {
-    let (tags, actions) = (tag::decode(tags.unwrap_or_default()), actions.into_iter().flatten().flatten());
+    let tags = tag::decode(tags.unwrap_or_default());
+    let actions = actions.into_iter().flatten().flatten();
     let own = access(view, name)?.request_tags(&tags);
     let tagging = (!tags.is_empty()).then(|| own.clone().action("cloudwatch:TagResource"));
     Ok([own.key_values("cloudwatch:AlarmActions", actions.cloned().collect())]
@@ -25,7 +26,8 @@ fn put_access(
 
 /// Stores an alarm. As on AWS, tags apply only if it is new.
 fn put(tx: &mut Transaction<'_>, alarm: Alarm, tags: Option<&[Tag]>) -> Result<(), Error> {
-    let (name, is_new) = (alarm.name.clone(), tx.get::<Alarm>(&alarm.name)?.is_none());
+    let name = alarm.name.clone();
+    let is_new = tx.get::<Alarm>(&alarm.name)?.is_none();
     alarm::put(tx, alarm)?;
     tags.filter(|_| is_new).map_or(Ok(()), |tags| tags::add::<Alarm>(tx, &name, tag::decode(tags)))
 }

@@ -29,7 +29,8 @@ pub(crate) fn scales(alarm: &Alarm) -> bool {
 /// Stores `alarm` in the given state and invokes its scaling policies. If the state is new, also adds the history
 /// item, publishes the event and invokes the other actions.
 pub(crate) fn apply(tx: &mut Transaction<'_>, mut alarm: Alarm, cause: Cause) -> Result<(), Error> {
-    let (Cause { state, reason, reason_data, trigger }, now_ms) = (cause, tx.now().0);
+    let Cause { state, reason, reason_data, trigger } = cause;
+    let now_ms = tx.now().0;
     let status = AlarmStatus { value: state.as_str().to_owned(), reason, reason_data, changed_at_ms: now_ms };
     let previous = (state != alarm.state()).then(|| alarm.status.replace(status.clone()).unwrap_or_default());
     let sequence = alarm.trigger.as_ref().map_or(0, |last| last.sequence + 1).max(now_ms);
@@ -68,7 +69,8 @@ fn invoke(tx: &mut Transaction<'_>, alarm: &Alarm, action: &str, detail: &Value)
     if action_kind(action) != Some(ActionKind::Function) {
         return Ok(true);
     }
-    let (scope, source_arn) = (tx.scope(), alarm::arn(tx.scope(), &alarm.name));
+    let scope = tx.scope();
+    let source_arn = alarm::arn(tx.scope(), &alarm.name);
     let mut document = json!({
         "source": "aws.cloudwatch",
         "alarmArn": source_arn,

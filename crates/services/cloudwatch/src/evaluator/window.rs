@@ -25,7 +25,8 @@ pub(super) struct Window {
 impl Window {
     /// Returns the alarm's latest window that ends by `end_ms`.
     pub(super) fn new(alarm: Alarm, end_ms: u64) -> Result<Self, Error> {
-        let (definition, period_ms) = (Definition::of(&alarm)?, u64::from(alarm.period_s()) * 1000);
+        let definition = Definition::of(&alarm)?;
+        let period_ms = u64::from(alarm.period_s()) * 1000;
         let end_ms = if alarm.class() == Class::Standard { end_ms - end_ms % MINUTE_MS } else { end_ms };
         let length_ms = (definition.condition.evaluation_periods + EXTRA_PERIODS) as u64 * period_ms;
         Ok(Self { alarm, range: end_ms.saturating_sub(length_ms)..end_ms, definition, period_ms })
@@ -62,8 +63,8 @@ impl Window {
     ) -> Result<Option<Cause>, Error> {
         let results = self.definition.plan.evaluate(self.range.clone(), data)?;
         let series = results.into_iter().flat_map(|(_, series)| series).next().unwrap_or_default();
-        let (sparse, starts) =
-            (self.sparse_periods(data), self.range.clone().step_by(self.period_ms as usize));
+        let sparse = self.sparse_periods(data);
+        let starts = self.range.clone().step_by(self.period_ms as usize);
         let samples = starts.map(|start_ms| {
             let outage_ms =
                 outage.end.min(start_ms + self.period_ms).saturating_sub(outage.start.max(start_ms));
@@ -100,7 +101,8 @@ impl Window {
     }
 
     fn cause(&self, state: State, evaluation: &Evaluation) -> Cause {
-        let (datapoints, threshold) = (&evaluation.datapoints, self.alarm.threshold);
+        let datapoints = &evaluation.datapoints;
+        let threshold = self.alarm.threshold;
         let values: Vec<f64> = datapoints.iter().take(RECENT_MAX).rev().map(|(_, value)| *value).collect();
         let data = json!({
             "version": "1.0",
@@ -126,8 +128,8 @@ impl Window {
 
     fn reason(&self, state: State, Evaluation { datapoints, breaches, .. }: &Evaluation) -> String {
         let condition = &self.definition.condition;
-        let (periods, missing) =
-            (condition.evaluation_periods, condition.evaluation_periods - datapoints.len());
+        let periods = condition.evaluation_periods;
+        let missing = condition.evaluation_periods - datapoints.len();
         if state == State::InsufficientData {
             return format!("Insufficient Data: {periods} datapoints were unknown.");
         }

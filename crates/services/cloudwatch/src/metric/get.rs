@@ -33,7 +33,9 @@ impl Window {
         end: Timestamp,
         shortest_period_s: u32,
     ) -> Result<Self, Error> {
-        let (now_ms, start_ms, end_ms) = (context.operations.replica().now().0, to_ms(start), to_ms(end));
+        let now_ms = context.operations.replica().now().0;
+        let start_ms = to_ms(start);
+        let end_ms = to_ms(end);
         if start_ms >= end_ms {
             return Err(invalid_value("The parameter StartTime must be less than parameter EndTime."));
         }
@@ -75,12 +77,13 @@ impl Action<op::GetMetricStatistics> for Metrics {
         context: &Context,
         input: &GetMetricStatisticsInput,
     ) -> Result<GetMetricStatisticsOutput, Error> {
-        let (period_s, percentiles) = (unsigned(Some(input.period)), percentiles(input)?);
+        let period_s = unsigned(Some(input.period));
+        let percentiles = percentiles(input)?;
         if !is_valid_period(period_s) {
             return Err(invalid_value("The parameter Period must be 1, 5, 10, 20, 30 or a multiple of 60."));
         }
-        let (window, period_ms) =
-            (Window::new(context, input.start_time, input.end_time, period_s)?, u64::from(period_s) * 1000);
+        let window = Window::new(context, input.start_time, input.end_time, period_s)?;
+        let period_ms = u64::from(period_s) * 1000;
         let periods = (window.range.end - to_ms(input.start_time)) / period_ms;
         if periods > STATISTICS_DATAPOINTS_MAX {
             return Err(invalid_combination(format!(
@@ -89,7 +92,8 @@ impl Action<op::GetMetricStatistics> for Metrics {
             )));
         }
         let metric = convert::metric(&input.namespace, &input.metric_name, input.dimensions.as_deref())?;
-        let (unit, Range { start: start_ms, end: end_ms }) = (unit_name(input.unit), window.range.clone());
+        let unit = unit_name(input.unit);
+        let Range { start: start_ms, end: end_ms } = window.range.clone();
         let mut selection = Selection { metric, unit, start_ms, end_ms, period_ms };
         window.restrict(&mut selection);
         let found = query(&context.operations, &[selection]).await?.into_iter().flatten();

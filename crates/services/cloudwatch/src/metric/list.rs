@@ -44,7 +44,8 @@ fn matches(metric: &Metric, input: &ListMetricsInput) -> bool {
 
 /// Returns the IDs of the series that have points in the last three hours.
 async fn recent_ids(operations: &Operations, namespace: Option<&String>) -> Result<BTreeSet<String>, Error> {
-    let (start_ms, mut ids) = (operations.replica().now().0.saturating_sub(3 * HOUR_MS), BTreeSet::new());
+    let start_ms = operations.replica().now().0.saturating_sub(3 * HOUR_MS);
+    let mut ids = BTreeSet::new();
     for partition in METRICS.partitions(operations)? {
         if namespace.is_none_or(|namespace| *namespace == partition) {
             ids.extend(active_since(operations, &partition, start_ms).await?);

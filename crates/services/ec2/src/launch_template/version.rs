@@ -134,7 +134,8 @@ impl Mutation for op::CreateLaunchTemplateVersion {
     }
 
     fn run(tx: &mut Transaction<'_>, caller: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (mut template, changes) = (template_ref!(input).find(tx)?, &input.launch_template_data);
+        let mut template = template_ref!(input).find(tx)?;
+        let changes = &input.launch_template_data;
         let source =
             input.source_version.as_ref().map(|selector| find(tx, &template, selector)).transpose()?;
         let inherited =
@@ -166,14 +167,16 @@ impl Mutation for op::DeleteLaunchTemplateVersions {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         let mut template = template_ref!(input).find(tx)?;
-        let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+        let mut deleted = Vec::new();
+        let mut failed = Vec::new();
         for text in limited(&input.versions)? {
             let number = parse_number("Versions", text)?;
             if number == template.default_version {
                 return Err(invalid_value("Versions", text, "The default version cannot be deleted."));
             }
-            let (launch_template_id, launch_template_name, version_number) =
-                (Some(template.id.clone()), Some(template.name.clone()), Some(number));
+            let launch_template_id = Some(template.id.clone());
+            let launch_template_name = Some(template.name.clone());
+            let version_number = Some(number);
             if let Some(version) = template.version(tx, text)? {
                 tx.delete::<LaunchTemplateVersion>(&version.id())?;
                 deleted.push(shapes::DeleteLaunchTemplateVersionsResponseSuccessItem {
@@ -257,7 +260,8 @@ impl Query for op::DescribeLaunchTemplateVersions {
                 describe_one(view, &template, version)?,
             );
         }
-        let (filters, next_token) = (input.filters.as_deref(), input.next_token.as_deref());
+        let filters = input.filters.as_deref();
+        let next_token = input.next_token.as_deref();
         let selection = Selection { ids: None, filters, next_token, max_results: input.max_results };
         let (versions, next_token) = selection.page(&template.id, FILTERS, items)?;
         Ok(Self::Output { launch_template_versions: Some(versions), next_token })

@@ -244,8 +244,8 @@ impl Mutation for op::UpdateSecurityGroupRuleDescriptionsIngress {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (permissions, by_id) =
-            (input.ip_permissions.as_deref(), input.security_group_rule_descriptions.as_deref());
+        let permissions = input.ip_permissions.as_deref();
+        let by_id = input.security_group_rule_descriptions.as_deref();
         update_descriptions(tx, (group!(input), Direction::Ingress), permissions, by_id)?;
         Ok(shapes::UpdateSecurityGroupRuleDescriptionsIngressResult { r#return: Some(true) })
     }
@@ -259,8 +259,8 @@ impl Mutation for op::UpdateSecurityGroupRuleDescriptionsEgress {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (permissions, by_id) =
-            (input.ip_permissions.as_deref(), input.security_group_rule_descriptions.as_deref());
+        let permissions = input.ip_permissions.as_deref();
+        let by_id = input.security_group_rule_descriptions.as_deref();
         update_descriptions(tx, (group!(input), Direction::Egress), permissions, by_id)?;
         Ok(shapes::UpdateSecurityGroupRuleDescriptionsEgressResult { r#return: Some(true) })
     }

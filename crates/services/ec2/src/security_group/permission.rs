@@ -154,7 +154,8 @@ pub(super) fn describe(view: &View<'_>, group: &SecurityGroup, direction: Direct
                 user_id_group_pairs: Some(Vec::new()),
             }
         });
-        let (peer, description) = (Some(rule.peer.to_string()), description(group, rule));
+        let peer = Some(rule.peer.to_string());
+        let description = description(group, rule);
         match rule.peer {
             Peer::Addresses(_) => {
                 permission

@@ -24,7 +24,8 @@ pub(super) fn describe_one(
     group: &SecurityGroup,
     rule: &SecurityGroupRule,
 ) -> Result<shapes::SecurityGroupRule, Error> {
-    let (id, account) = (group.rule_id(rule).to_string(), &view.scope().account);
+    let id = group.rule_id(rule).to_string();
+    let account = &view.scope().account;
     let (protocol, ports) = permission::describe_traffic(rule.traffic);
     let (from_port, to_port) = ports.unwrap_or((ANY, ANY));
     let peer = |applies: bool| applies.then(|| rule.peer.to_string());

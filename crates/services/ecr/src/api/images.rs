@@ -28,7 +28,8 @@ pub(super) fn resolve(
     id: &ImageIdentifier,
 ) -> Result<Result<Image, Skipped>, EcrError> {
     let skip = |code, reason: &dyn ToString| Ok(Err((code, reason.to_string())));
-    let (tag, digest) = (id.image_tag.as_deref(), id.image_digest.as_deref());
+    let tag = id.image_tag.as_deref();
+    let digest = id.image_digest.as_deref();
     let Some(reference) = tag.or(digest) else {
         return skip(ImageFailureCode::MissingDigestAndTag, &"Specify imageTag, imageDigest or both.");
     };
@@ -94,7 +95,9 @@ impl Action<op::PutImage> for Api {
     }
 
     async fn run(&self, context: &Context, input: &PutImageRequest) -> Result<PutImageResponse, Error> {
-        let (name, text, tag) = (&input.repository_name, &input.image_manifest, input.image_tag.as_deref());
+        let name = &input.repository_name;
+        let text = &input.image_manifest;
+        let tag = input.image_tag.as_deref();
         let manifest = Manifest::parse(text.clone().into(), input.image_manifest_media_type.as_deref());
         let manifest = manifest.map_err(EcrError::from)?;
         tag.map(name::check_tag).transpose()?;
@@ -102,7 +105,8 @@ impl Action<op::PutImage> for Api {
             let verified = Digest::parse(expected)?.verify(manifest.digest.as_str());
             verified.map_err(|error| Error::new(code::IMAGE_DIGEST_DOES_NOT_MATCH, error.to_string()))?;
         }
-        let (repository, caller) = (find_repository(context, name).await?, proposer(context));
+        let repository = find_repository(context, name).await?;
+        let caller = proposer(context);
         let pushed =
             image::put(&context.operations, &caller, &repository, &manifest, tag, Origin::Push).await?;
         if !pushed.is_changed {
@@ -132,7 +136,8 @@ impl Action<op::BatchGetImage> for Api {
         context: &Context,
         input: &BatchGetImageRequest,
     ) -> Result<BatchGetImageResponse, Error> {
-        let (operations, name) = (&context.operations, &input.repository_name);
+        let operations = &context.operations;
+        let name = &input.repository_name;
         let resolved: Vec<_> = read(operations, Consistency::Linearizable, |view| {
             let repository = repository::find(view, name)?;
             input.image_ids.iter().map(|id| resolve(view, &repository, id)).collect::<Result<_, EcrError>>()
@@ -146,7 +151,8 @@ impl Action<op::BatchGetImage> for Api {
             }
             .into());
         }
-        let (mut images, mut failures) = (Vec::new(), Vec::new());
+        let mut images = Vec::new();
+        let mut failures = Vec::new();
         for (id, resolved) in input.image_ids.iter().zip(resolved) {
             match resolved {
                 Ok(image) => {
@@ -201,7 +207,8 @@ impl Mutation for op::BatchDeleteImage {
         ids.sort_by_cached_key(
             |id| !matches!(resolve(tx, &repository, id), Ok(Ok(image)) if !image.children.is_empty()),
         );
-        let (mut image_ids, mut failures) = (Vec::new(), Vec::new());
+        let mut image_ids = Vec::new();
+        let mut failures = Vec::new();
         for id in ids {
             match delete(tx, &repository, id)? {
                 Ok(deleted) => image_ids.extend(deleted),

@@ -35,9 +35,10 @@ impl Action<op::BatchCheckLayerAvailability> for Api {
         context: &Context,
         input: &BatchCheckLayerAvailabilityRequest,
     ) -> Result<BatchCheckLayerAvailabilityResponse, Error> {
-        let (repository, caller) =
-            (find_repository(context, &input.repository_name).await?, proposer(context));
-        let (mut layers, mut failures) = (Vec::new(), Vec::new());
+        let repository = find_repository(context, &input.repository_name).await?;
+        let caller = proposer(context);
+        let mut layers = Vec::new();
+        let mut failures = Vec::new();
         for text in &input.layer_digests {
             let layer_digest = Some(text.clone());
             let Ok(digest) = Digest::parse(text) else {
@@ -107,8 +108,8 @@ impl Action<op::UploadLayerPart> for Api {
             );
             Error::new(code::INVALID_LAYER_PART, message)
         })?;
-        let (repository, caller) =
-            (find_repository(context, &input.repository_name).await?, proposer(context));
+        let repository = find_repository(context, &input.repository_name).await?;
+        let caller = proposer(context);
         let content = stream::iter([Ok(Bytes::copy_from_slice(part))]);
         upload::append(&context.operations, &caller, &repository, &input.upload_id, Some(offset), content)
             .await?;
@@ -136,7 +137,9 @@ impl Action<op::CompleteLayerUpload> for Api {
         let [digest] = input.layer_digests.as_slice() else {
             return Err(Error::invalid("layerDigests must contain exactly one digest."));
         };
-        let (digest, operations, uuid) = (Digest::parse(digest)?, &context.operations, &input.upload_id);
+        let digest = Digest::parse(digest)?;
+        let operations = &context.operations;
+        let uuid = &input.upload_id;
         let repository = find_repository(context, &input.repository_name).await?;
         let upload =
             read(operations, Consistency::Stale, |view| upload::find(view, &repository, uuid)).await?;
@@ -169,7 +172,8 @@ impl Action<op::GetDownloadUrlForLayer> for Api {
         context: &Context,
         input: &GetDownloadUrlForLayerRequest,
     ) -> Result<GetDownloadUrlForLayerResponse, Error> {
-        let (name, digest) = (&input.repository_name, Digest::parse(&input.layer_digest)?);
+        let name = &input.repository_name;
+        let digest = Digest::parse(&input.layer_digest)?;
         let find = |view: &View<'_>| blob::find(view, &repository::find(view, name)?, &digest);
         let blob = read(&context.operations, Consistency::Linearizable, find).await?;
         let (token, _) = issue(context, &download_audience(name, &digest), DOWNLOAD_URL_LIFETIME_MS)?;

@@ -59,7 +59,8 @@ impl Action<op::GetLifecyclePolicyPreview> for Api {
         context: &Context,
         input: &GetLifecyclePolicyPreviewRequest,
     ) -> Result<GetLifecyclePolicyPreviewResponse, Error> {
-        let (operations, name) = (&context.operations, &input.repository_name);
+        let operations = &context.operations;
+        let name = &input.repository_name;
         let page = Page::new("preview", input.next_token.as_deref(), input.max_results.unwrap_or(PAGE_SIZE))?;
         let status = input.filter.as_ref().and_then(|filter| filter.tag_status);
         read(operations, Consistency::Linearizable, |view| {

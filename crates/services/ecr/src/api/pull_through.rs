@@ -29,7 +29,8 @@ impl Rules {
     /// Checks that the caller can read the secret, because the rule sends it to a host that the caller chooses.
     async fn check_secret(&self, context: &Context, arn: Option<&str>) -> Result<(), Error> {
         let Some(arn) = arn else { return Ok(()) };
-        let (services, input) = (self.0(), json!({"SecretId": arn}));
+        let services = self.0();
+        let input = json!({"SecretId": arn});
         let secret =
             services.invoke(&context.operations, &context.requester, "secretsmanager:GetSecretValue", input);
         let secret = secret.await.map_err(|error| {

@@ -29,7 +29,8 @@ impl Maintenance<'_> {
     pub async fn sweep_objects(&mut self) -> Result<(), EcrError> {
         let named = read(self.operations, Consistency::Linearizable, named_objects).await?;
         let mut objects = self.operations.blobs()?.list(Some(&Path::from(object::DIRECTORY)));
-        let (mut unnamed, mut orphans) = (BTreeSet::new(), Vec::new());
+        let mut unnamed = BTreeSet::new();
+        let mut orphans = Vec::new();
         let own_prefix = object::name_prefix(self.operations);
         while let Some(listed) = objects.try_next().await? {
             let Some(name) = listed.location.filename().filter(|name| !named.contains(*name)) else {
@@ -49,7 +50,8 @@ impl Maintenance<'_> {
         }
         self.unnamed = unnamed;
         if !orphans.is_empty() {
-            let (count, size_bytes) = (orphans.len(), object::size_bytes(&orphans));
+            let count = orphans.len();
+            let size_bytes = object::size_bytes(&orphans);
             tracing::info!(count, size_bytes, "deleting unused objects of the image registry");
             object::discard(self.operations, &orphans).await;
         }

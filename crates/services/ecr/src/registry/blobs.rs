@@ -34,7 +34,8 @@ pub(super) async fn get(call: &Call<'_>) -> Result<Response, Failure> {
 
 /// Responds to a GET or HEAD request with a blob, or with the range of it that the request selects.
 pub(super) async fn respond(call: &Call<'_>, blob: &Blob, media_type: &str) -> Result<Response, Failure> {
-    let (size_bytes, tag) = (blob.size_bytes(), format!("\"{}\"", blob.digest));
+    let size_bytes = blob.size_bytes();
+    let tag = format!("\"{}\"", blob.digest);
     let is_head = call.parts.method == Method::HEAD;
     let is_applicable = !is_head && call.header(header::IF_RANGE).is_none_or(|expected| expected == tag);
     let selected = call.header(header::RANGE).filter(|_| is_applicable).unwrap_or_default();

@@ -113,7 +113,8 @@ fn find_miss(
     view: &View<'_>,
     Route { name, reference, .. }: &Route,
 ) -> Result<Option<(Source, Miss)>, EcrError> {
-    let (tag, source) = (tag_of(reference)?, rule_for(view, name)?);
+    let tag = tag_of(reference)?;
+    let source = rule_for(view, name)?;
     let Some(source) = source else { return Ok(None) };
     let Some(repository) = view.get::<Repository>(name)? else { return Ok(Some((source, Miss::Repository))) };
     let id = repository.content_id(reference);
@@ -136,7 +137,8 @@ impl Importer {
         let Some((source, miss)) = found else { return Ok(()) };
         let imported = self.fetch_manifest(source, &route, may_create).boxed().await;
         if let (Err(failure), Miss::Stale(tag)) = (&imported, miss) {
-            let (repository, cause) = (&route.name, &failure.0.message);
+            let repository = &route.name;
+            let cause = &failure.0.message;
             tracing::warn!(
                 repository,
                 tag = tag.name,

@@ -44,7 +44,8 @@ impl Imports {
         if outcomes.len() >= PENDING_MAX {
             return Err(Failure::overloaded());
         }
-        let ((sender, outcome), running) = (watch::channel(None), Arc::clone(&self.running));
+        let (sender, outcome) = watch::channel(None);
+        let running = Arc::clone(&self.running);
         tasks.spawn(async move {
             let _permit = running.acquire().await;
             sender.send_replace(Some(import.await));

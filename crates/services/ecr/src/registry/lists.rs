@@ -63,7 +63,8 @@ pub(super) async fn referrers(call: &Call<'_>) -> Result<Response, Failure> {
     let filter = call.parameters.artifact_type.as_ref().map(|text| text.replace(' ', "+"));
     let (images, has_more) = call
         .read(|view, repository| {
-            let (mut images, mut size_bytes) = (Vec::new(), 0);
+            let mut images = Vec::new();
+            let mut size_bytes = 0;
             for image in image::list_referrers(view, &repository, &subject, call.parameters.last.as_deref()) {
                 let image = image?.value;
                 if images.len() == REFERRERS_MAX || size_bytes >= REFERRER_BYTES_MAX {
@@ -77,7 +78,8 @@ pub(super) async fn referrers(call: &Call<'_>) -> Result<Response, Failure> {
             Ok((images, false))
         })
         .await?;
-    let (mut manifests, _slot) = (Vec::new(), call.download_slot().await?);
+    let mut manifests = Vec::new();
+    let _slot = call.download_slot().await?;
     for image in &images {
         manifests.push(descriptor(call, image).await?);
     }

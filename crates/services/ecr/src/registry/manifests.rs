@@ -43,7 +43,8 @@ pub(super) async fn get(call: &Call<'_>) -> Result<Response, Failure> {
 
 pub(super) async fn put(call: &Call<'_>, body: Body) -> Result<Response, Failure> {
     let Call { operations, caller, route, .. } = call;
-    let (tag, repository) = (tag_of(&route.reference)?, call.repository().await?);
+    let tag = tag_of(&route.reference)?;
+    let repository = call.repository().await?;
     let _slot = call.upload_slot().await?;
     let bytes = collect(receive(body), manifest::BYTES_MAX).await.map_err(EcrError::Interrupted)?;
     let manifest = Manifest::parse(bytes, call.header(header::CONTENT_TYPE))?;

@@ -49,7 +49,8 @@ impl Slots {
     }
 
     async fn acquire(&self, principal: &str, wait: Duration) -> Result<Slot, Failure> {
-        let (own, total) = (self.semaphore_of(principal), Arc::clone(&self.total));
+        let own = self.semaphore_of(principal);
+        let total = Arc::clone(&self.total);
         let slot = async { Some((own.acquire_owned().await.ok()?, total.acquire_owned().await.ok()?)) };
         timeout(wait, slot).await.ok().flatten().ok_or_else(Failure::overloaded)
     }
@@ -132,7 +133,8 @@ pub(super) async fn collect(
     content: impl Stream<Item = io::Result<Bytes>>,
     bytes_max: usize,
 ) -> io::Result<Bytes> {
-    let (mut content, mut bytes) = (std::pin::pin!(content), Vec::new());
+    let mut content = std::pin::pin!(content);
+    let mut bytes = Vec::new();
     while bytes.len() <= bytes_max
         && let Some(frame) = content.try_next().await?
     {

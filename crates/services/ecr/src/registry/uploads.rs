@@ -17,14 +17,16 @@ use crate::{blob, upload};
 
 /// Mounts a blob, stores the whole body as one, or starts an upload.
 pub(super) async fn start(call: &Call<'_>, body: Body) -> Result<Response, Failure> {
-    let (Call { operations, caller, parameters, .. }, repository) = (call, call.repository().await?);
+    let Call { operations, caller, parameters, .. } = call;
+    let repository = call.repository().await?;
     if let Some((digest, source)) = parameters.mount.as_ref().zip(parameters.from.as_ref()) {
         // A mount that is denied must look like one of an unknown blob. The client uploads the blob instead.
         if let Ok(Some(blob)) = mount(call, source, &repository, &Digest::parse(digest)?).await {
             return Ok(created(call, &blob));
         }
     } else if let Some(digest) = &parameters.digest {
-        let (digest, _slot) = (Digest::parse(digest)?, call.upload_slot().await?);
+        let digest = Digest::parse(digest)?;
+        let _slot = call.upload_slot().await?;
         return Ok(created(call, &blob::put(operations, caller, &repository, &digest, receive(body)).await?));
     }
     let upload = transact(operations, caller, |tx| upload::start(tx, &repository)).await?;
@@ -75,7 +77,8 @@ pub(super) async fn cancel(call: &Call<'_>) -> Result<Response, Failure> {
 }
 
 async fn append_body(call: &Call<'_>, repository: &Repository, body: Body) -> Result<Upload, Failure> {
-    let (Call { operations, caller, route, .. }, length) = (call, body.size_hint().exact());
+    let Call { operations, caller, route, .. } = call;
+    let length = body.size_hint().exact();
     let offset = call.header(header::CONTENT_RANGE).map(|text| {
         let range =
             parse_chunk_range(text).filter(|range| length.is_none_or(|n| n == range.end - range.start));
@@ -83,7 +86,8 @@ async fn append_body(call: &Call<'_>, repository: &Repository, body: Body) -> Re
         let invalid = || Failure::new(StatusCode::RANGE_NOT_SATISFIABLE, "BLOB_UPLOAD_INVALID", message);
         range.map(|range| range.start).ok_or_else(invalid)
     });
-    let (offset, _slot) = (offset.transpose()?, call.upload_slot().await?);
+    let offset = offset.transpose()?;
+    let _slot = call.upload_slot().await?;
     Ok(upload::append(operations, caller, repository, &route.reference, offset, receive(body)).await?)
 }
 

@@ -99,7 +99,8 @@ impl Upstream {
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, self.send(path)).await;
         let response = response.map_err(|_| self.failed(&"the request timed out"))?;
         let response = response.map_err(|error| self.failed(&root_cause(&error)))?;
-        let (Self { origin, name, .. }, status) = (self, response.status());
+        let Self { origin, name, .. } = self;
+        let status = response.status();
         match status {
             StatusCode::OK => Ok(response),
             // Registries do not distinguish a private repository from a missing one.
@@ -135,7 +136,8 @@ impl Upstream {
     async fn execute(&self, request: RequestBuilder) -> io::Result<Response> {
         let mut request = request.build().map_err(io::Error::other)?;
         for _ in 0..=REDIRECTS_MAX {
-            let (url, host) = (request.url(), request.url().host_str().unwrap_or_default());
+            let url = request.url();
+            let host = request.url().host_str().unwrap_or_default();
             if url.scheme() != "https" && !is_loopback(&format!("{host}:0")) {
                 return Err(io::Error::other(format!("it referred to {host} without TLS")));
             }

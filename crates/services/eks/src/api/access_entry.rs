@@ -18,7 +18,8 @@ const ENTRIES_MAX: usize = 1000;
 /// Returns `.../access-entry/CLUSTER/TYPE/ACCOUNT/NAME/UID`.
 pub(super) fn entry_arn(view: &View<'_>, cluster: &str, principal_arn: &str, uid: &str) -> String {
     let resource = principal_arn.splitn(6, ':').last().unwrap_or_default();
-    let (kind, name) = (resource.split('/').next().unwrap_or_default(), principal::name(resource));
+    let kind = resource.split('/').next().unwrap_or_default();
+    let name = principal::name(resource);
     arn(view, &format!("access-entry/{cluster}/{kind}/{}/{name}/{uid}", view.scope().account))
 }
 
@@ -83,7 +84,8 @@ pub(super) fn create_for_creator(
     caller: &Caller,
 ) -> Result<(), Error> {
     let Some(Identity { arn, id }) = principal::of_caller(tx, caller)? else { return Ok(()) };
-    let (uid, now) = (tx.uuid(), tx.now().0);
+    let uid = tx.uuid();
+    let now = tx.now().0;
     let association =
         PolicyAssociation { namespaces: Vec::new(), associated_at_ms: now, modified_at_ms: now };
     let policies = [(CLUSTER_ADMIN.to_owned(), association)].into();
@@ -128,9 +130,11 @@ impl Mutation for op::CreateAccessEntry {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (cluster, entry) = (cluster::find(tx, &input.cluster_name)?.value.name, requested(input));
+        let cluster = cluster::find(tx, &input.cluster_name)?.value.name;
+        let entry = requested(input);
         let client_token = client_token(input.client_request_token.as_ref(), &entry, input.tags.as_ref())?;
-        let (id, principal_arn) = (entry.id(), shorten(&input.principal_arn));
+        let id = entry.id();
+        let principal_arn = shorten(&input.principal_arn);
         if let Some(existing) = tx.get::<AccessEntry>(&id)? {
             if !is_retry(client_token.as_ref(), existing.client_token.as_ref())? {
                 return Err(in_use(format!(
@@ -148,7 +152,8 @@ impl Mutation for op::CreateAccessEntry {
                     format!("Cluster {cluster} already has the maximum of {ENTRIES_MAX} access entries.");
                 return Err(Error::new(code::RESOURCE_LIMIT_EXCEEDED, message));
             }
-            let (uid, created_at_ms) = (tx.uuid(), tx.now().0);
+            let uid = tx.uuid();
+            let created_at_ms = tx.now().0;
             put(tx, AccessEntry { principal_id: principal.id, uid, created_at_ms, client_token, ..entry })?;
             tags::add::<AccessEntry>(tx, &id, input.tags.as_ref())?;
         }

@@ -76,8 +76,9 @@ impl Mutation for op::AssociateAccessPolicy {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         let mut entry = find(tx, &input.cluster_name, &input.principal_arn)?.value;
-        let (name, namespaces, now) =
-            (policy_name(&input.policy_arn)?, namespaces(&input.access_scope)?, tx.now().0);
+        let name = policy_name(&input.policy_arn)?;
+        let namespaces = namespaces(&input.access_scope)?;
+        let now = tx.now().0;
         let associated_at_ms = entry.policies.get(name).map_or(now, |earlier| earlier.associated_at_ms);
         let association = PolicyAssociation { namespaces, associated_at_ms, modified_at_ms: now };
         entry.policies.insert(name.to_owned(), association.clone());

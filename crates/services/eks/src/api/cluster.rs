@@ -143,7 +143,8 @@ impl Mutation for op::DeleteCluster {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (mut cluster, name) = (find(tx, &input.name)?.value, &input.name);
+        let mut cluster = find(tx, &input.name)?.value;
+        let name = &input.name;
         if cluster.deletion_protection {
             return Err(invalid_request(format!(
                 "Cluster {name} has deletion protection. Turn it off with UpdateClusterConfig first."

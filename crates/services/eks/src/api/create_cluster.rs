@@ -87,8 +87,9 @@ impl Mutation for op::CreateCluster {
     ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        let (arn, options, vpc) =
-            (cluster_arn(view, &input.name), options(input), &input.resources_vpc_config);
+        let arn = cluster_arn(view, &input.name);
+        let options = options(input);
+        let vpc = &input.resources_vpc_config;
         let create = Access::on(arn.clone())
             .key("eks:authenticationMode", "API")
             .key("eks:bootstrapClusterCreatorAdminPermissions", options.bootstrap_creator_admin)
@@ -104,7 +105,8 @@ impl Mutation for op::CreateCluster {
     }
 
     fn run(tx: &mut Transaction<'_>, caller: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (cluster, name) = (validate(tx, input)?, &input.name);
+        let cluster = validate(tx, input)?;
+        let name = &input.name;
         let client_token = client_token(input.client_request_token.as_ref(), &cluster, input.tags.as_ref())?;
         if let Some(existing) = tx.get::<Cluster>(name)? {
             if !is_retry(client_token.as_ref(), existing.client_token.as_ref())? {

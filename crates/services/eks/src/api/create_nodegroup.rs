@@ -108,7 +108,8 @@ impl Mutation for op::CreateNodegroup {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (cluster, name) = (cluster::find(tx, &input.cluster_name)?, &input.nodegroup_name);
+        let cluster = cluster::find(tx, &input.cluster_name)?;
+        let name = &input.nodegroup_name;
         let group = validate(tx, &cluster, input)?;
         let client_token = client_token(input.client_request_token.as_ref(), &group, input.tags.as_ref())?;
         if let Some(existing) = tx.get::<Nodegroup>(&group.id())? {
@@ -120,7 +121,8 @@ impl Mutation for op::CreateNodegroup {
             }
         } else {
             check_room(tx, &cluster)?;
-            let (uid, now) = (tx.uuid(), tx.now().0);
+            let uid = tx.uuid();
+            let now = tx.now().0;
             let group = Nodegroup { uid, created_at_ms: now, modified_at_ms: now, client_token, ..group };
             tx.put(&group)?;
             tags::add::<Nodegroup>(tx, &group.id(), input.tags.as_ref())?;

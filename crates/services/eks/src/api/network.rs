@@ -82,8 +82,8 @@ pub(super) fn settings(
     if let Some(id) = security_group_ids.iter().find(|id| !is_in_vpc(id)) {
         return Err(invalid(format!("The security group '{}' was not found in {}.", shorten(id), vpc.id)));
     }
-    let (endpoint_public_access, endpoint_private_access) =
-        (config.endpoint_public_access.unwrap_or(true), config.endpoint_private_access.unwrap_or(false));
+    let endpoint_public_access = config.endpoint_public_access.unwrap_or(true);
+    let endpoint_private_access = config.endpoint_private_access.unwrap_or(false);
     if !endpoint_public_access && !endpoint_private_access {
         return Err(invalid("Private and public endpoint access cannot both be false."));
     }

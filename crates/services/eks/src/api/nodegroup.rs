@@ -114,7 +114,8 @@ impl Mutation for op::DeleteNodegroup {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (cluster, name) = (&input.cluster_name, &input.nodegroup_name);
+        let cluster = &input.cluster_name;
+        let name = &input.nodegroup_name;
         let mut group = find(tx, cluster, name)?.value;
         if group.status() != Status::Deleting {
             update::cancel(tx, cluster, name, &std::mem::take(&mut group.update_id))?;

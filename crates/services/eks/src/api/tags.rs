@@ -87,7 +87,8 @@ impl Target {
 }
 
 fn access(view: &View<'_>, arn: &str) -> Result<Access, Error> {
-    let (mut access, target) = (Access::on(arn.to_owned()), Target::get(view, arn)?);
+    let mut access = Access::on(arn.to_owned());
+    let target = Target::get(view, arn)?;
     if let Some(Target::AccessEntry(entry)) = &target {
         access = with_keys(access, entry);
     }

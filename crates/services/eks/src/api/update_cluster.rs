@@ -10,7 +10,8 @@ use crate::version::minor;
 use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View};
 
 fn check_active(cluster: &Cluster) -> Result<(), Error> {
-    let (name, id) = (&cluster.name, &cluster.update_id);
+    let name = &cluster.name;
+    let id = &cluster.update_id;
     match cluster.status() {
         Status::Active => Ok(()),
         Status::Updating => Err(in_use(format!("Cannot update cluster {name}: update {id} is in progress."))),
@@ -55,7 +56,8 @@ impl Mutation for op::UpdateClusterVersion {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (cluster, target_version) = (find(tx, &input.name)?.value, input.version.clone());
+        let cluster = find(tx, &input.name)?.value;
+        let target_version = input.version.clone();
         let params = [(UpdateParamType::Version, target_version.clone())];
         let update = update::new(&cluster.name, "", UpdateType::VersionUpdate, params);
         let update = update::record(tx, update, input.client_request_token.as_ref(), |tx, update_id| {

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 /// Stores a changed node group, and hands the update to the leader.
 fn start(tx: &mut Transaction<'_>, group: Nodegroup, update_id: String) -> Result<(), Error> {
     if group.status() != Status::Active {
-        let (name, status) = (&group.name, status(&group).as_str());
+        let name = &group.name;
+        let status = status(&group).as_str();
         return Err(in_use(format!("Cannot update node group {name}: its status is {status}.")));
     }
     Ok(tx.put(&Nodegroup {
@@ -25,8 +26,10 @@ fn start(tx: &mut Transaction<'_>, group: Nodegroup, update_id: String) -> Resul
 
 /// Returns the changes that a request asks for.
 fn params(input: &UpdateNodegroupConfigRequest) -> Vec<(Param, String)> {
-    let (scaling, config) = (json!(input.scaling_config), json!(input.update_config));
-    let (labels, taints) = (input.labels.as_ref(), input.taints.as_ref());
+    let scaling = json!(input.scaling_config);
+    let config = json!(input.update_config);
+    let labels = input.labels.as_ref();
+    let taints = input.taints.as_ref();
     let params = [
         (Param::MinSize, scaling["minSize"].clone()),
         (Param::MaxSize, scaling["maxSize"].clone()),
@@ -110,7 +113,8 @@ impl Mutation for op::UpdateNodegroupVersion {
         let update = update::record(tx, update, input.client_request_token.as_ref(), |tx, update_id| {
             settings::check_version(&cluster, version)?;
             if minor(version) < minor(&group.version) {
-                let (name, current) = (&group.name, &group.version);
+                let name = &group.name;
+                let current = &group.version;
                 return Err(invalid(format!(
                     "Node group {name} cannot be downgraded from {current} to {version}."
                 )));

@@ -14,7 +14,8 @@ pub(super) const SKEW_MAX: u32 = 3;
 /// Returns the minor number of a supported version.
 pub(super) fn check(version: &str) -> Result<u32, Error> {
     minor(version).filter(|_| SUPPORTED.contains(&version)).ok_or_else(|| {
-        let (version, supported) = (shorten(version), SUPPORTED.join(", "));
+        let version = shorten(version);
+        let supported = SUPPORTED.join(", ");
         invalid(format!("unsupported Kubernetes version {version}. The supported versions are: {supported}."))
     })
 }
@@ -36,8 +37,8 @@ impl Query for op::DescribeClusterVersions {
     }
 
     fn run(_: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (status, version_status) =
-            (ClusterVersionStatus::StandardSupport, VersionStatus::StandardSupport);
+        let status = ClusterVersionStatus::StandardSupport;
+        let version_status = VersionStatus::StandardSupport;
         let named = input.cluster_versions.as_deref().unwrap_or_default();
         let is_selected = |version: &String| {
             (named.is_empty() || named.contains(version))

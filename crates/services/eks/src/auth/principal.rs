@@ -53,7 +53,8 @@ fn is_role(arn: &str) -> bool {
 fn lookup(view: &View<'_>, is_role: bool, name: &str) -> Result<Option<Identity>, StoreError> {
     let Some(operations) = view.operations() else { return Ok(None) };
     let found = operations.replica().with_state(|state| {
-        let (directory, snapshot) = (operations.directory(), operations.snapshot(state));
+        let directory = operations.directory();
+        let snapshot = operations.snapshot(state);
         if is_role {
             directory.role(snapshot, name).map(|role| Some(role?.identity))
         } else {

@@ -57,7 +57,8 @@ pub(crate) fn file(request: &FileRequest<'_>) -> Result<String, DriverError> {
 }
 
 fn own_member<'a>(request: &FileRequest<'a>) -> Result<&'a Member, DriverError> {
-    let (row, family) = (request.control_plane, request.task.definition.family.as_str());
+    let row = request.control_plane;
+    let family = request.task.definition.family.as_str();
     let member = row.members.iter().find(|member| member.is_wanted() && row.member_name(member) == family);
     member.ok_or_else(|| DriverError::Unexpected("the task is no longer a member of etcd".to_owned()))
 }

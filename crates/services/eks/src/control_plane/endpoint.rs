@@ -80,7 +80,8 @@ fn forwards_to(view: &View<'_>, listener: &Listener, target_group_arn: &str) -> 
 /// Records the endpoint that clients should use. That is the load balancer's name, unless it is in a domain that
 /// only tasks or only some clients resolve. Then it is an ingress address, which changes only if its node is lost.
 async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<(), DriverError> {
-    let (name, port) = (&balancer.row.dns_name, context.control_plane.port);
+    let name = &balancer.row.dns_name;
+    let port = context.control_plane.port;
     let is_local = name.ends_with(".localhost");
     let needs_address = context.cluster.endpoint_public_access
         && (is_local || name.ends_with(&format!(".elb.{DEFAULT_LOAD_BALANCER_DOMAIN}")));
@@ -144,10 +145,12 @@ async fn ensure_group(context: &ClusterContext, suffix: &str) -> Result<String, 
 }
 
 async fn create_groups(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
-    let (cluster, port) = (&context.cluster, context.control_plane.port);
+    let cluster = &context.cluster;
+    let port = context.control_plane.port;
     let [etcd, endpoint, members] = GROUPS;
     let etcd = ensure_group(context, etcd).await?;
-    let (endpoint, members) = (ensure_group(context, endpoint).await?, ensure_group(context, members).await?);
+    let endpoint = ensure_group(context, endpoint).await?;
+    let members = ensure_group(context, members).await?;
     let vpc =
         context.operations.replica().with_state(|state| state.network().vpc(cluster.vpc_id.parse().ok()?));
     let public = cluster.public_access_cidrs.iter().filter(|_| cluster.endpoint_public_access).cloned();
@@ -183,7 +186,8 @@ fn from_group(group: &str, port: u16) -> Value {
 
 /// Creates the load balancer with its target group and listener. ELB accepts a repetition of each call.
 async fn create_balancer(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
-    let (row, name) = (&context.control_plane, context.resource_name(BALANCER));
+    let row = &context.control_plane;
+    let name = context.resource_name(BALANCER);
     let target_group = json!({
         "Name": name, "Protocol": "TCP", "Port": API_SERVER_PORT, "VpcId": context.cluster.vpc_id, "TargetType": "ip",
         "HealthCheckProtocol": "HTTPS", "HealthCheckPath": "/readyz", "HealthCheckIntervalSeconds": 5,
@@ -230,7 +234,8 @@ async fn create_balancer(context: &ClusterContext) -> Result<ControlPlane, Drive
 
 /// Gives a recreated load balancer the DNS name of its predecessor, which running nodes keep using, and returns it.
 async fn restore_dns_name(context: &ClusterContext) -> Result<String, StoreError> {
-    let (name, dns_name) = (context.resource_name(BALANCER), &context.control_plane.dns_name);
+    let name = context.resource_name(BALANCER);
+    let dns_name = &context.control_plane.dns_name;
     transact(&context.operations, &context.caller(), |tx| {
         let found = tx.find::<LoadBalancer>(BY_NAME, &name, None).next().transpose()?;
         if let Some(found) = found {

@@ -103,7 +103,8 @@ pub(super) async fn update_members(
     context: &mut ClusterContext,
     change: impl Fn(&mut ControlPlane),
 ) -> Result<(), DriverError> {
-    let (members, last) = (context.control_plane.members.clone(), context.control_plane.last_member);
+    let members = context.control_plane.members.clone();
+    let last = context.control_plane.last_member;
     update_row(context, |row| {
         if row.members == members && row.last_member == last {
             change(row);
@@ -204,7 +205,8 @@ async fn create_or_deploy(context: &ClusterContext, name: &str, input: Value) ->
 
 /// Deletes the services and the volume of a member. Returns `Idle` when they are gone.
 pub(super) async fn dispose(context: &ClusterContext, member: &Member) -> Result<Progress, DriverError> {
-    let (operations, name) = (&context.operations, context.control_plane.member_name(member));
+    let operations = &context.operations;
+    let name = context.control_plane.member_name(member);
     let restore = context.remove_service(&context.control_plane.restore_service(member)).await?;
     if context.remove_service(&name).await?.and(restore) == Progress::Busy {
         return Ok(Progress::Busy);
@@ -231,7 +233,8 @@ async fn upgrade(context: &ClusterContext, step: &Step, now_ms: u64) -> Result<(
         let Some((cluster, row)) = tx.get::<Cluster>(name)?.zip(tx.get::<ControlPlane>(name)?) else {
             return Ok(());
         };
-        let (mut cluster, mut row) = (cluster.value, row.value);
+        let mut cluster = cluster.value;
+        let mut row = row.value;
         if cluster.update_id != context.cluster.update_id || row.upgrade != context.control_plane.upgrade {
             return Ok(());
         }

@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 
 /// Creates the row and the keys of a control plane. Returns `Idle` if the cluster needs none.
 pub(crate) async fn create(operations: &Operations, name: &str) -> Result<Progress, DriverError> {
-    let (pki, settings) = (Pki::generate(operations.replica().now())?, settings::of(operations));
+    let pki = Pki::generate(operations.replica().now())?;
+    let settings = settings::of(operations);
     transact(operations, &managed::caller(), |tx| {
         let Some(mut cluster) = live_cluster(tx, name)? else { return Ok(Progress::Idle) };
         if cluster.status() == Status::Failed || tx.get::<ControlPlane>(name)?.is_some() {
@@ -70,7 +71,8 @@ fn new_row(
             break id;
         }
     };
-    let (cluster, ecs_cluster) = (cluster.name.clone(), settings.cluster.clone());
+    let cluster = cluster.name.clone();
+    let ecs_cluster = settings.cluster.clone();
     Ok(Ok(ControlPlane { cluster, resource_id, ecs_cluster, port, zones, ..ControlPlane::default() }))
 }
 
@@ -94,7 +96,8 @@ fn choose_zones(view: &View<'_>, cluster: &Cluster, settings: &Settings) -> Vec<
 
 /// Removes the tasks and volumes of a control plane. Returns `Idle` when none is left.
 pub(crate) async fn stop(context: &ClusterContext) -> Result<Progress, DriverError> {
-    let (row, mut progress) = (&context.control_plane, Progress::Idle);
+    let row = &context.control_plane;
+    let mut progress = Progress::Idle;
     for zone in 0..row.zones.len() {
         progress = progress.and(context.remove_service(&row.api_service(zone)).await?);
     }

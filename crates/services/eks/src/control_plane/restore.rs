@@ -69,11 +69,14 @@ async fn fill(
     task: &Task,
     snapshot: &str,
 ) -> Result<(), DriverError> {
-    let (operations, row, caller) = (&context.operations, &context.control_plane, context.caller());
+    let operations = &context.operations;
+    let row = &context.control_plane;
+    let caller = context.caller();
     let object = operations.blobs()?.get(&snapshots::path(row, snapshot)).await?;
     let (header, trailer) = tar_framing(object.meta.size)?;
     let archive = stream::iter([Ok(header)]).chain(object.into_stream()).chain(stream::iter([Ok(trailer)]));
-    let (id, container) = (task.id.to_string(), ETCD.to_owned());
+    let id = task.id.to_string();
+    let container = ETCD.to_owned();
     let request = FilesRequest {
         task: id.clone(),
         container: container.clone(),
@@ -86,7 +89,8 @@ async fn fill(
         outcome("copy the snapshot", from_agent)
     )?;
 
-    let (name, url) = (row.member_name(member), row.member_url(member, ETCD_PEER_PORT));
+    let name = row.member_name(member);
+    let url = row.member_url(member, ETCD_PEER_PORT);
     let command = format!(
         "/usr/local/bin/etcdutl snapshot restore /{FILE} --data-dir={DATA_PATH} --name={name} \
          --initial-cluster={name}={url} --initial-advertise-peer-urls={url} --initial-cluster-token={name} \

@@ -40,7 +40,8 @@ pub(super) fn path(row: &ControlPlane, snapshot: &str) -> Path {
 
 /// Takes a snapshot if one is due. During the cluster's deletion, it deletes all of them.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
-    let (row, settings) = (&context.control_plane, settings::of(&context.operations));
+    let row = &context.control_plane;
+    let settings = settings::of(&context.operations);
     if context.is_deleting() {
         delete_others(context, &[]).await?;
         return Ok(Progress::Idle);
@@ -150,7 +151,9 @@ async fn copy(mut etcd: Etcd, writer: &mut WriteMultipart) -> Result<u64, Driver
     let body = tokio::time::timeout(READ_TIMEOUT, request).await.map_err(timed_out)??;
     let reader = StreamReader::new(body.into_data_stream().map_err(io::Error::other));
     let mut lines = FramedRead::new(reader, LinesCodec::new_with_max_length(LINE_BYTES_MAX));
-    let (mut digest, mut last, mut size_bytes) = (Sha256::new(), Vec::new(), 0);
+    let mut digest = Sha256::new();
+    let mut last = Vec::new();
+    let mut size_bytes = 0;
     while let Some(line) = tokio::time::timeout(READ_TIMEOUT, lines.next()).await.map_err(timed_out)? {
         let message: Value =
             serde_json::from_str(&line.map_err(tunnel::Error::transport)?).unwrap_or_default();
@@ -183,8 +186,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_due_after_the_interval_or_on_request() {
-        let (mut row, settings) =
-            (ControlPlane::default(), Settings { snapshot_interval_s: 10, ..Settings::default() });
+        let mut row = ControlPlane::default();
+        let settings = Settings { snapshot_interval_s: 10, ..Settings::default() };
         assert_eq!(due(&row, &settings, Timestamp(0)), Some(SnapshotReason::Periodic));
         row.set_requested_snapshot(SnapshotReason::Upgrade);
         // This one began before the request, so it does not satisfy it.

@@ -31,8 +31,8 @@ impl ClusterContext {
     /// Registers a task definition unless the latest revision of its family has the same input. Returns
     /// `family:revision`.
     pub(crate) async fn ensure_task_definition(&self, mut input: Value) -> Result<String, DriverError> {
-        let (digest, family) =
-            (definition_digest(&input), Family::new(input["family"].as_str().unwrap_or_default()));
+        let digest = definition_digest(&input);
+        let family = Family::new(input["family"].as_str().unwrap_or_default());
         let latest = self.operations.replica().with_state(|state| {
             let latest = state.latest_task_definition(family.as_ref().ok()?)?;
             (registered_digest(latest) == Some(&digest)).then(|| latest.id.to_string())

@@ -14,7 +14,8 @@ pub(super) async fn check(
     network: &ClusterNetwork,
     owner: &ServiceLoadBalancer,
 ) -> Result<(), DriverError> {
-    let (operations, cluster) = (&context.operations, &context.cluster);
+    let operations = &context.operations;
+    let cluster = &context.cluster;
     let scope = operations.scope();
     let arn = |service: &str, resource: String| {
         format!("arn:aws:{service}:{}:{}:{resource}", scope.region, scope.account)

@@ -68,7 +68,8 @@ pub(super) fn apply(
     }
     tx.put(owner)?;
     let balancer = put_load_balancer(tx, network, owner, &settings)?;
-    let (mut listeners, mut groups) = (BTreeSet::new(), BTreeSet::new());
+    let mut listeners = BTreeSet::new();
+    let mut groups = BTreeSet::new();
     for port in &settings.ports {
         let group = put_target_group(tx, network, owner, &settings, port)?;
         put_targets(tx, &group, nodes)?;
@@ -99,7 +100,8 @@ fn put_load_balancer(
     owner: &ServiceLoadBalancer,
     settings: &LoadBalancerSettings,
 ) -> Result<LoadBalancer, StoreError> {
-    let (id, name) = (owner.load_balancer_id(), owner.name());
+    let id = owner.load_balancer_id();
+    let name = owner.name();
     let existing = tx.get::<LoadBalancer>(&id)?.map(|stored| stored.value);
     let is_new = existing.is_none();
     let mut balancer = existing.unwrap_or_else(|| {

@@ -25,13 +25,17 @@ pub(super) fn apply(
     owner: &ServiceLoadBalancer,
     settings: &LoadBalancerSettings,
 ) -> Result<SecurityGroupId, StoreError> {
-    let (group, nodes) = (id(network, owner), network.group);
+    let group = id(network, owner);
+    let nodes = network.group;
     let description = format!("Kubernetes Service {}/{}", owner.namespace, owner.service);
     if tx.security_group(group).is_none() {
-        let (vpc, name, description) = (network.vpc, owner.name(), description.clone());
+        let vpc = network.vpc;
+        let name = owner.name();
+        let description = description.clone();
         tx.change_network(NetworkChange::CreateSecurityGroup { vpc, name, description })?;
     }
-    let (current, desired) = (rules_of(tx, group), rules(settings, nodes));
+    let current = rules_of(tx, group);
+    let desired = rules(settings, nodes);
     change_rules(tx, group, desired.difference(&current), current.difference(&desired), &description)?;
     let missing = Some(access(group)).filter(|rule| !rules_of(tx, nodes).contains(rule));
     change_rules(tx, nodes, &missing, [], &description)?;

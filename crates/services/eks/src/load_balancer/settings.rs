@@ -62,7 +62,8 @@ pub(super) fn of(service: &Service) -> Result<LoadBalancerSettings, Refusal> {
 
 fn apply_annotations(service: &Service, settings: &mut LoadBalancerSettings) -> Result<(), Refusal> {
     // Manifests for the AWS Load Balancer Controller rely on its default, which is an internal load balancer.
-    let (mut is_internal_by_default, mut is_internal) = (service.spec.load_balancer_class.is_some(), None);
+    let mut is_internal_by_default = service.spec.load_balancer_class.is_some();
+    let mut is_internal = None;
     let is_all_tcp = settings.ports.iter().all(|port| port.has_tcp);
     for (key, value) in &service.metadata.annotations {
         let Some(key) = key.strip_prefix(AWS) else { continue };
@@ -91,7 +92,8 @@ fn apply_annotations(service: &Service, settings: &mut LoadBalancerSettings) -> 
 fn ports(service: &Service) -> Result<Vec<LoadBalancerPort>, Refusal> {
     let mut ports = BTreeMap::new();
     for port in &service.spec.ports {
-        let (number, node_port) = (port.port.into(), port.node_port.into());
+        let number = port.port.into();
+        let node_port = port.node_port.into();
         let listener =
             ports.entry(number).or_insert(LoadBalancerPort { port: number, node_port, ..Default::default() });
         match port.protocol.as_str() {

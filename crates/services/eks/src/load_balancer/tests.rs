@@ -257,7 +257,8 @@ fn attempts_that_fail_alike_have_the_same_message() {
 #[test]
 fn services_of_the_same_name_share_nothing() {
     let mut world = World::new();
-    let (one, other) = (row(&service("a", json!({}), &[])), row(&service("b", json!({}), &[])));
+    let one = row(&service("a", json!({}), &[]));
+    let other = row(&service("b", json!({}), &[]));
     world.apply(&one, &["10.178.0.4"]);
     let before = world.show(&one);
     world.apply(&other, &["10.178.0.5"]);

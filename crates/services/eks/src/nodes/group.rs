@@ -32,7 +32,8 @@ struct Report {
 
 impl Round<'_> {
     pub(super) async fn run(&self) -> Result<Progress, DriverError> {
-        let (goal, now) = (self.goal().await?, self.observation.now);
+        let goal = self.goal().await?;
+        let now = self.observation.now;
         if let (Err(error), false) = (&self.observation.objects, goal.operation == Operation::Delete) {
             let issue =
                 Issue::new("ClusterUnreachable", format!("Failed to list the cluster's nodes: {error}"));
@@ -157,7 +158,8 @@ impl Round<'_> {
             let is_cancelled = self.drain_started_at(node).is_some() && !plan.drain.contains(&node.task.id);
             if plan.stop.contains(&node.task.id) {
                 let reason = format!("The node was removed from the node group {}/{}", row.cluster, row.name);
-                let (cluster, id) = (Some(context.ecs_cluster()), node.task.id.to_string());
+                let cluster = Some(context.ecs_cluster());
+                let id = node.task.id.to_string();
                 context.operations.stop_task(&context.caller(), cluster, &id, Some(&reason)).await?;
             } else if is_cancelled && self.observation.object(&node.name).is_some() {
                 drain::cordon(self.client, &node.name, false).await?;
@@ -264,7 +266,8 @@ impl Round<'_> {
         if stopping.iter().any(remains) || self.context.remove_service(family).await? == Progress::Busy {
             return Ok(Progress::Busy);
         }
-        let (operations, caller) = (&self.context.operations, self.context.caller());
+        let operations = &self.context.operations;
+        let caller = self.context.caller();
         transact(operations, &caller, |tx| tx.delete::<Nodegroup>(&self.row.id())).await?;
         Ok(Progress::Idle)
     }

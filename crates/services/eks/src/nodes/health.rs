@@ -57,8 +57,8 @@ pub(super) fn node_issues(
     now: Timestamp,
 ) -> Vec<Issue> {
     let issue = |node: &Node| {
-        let (name, protected) =
-            (node_name(node.id), remainders.get(&node.id).map_or(&[][..], |it| &it.protected));
+        let name = node_name(node.id);
+        let protected = remainders.get(&node.id).map_or(&[][..], |it| &it.protected);
         let drain_ms = node.drain.map_or(0, |drain| now.since_ms(drain.started_at));
         let (code, message) = if !protected.is_empty() && drain_ms >= EVICTION_REPORT_DELAY_MS {
             let cause = "a PodDisruptionBudget or an admission webhook refuses to evict";
@@ -97,8 +97,8 @@ pub(super) fn waiting(nodes: &[Node], desired: usize) -> Issue {
 }
 
 pub(super) fn eviction_timeout(task: TaskId, remainder: Option<&Remainder>) -> Issue {
-    let (name, pods) =
-        (node_name(task), remainder.map_or_else(|| "its pods".to_owned(), |it| names(&it.pods)));
+    let name = node_name(task);
+    let pods = remainder.map_or_else(|| "its pods".to_owned(), |it| names(&it.pods));
     let message = format!(
         "Failed to evict {pods} from {name} within 15 minutes. Relax their PodDisruptionBudgets, or repeat the update \
          with --force."

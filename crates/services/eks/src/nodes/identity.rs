@@ -25,7 +25,8 @@ pub(super) fn is_node_name(name: &str) -> bool {
 
 /// Returns one of [`FILES`] for a node's task.
 pub(crate) fn file(request: &FileRequest<'_>) -> Result<Vec<u8>, DriverError> {
-    let (task, name) = (request.task, node_name(request.task.id));
+    let task = request.task;
+    let name = node_name(request.task.id);
     let content = match (request.name, task.interface) {
         ("node.sh", _) => include_str!("node.sh").to_owned(),
         ("ca.crt", _) => request.pki.ca_certificate().to_owned(),

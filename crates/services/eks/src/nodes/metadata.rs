@@ -44,7 +44,8 @@ pub(super) fn patch(group: &Nodegroup, object: &Value, with_taints: bool) -> Opt
     labels.extend(group.labels.iter().map(|(key, value)| (key.clone(), json!(value))));
     labels.retain(|key, value| current[key] != *value);
 
-    let (own, current) = (taints(group), object["spec"]["taints"].as_array().map_or(&[][..], Vec::as_slice));
+    let own = taints(group);
+    let current = object["spec"]["taints"].as_array().map_or(&[][..], Vec::as_slice);
     let is_own = |taint: &Value| {
         let id = taint_id(taint);
         group.applied_taints.contains(&id) || own.iter().any(|other| taint_id(other) == id)

@@ -17,7 +17,8 @@ const DESYNC_MITIGATION_MODE: &str = "elb.http.desyncmitigationmode";
 const EMIT_INTERVAL: i32 = 60;
 
 fn describe(balancer: &LoadBalancer) -> Option<LoadBalancerAttributes> {
-    let (classic, has_log) = (balancer.classic.as_ref()?, balancer.flag(attribute::ACCESS_LOGS));
+    let classic = balancer.classic.as_ref()?;
+    let has_log = balancer.flag(attribute::ACCESS_LOGS);
     Some(LoadBalancerAttributes {
         access_log: Some(AccessLog {
             emit_interval: has_log.then_some(EMIT_INTERVAL),

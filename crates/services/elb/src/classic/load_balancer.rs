@@ -127,7 +127,8 @@ impl Mutation for op::CreateLoadBalancer {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         balancer::check_name("Load balancer", &input.load_balancer_name)?;
-        let (mut new, tags) = (requested(tx, input)?, tags::parse(list(&input.tags)));
+        let mut new = requested(tx, input)?;
+        let tags = tags::parse(list(&input.tags));
         let Some(existing) = tx.get::<LoadBalancer>(&new.name)? else {
             balancer::create(tx, &mut new, tags)?;
             listener::add(tx, &new, &input.listeners)?;

@@ -28,7 +28,8 @@ const TYPES: [(&str, &str); 4] = [
 
 /// Returns a valid policy of the type `kind`, whose attribute has `value`.
 fn new(kind: &str, value: Option<&str>) -> Result<ClassicPolicy, Error> {
-    let (name, text) = (attribute_of(kind)?, value.unwrap_or_default());
+    let name = attribute_of(kind)?;
+    let text = value.unwrap_or_default();
     let is_valid = match kind {
         APP_COOKIE => check_cookie_name(text).is_ok(),
         LB_COOKIE => value.is_none() || text.parse::<u32>().is_ok(),
@@ -83,7 +84,9 @@ pub(super) fn apply(
     listener: &mut Listener,
     group: &mut TargetGroup,
 ) -> Result<(), Error> {
-    let (protocol, port, mut ssl_policy) = (listener.protocol(), listener.port, None);
+    let protocol = listener.protocol();
+    let port = listener.port;
+    let mut ssl_policy = None;
     for policy in attached(classic, &classic.listener_policies, port)? {
         let can_stick = protocol.is_http() && !group.attributes.contains_key(attribute::STICKINESS);
         match policy.r#type.as_str() {
@@ -122,9 +125,12 @@ pub(super) fn apply(
 }
 
 pub(super) fn summary(classic: &Classic) -> Policies {
-    let (mut app, mut lb, mut other) = (Vec::new(), Vec::new(), Vec::new());
+    let mut app = Vec::new();
+    let mut lb = Vec::new();
+    let mut other = Vec::new();
     for (name, policy) in &classic.policies {
-        let (policy_name, value) = (Some(name.clone()), value(policy));
+        let policy_name = Some(name.clone());
+        let value = value(policy);
         match policy.r#type.as_str() {
             APP_COOKIE => {
                 app.push(AppCookieStickinessPolicy { cookie_name: value.map(str::to_owned), policy_name })

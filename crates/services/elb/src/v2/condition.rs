@@ -108,7 +108,8 @@ fn convert(shape: &RuleCondition) -> Result<Condition, Error> {
 }
 
 fn check(condition: &Condition) -> Result<(), Error> {
-    let (field, name) = (condition.field(), name_of(condition.field()));
+    let field = condition.field();
+    let name = name_of(condition.field());
     let is_text =
         |text: &str| text.len() <= VALUE_BYTES_MAX && text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
     let is_valid = |value: &str| match field {
@@ -148,7 +149,8 @@ fn check(condition: &Condition) -> Result<(), Error> {
 
 pub(super) fn describe(condition: &Condition) -> RuleCondition {
     let some = |values: &Vec<String>| Some(values.clone()).filter(|values| !values.is_empty());
-    let (values, regex_values) = (some(&condition.values), some(&condition.regex_values));
+    let values = some(&condition.values);
+    let regex_values = some(&condition.regex_values);
     let mut shape =
         RuleCondition { field: Some(name_of(condition.field()).to_owned()), ..Default::default() };
     match condition.field() {

@@ -54,7 +54,8 @@ impl Settings<'_> {
         let current = group.health_check.as_ref().map_or(default, HealthCheck::protocol);
         let protocol = self.protocol.map_or(Ok(current), protocol_of)?;
         if !protocol.is_http() && protocol != default {
-            let (check, group) = (protocol.name(), group.protocol().name());
+            let check = protocol.name();
+            let group = group.protocol().name();
             return Err(Error::invalid(format!("A {group} target group cannot have {check} health checks")));
         }
         let mut check = group.health_check.clone().unwrap_or_else(|| HealthCheck {

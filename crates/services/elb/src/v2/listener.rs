@@ -89,8 +89,8 @@ impl Settings<'_> {
     }
 
     fn apply_tls(&self, view: &View<'_>, listener: &mut Listener) -> Result<(), Error> {
-        let (name, ssl_policy) =
-            (listener.protocol().name(), self.ssl_policy.filter(|name| !name.is_empty()));
+        let ssl_policy = self.ssl_policy.filter(|name| !name.is_empty());
+        let name = listener.protocol().name();
         if !listener.protocol().is_encrypted() {
             if ssl_policy.is_some() || !self.certificates.is_empty() {
                 let message = format!("A certificate or SSL policy cannot be specified for {name} listeners");
@@ -180,11 +180,12 @@ impl Mutation for op::CreateListener {
         _: &Caller,
         input: &CreateListenerInput,
     ) -> Result<CreateListenerOutput, Error> {
-        let (owner, tags) =
-            (LoadBalancer::find(tx, &input.load_balancer_arn)?, tags::parse(list(&input.tags)));
+        let owner = LoadBalancer::find(tx, &input.load_balancer_arn)?;
+        let tags = tags::parse(list(&input.tags));
         let mut listener =
             Listener { load_balancer: owner.id(), suffix: balancer::suffix(tx), ..Default::default() };
-        let (ssl_policy, alpn_policy) = (input.ssl_policy.as_deref(), list(&input.alpn_policy));
+        let ssl_policy = input.ssl_policy.as_deref();
+        let alpn_policy = list(&input.alpn_policy);
         let certificates = list(&input.certificates);
         Settings { port: input.port, protocol: input.protocol, ssl_policy, alpn_policy, certificates }
             .apply(tx, &mut listener)?;
@@ -232,7 +233,8 @@ impl Mutation for op::ModifyListener {
         input: &ModifyListenerInput,
     ) -> Result<ModifyListenerOutput, Error> {
         let mut listener = Listener::find(tx, &input.listener_arn)?.value;
-        let (ssl_policy, alpn_policy) = (input.ssl_policy.as_deref(), list(&input.alpn_policy));
+        let ssl_policy = input.ssl_policy.as_deref();
+        let alpn_policy = list(&input.alpn_policy);
         let certificates = list(&input.certificates);
         Settings { port: input.port, protocol: input.protocol, ssl_policy, alpn_policy, certificates }
             .apply(tx, &mut listener)?;

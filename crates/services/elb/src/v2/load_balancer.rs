@@ -102,7 +102,8 @@ impl Mutation for op::CreateLoadBalancer {
         input: &CreateLoadBalancerInput,
     ) -> Result<CreateLoadBalancerOutput, Error> {
         balancer::check_unreserved(caller, &input.name)?;
-        let (mut new, tags) = (requested(input)?, tags::parse(list(&input.tags)));
+        let mut new = requested(input)?;
+        let tags = tags::parse(list(&input.tags));
         balancer::set_subnets(
             tx,
             &mut new,
@@ -139,7 +140,8 @@ impl Mutation for op::DeleteLoadBalancer {
         _: &Caller,
         input: &DeleteLoadBalancerInput,
     ) -> Result<DeleteLoadBalancerOutput, Error> {
-        let (arn, id) = (&input.load_balancer_arn, LoadBalancer::parse(tx, &input.load_balancer_arn)?);
+        let arn = &input.load_balancer_arn;
+        let id = LoadBalancer::parse(tx, &input.load_balancer_arn)?;
         if tx.get::<LoadBalancer>(id)?.is_some_and(|balancer| balancer.flag(attribute::DELETION_PROTECTION)) {
             let message =
                 format!("Load balancer '{arn}' cannot be deleted because deletion protection is enabled");
@@ -200,7 +202,8 @@ impl Mutation for op::SetSubnets {
             &subnet_ids(list(&input.subnets), list(&input.subnet_mappings))?,
         )?;
         tx.put(&changed)?;
-        let (availability_zones, ip_address_type) = (Some(zones(&changed)), Some(IpAddressType::Ipv4));
+        let availability_zones = Some(zones(&changed));
+        let ip_address_type = Some(IpAddressType::Ipv4);
         Ok(SetSubnetsOutput { availability_zones, ip_address_type, ..Default::default() })
     }
 }

@@ -159,7 +159,8 @@ impl Mutation for op::SetRulePriorities {
         input: &SetRulePrioritiesInput,
     ) -> Result<SetRulePrioritiesOutput, Error> {
         Self::access(tx, input)?;
-        let (mut rules, mut listeners) = (Vec::new(), std::collections::BTreeSet::new());
+        let mut rules = Vec::new();
+        let mut listeners = std::collections::BTreeSet::new();
         for pair in &input.rule_priorities {
             let mut rule =
                 find_changeable(tx, pair.rule_arn.as_deref().unwrap_or_default(), "reprioritized")?;

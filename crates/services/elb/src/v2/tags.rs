@@ -60,7 +60,8 @@ impl Mutation for op::AddTags {
     const FIELDS: &'static [&'static str] = &["ResourceArns", "Tags"];
 
     fn access(view: &View<'_>, input: &AddTagsInput) -> Result<Vec<Access>, Error> {
-        let (resources, tags) = (Tagged::all(&input.resource_arns)?, parse(&input.tags));
+        let resources = Tagged::all(&input.resource_arns)?;
+        let tags = parse(&input.tags);
         resources.iter().map(|(arn, kind)| Ok((kind.access)(view, arn)?.request_tags(&tags))).collect()
     }
 

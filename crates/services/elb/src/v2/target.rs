@@ -157,8 +157,10 @@ impl Query for op::DescribeTargetHealth {
 
     fn run(view: &View<'_>, input: &DescribeTargetHealthInput) -> Result<DescribeTargetHealthOutput, Error> {
         let group = TargetGroup::find(view, &input.target_group_arn)?;
-        let (balancer, members) = (group.load_balancer(view)?, targets::members(view, &group)?);
-        let (wanted, is_ip) = (rows(&group, list(&input.targets))?, group.target_type() == TargetType::Ip);
+        let balancer = group.load_balancer(view)?;
+        let members = targets::members(view, &group)?;
+        let wanted = rows(&group, list(&input.targets))?;
+        let is_ip = group.target_type() == TargetType::Ip;
         let shape = |id: &str, port: u32, availability_zone| TargetDescription {
             availability_zone,
             id: id.to_owned(),

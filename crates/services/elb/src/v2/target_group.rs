@@ -32,7 +32,8 @@ macro_rules! health_check_fields {
 }
 
 fn describe(view: &View<'_>, group: &TargetGroup) -> Result<shapes::TargetGroup, Error> {
-    let (check, version) = (group.health_check.clone().unwrap_or_default(), group.protocol_version());
+    let check = group.health_check.clone().unwrap_or_default();
+    let version = group.protocol_version();
     let matcher = |codes| match version == ProtocolVersion::Grpc {
         true => Matcher { grpc_code: Some(codes), http_code: None },
         false => Matcher { grpc_code: None, http_code: Some(codes) },
@@ -133,7 +134,8 @@ impl Mutation for op::CreateTargetGroup {
         input: &CreateTargetGroupInput,
     ) -> Result<CreateTargetGroupOutput, Error> {
         balancer::check_unreserved(caller, &input.name)?;
-        let (mut group, tags) = (requested(tx, input)?, tags::parse(list(&input.tags)));
+        let mut group = requested(tx, input)?;
+        let tags = tags::parse(list(&input.tags));
         if let Some(existing) = TargetGroup::named(tx, &input.name)? {
             (group.suffix, group.attributes) = (existing.suffix.clone(), existing.attributes.clone());
             if group != existing.value || !balancer::has_tags(&existing, &tags) {
@@ -183,7 +185,8 @@ impl Mutation for op::DeleteTargetGroup {
         _: &Caller,
         input: &DeleteTargetGroupInput,
     ) -> Result<DeleteTargetGroupOutput, Error> {
-        let (arn, id) = (&input.target_group_arn, TargetGroup::parse(tx, &input.target_group_arn)?);
+        let arn = &input.target_group_arn;
+        let id = TargetGroup::parse(tx, &input.target_group_arn)?;
         if tx.referrers::<Rule>(&TargetGroup::key(id), None).next().is_some() {
             let message = format!("Target group '{arn}' is currently in use by a listener or a rule");
             return Err(Error::new(code::RESOURCE_IN_USE, message));

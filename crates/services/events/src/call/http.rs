@@ -31,7 +31,8 @@ struct Sessions {
 }
 
 pub(super) async fn invoke(call: &Call<'_>, name: &str) -> Result<(), Failure> {
-    let (operations, arn) = (call.operations, &call.delivery.target_arn);
+    let operations = call.operations;
+    let arn = &call.delivery.target_arn;
     let load = read(operations, Consistency::Stale, |view| {
         let destination = destination::find_by_arn(view, name, arn)?;
         let connection = connection::find_by_arn(view, &destination.connection_arn)?;
@@ -86,7 +87,8 @@ pub(super) async fn invoke(call: &Call<'_>, name: &str) -> Result<(), Failure> {
 
 /// Returns the time at which the destination's rate limit allows a call.
 fn reserve(sessions: &Sessions, destination: &str, calls_per_second: u32) -> Instant {
-    let (mut next_calls, now) = (sessions.next_calls.lock(), Instant::now());
+    let mut next_calls = sessions.next_calls.lock();
+    let now = Instant::now();
     next_calls.retain(|_, at| *at > now);
     let next = next_calls.entry(destination.to_owned()).or_insert(now);
     std::mem::replace(next, *next + Duration::from_secs(1) / calls_per_second.max(1))
@@ -99,7 +101,8 @@ async fn access_token(operations: &Operations, version: &str, oauth: &Value) -> 
     if let Some((token, _)) = sessions.tokens.lock().get(version) {
         return Ok(token.clone());
     }
-    let (parameters, client_id) = (&oauth["OAuthHttpParameters"], &oauth["ClientParameters"]["ClientID"]);
+    let parameters = &oauth["OAuthHttpParameters"];
+    let client_id = &oauth["ClientParameters"]["ClientID"];
     let url = parse_url(oauth["AuthorizationEndpoint"].as_str().unwrap_or_default())?;
     let url = with_query(url, pairs(&parameters["QueryStringParameters"]));
     let fields =
@@ -117,7 +120,8 @@ async fn access_token(operations: &Operations, version: &str, oauth: &Value) -> 
             client_id.as_str().unwrap_or_default(),
             oauth["ClientParameters"]["ClientSecret"].as_str(),
         );
-    let (mut response, mut bytes) = (send(request.body(form.join("&"))).await?, Vec::new());
+    let mut response = send(request.body(form.join("&"))).await?;
+    let mut bytes = Vec::new();
     check_status("authorization endpoint", &response)?;
     while bytes.len() <= TOKEN_RESPONSE_BYTES_MAX
         && let Some(chunk) = response.chunk().await.map_err(to_failure)?

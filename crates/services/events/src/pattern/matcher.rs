@@ -164,7 +164,9 @@ fn range(operand: &Value) -> Option<Test> {
 }
 
 fn wildcard_parts(text: &str) -> Result<Vec<String>, PatternError> {
-    let (mut parts, mut part, mut characters) = (Vec::new(), String::new(), text.chars());
+    let mut parts = Vec::new();
+    let mut part = String::new();
+    let mut characters = text.chars();
     while let Some(character) = characters.next() {
         match character {
             '*' if part.is_empty() && !parts.is_empty() => {

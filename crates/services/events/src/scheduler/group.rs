@@ -45,7 +45,8 @@ impl Mutation for op::CreateScheduleGroup {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (name, client_token) = (&input.name, input.client_token.clone().unwrap_or_default());
+        let name = &input.name;
+        let client_token = input.client_token.clone().unwrap_or_default();
         let existing = tx.get::<ScheduleGroup>(name)?;
         if name != DEFAULT && existing.is_none() {
             tx.put(&ScheduleGroup { name: name.clone(), created_at_ms: tx.now().0, client_token })?;

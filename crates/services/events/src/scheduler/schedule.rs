@@ -130,7 +130,8 @@ impl Action<op::UpdateSchedule> for Save {
 
 /// Creates or replaces a schedule, and returns its ARN.
 async fn save(context: &Context, input: &CreateScheduleInput, is_new: bool) -> Result<String, Error> {
-    let (operations, group) = (&context.operations, input.group_name.as_deref().unwrap_or(DEFAULT));
+    let operations = &context.operations;
+    let group = input.group_name.as_deref().unwrap_or(DEFAULT);
     let mut definition = Definition(input.target.clone());
     definition.validate(operations, Owner::Schedule)?;
     let retry = definition.retry();
@@ -184,7 +185,8 @@ fn to_timer(schedule: &Schedule, input: &CreateScheduleInput) -> Result<Timer, E
     let to_ms = |date: Option<Timestamp>| {
         date.map_or(0, |date| ((date.0 * 1000.0).round() as u64).clamp(1, 253_402_300_799_000))
     };
-    let (start_at_ms, end_at_ms) = (to_ms(input.start_date), to_ms(input.end_date));
+    let start_at_ms = to_ms(input.start_date);
+    let end_at_ms = to_ms(input.end_date);
     if end_at_ms > 0 && end_at_ms <= start_at_ms {
         return Err(Error::invalid("The StartDate must be before the EndDate."));
     }

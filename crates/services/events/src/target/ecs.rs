@@ -11,7 +11,8 @@ pub(crate) fn request(definition: &Definition, started_by: &str) -> Value {
     let parameters = &definition.0["EcsParameters"];
     let mut request = to_camel_case(parameters);
     let Some(members) = request.as_object_mut() else { return request };
-    let (task_definition, count) = (members.remove("taskDefinitionArn"), members.remove("taskCount"));
+    let task_definition = members.remove("taskDefinitionArn");
+    let count = members.remove("taskCount");
     members.extend([
         ("cluster".to_owned(), definition.text("Arn").into()),
         ("taskDefinition".to_owned(), task_definition.into()),

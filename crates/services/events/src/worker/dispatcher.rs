@@ -89,8 +89,10 @@ impl Queues {
 }
 
 pub(super) async fn run(operations: &Operations, services: &Services, has_blobs: &Notify) -> Infallible {
-    let (mut queues, mut attempts) = (Queues::default(), JoinSet::new());
-    let (mut changes, mut changed) = (Changes::new(operations.replica()), None);
+    let mut queues = Queues::default();
+    let mut attempts = JoinSet::new();
+    let mut changes = Changes::new(operations.replica());
+    let mut changed = None;
     loop {
         match read(operations, Consistency::Stale, |view| {
             Ok::<_, StoreError>(queues.refresh(view, changed.take()))
@@ -103,7 +105,8 @@ pub(super) async fn run(operations: &Operations, services: &Services, has_blobs:
             Err(_) => return std::future::pending().await,
         }
         let next_ms = queues.start_due(operations.replica().now().0, attempts.len(), |queue, id| {
-            let (operations, services) = (operations.clone(), services.clone());
+            let operations = operations.clone();
+            let services = services.clone();
             attempts.spawn(async move {
                 let (result, ()) = tokio::join!(
                     attempt(&operations, &services, &id),

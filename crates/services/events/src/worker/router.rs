@@ -37,7 +37,8 @@ pub(super) async fn trim_feed(operations: &Operations) -> Infallible {
 }
 
 pub(super) async fn run(operations: &Operations) -> Infallible {
-    let (mut router, mut applied) = (Router::default(), operations.replica().applied());
+    let mut router = Router::default();
+    let mut applied = operations.replica().applied();
     loop {
         applied.mark_unchanged();
         let pass = async {
@@ -64,7 +65,8 @@ async fn route_pending(operations: &Operations) -> Result<bool, StoreError> {
         view.list::<PendingEvent>("", None).take(PASS_LENGTH_MAX).collect::<Result<_, _>>()
     })
     .await?;
-    let (mut batch, mut ids) = (Batch::new(operations), Vec::new());
+    let mut batch = Batch::new(operations);
+    let mut ids = Vec::new();
     while let Some(event) = pending.get(ids.len()).filter(|_| !batch.is_full()) {
         batch.add_event(DEFAULT, &serde_json::from_str(&event.document).unwrap_or_default()).await?;
         ids.push(&event.id);
@@ -109,7 +111,9 @@ impl Router {
         if self.backlog.is_empty() {
             self.fill_backlog(operations);
         }
-        let (mut batch, mut count, ecs) = (Batch::new(operations), 0, operations.ecs_api()?);
+        let mut batch = Batch::new(operations);
+        let mut count = 0;
+        let ecs = operations.ecs_api()?;
         while count < PASS_LENGTH_MAX
             && !batch.is_full()
             && let Some((item, reached)) = self.backlog.pop_front()
@@ -142,7 +146,8 @@ impl Router {
     }
 
     fn fill_backlog(&mut self, operations: &Operations) {
-        let (replica, reached) = (operations.replica(), self.reached);
+        let replica = operations.replica();
+        let reached = self.reached;
         let cursor = |(index, ordinal), at: Timestamp| Cursor { index, ordinal, at_ms: at.0 };
         let FeedGap(end) = match replica.feed_after((reached.index, reached.ordinal), PASS_LENGTH_MAX) {
             Ok(items) => {

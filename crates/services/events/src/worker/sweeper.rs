@@ -31,7 +31,8 @@ pub(super) async fn run(operations: &Operations, has_blobs: &Notify) -> Infallib
 
 /// Returns the number of blobs found.
 async fn sweep(operations: &Operations) -> Result<usize, StoreError> {
-    let (mut objects, mut count) = (operations.blobs()?.list(Some(&BLOB_DIRECTORY.into())), 0);
+    let mut objects = operations.blobs()?.list(Some(&BLOB_DIRECTORY.into()));
+    let mut count = 0;
     let old_before_ms = u128::from(operations.replica().now().0).saturating_sub(INTERVAL.as_millis());
     while let Some(object) = objects.next().await {
         let object = object.map_err(unavailable)?;

@@ -45,7 +45,9 @@ pub(super) async fn run(operations: &Operations) -> Infallible {
 /// Handles every timer that is due or complete, even if one fails. Returns the next slot, and whether a complete
 /// schedule is waiting for its last delivery.
 async fn pass(operations: &Operations) -> Result<(Option<u64>, bool), StoreError> {
-    let (mut next_ms, mut awaits_deliveries, mut ready) = (None::<u64>, false, Vec::new());
+    let mut next_ms = None::<u64>;
+    let mut awaits_deliveries = false;
+    let mut ready = Vec::new();
     read(operations, Consistency::Stale, |view| {
         for timer in view.list::<Timer>("", None) {
             let timer = timer?.value;
@@ -97,7 +99,8 @@ async fn delete_owner(operations: &Operations, timer: &Timer) -> Result<(), Stor
 
 /// Queues the deliveries of the latest slot that is due, and advances the timer in the same transaction.
 async fn fire(operations: &Operations, timer: &Timer) -> Result<(), StoreError> {
-    let (scope, owner) = (operations.scope(), parse_key(&timer.owner));
+    let scope = operations.scope();
+    let owner = parse_key(&timer.owner);
     let slots = timer::slots(timer)
         .map_err(|error| OperationError::new(ErrorKind::Server, format!("{owner}: {error}")))?;
     let Some(due) = slots.due(timer.next_run_at_ms, operations.replica().now().0) else { return Ok(()) };

@@ -15,7 +15,8 @@ fn put<H: Holder>(tx: &mut Transaction<'_>, holder: &str, name: &str, text: &str
         policies.inline.insert(entity::id(name), policy);
         let size: usize = policies.inline.values().map(|policy| document_length(&policy.document)).sum();
         if size > H::INLINE_SIZE_MAX {
-            let (limit, noun) = (H::INLINE_SIZE_MAX, H::TYPE);
+            let limit = H::INLINE_SIZE_MAX;
+            let noun = H::TYPE;
             let message = format!("Maximum policy size of {limit} bytes exceeded for {noun} {holder}");
             return Err(Error::new(code::LIMIT_EXCEEDED, message));
         }

@@ -31,7 +31,8 @@ fn holders(
     ) -> impl Iterator<Item = Result<(String, Usage), Error>> + use<'v, H> {
         view.find::<H>(index, arn, None).map(move |holder| {
             let holder = holder?;
-            let (name, path) = (holder.name().to_owned(), holder.path().to_owned());
+            let name = holder.name().to_owned();
+            let path = holder.path().to_owned();
             let usage = Usage { kind, name, path, unique_id: holder.unique_id().to_owned() };
             Ok((format!("{}/{}", H::TYPE, holder.id()), usage))
         })

@@ -29,8 +29,8 @@ impl Action<op::Invoke> for Api {
     }
 
     async fn run(&self, context: &Context, input: &InvocationRequest) -> Result<InvocationResponse, Error> {
-        let (operations, kind) =
-            (&context.operations, input.invocation_type.unwrap_or(InvocationType::RequestResponse));
+        let operations = &context.operations;
+        let kind = input.invocation_type.unwrap_or(InvocationType::RequestResponse);
         let lookup = |view: &View<'_>| find(view, &input.function_name, input.qualifier.as_deref());
         let name = read(operations, Consistency::Linearizable, lookup).await?.value.name;
         let payload = payload(input, kind)?;

@@ -56,7 +56,8 @@ impl Mutation for op::AddPermission {
         _: &Caller,
         input: &AddPermissionRequest,
     ) -> Result<AddPermissionResponse, Error> {
-        let (mut function, id) = (find(tx, &input.function_name, None)?.value, &input.statement_id);
+        let mut function = find(tx, &input.function_name, None)?.value;
+        let id = &input.statement_id;
         let current =
             if function.statements.is_empty() { &function.revision } else { &function.policy_revision };
         check_revision(current, input.revision_id.as_deref())?;

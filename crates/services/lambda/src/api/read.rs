@@ -25,7 +25,8 @@ impl Query for op::GetFunction {
 
     fn run(view: &View<'_>, input: &GetFunctionRequest) -> Result<GetFunctionResponse, Error> {
         let function = find(view, &input.function_name, input.qualifier.as_deref())?;
-        let (code, is_image) = (function.code(), function.is_image());
+        let code = function.code();
+        let is_image = function.is_image();
         let reserved = function.reserved_concurrency;
         Ok(GetFunctionResponse {
             configuration: Some(configuration(view, &function)?),

@@ -76,7 +76,8 @@ impl Action<op::CreateFunction> for Api {
         context: &Context,
         input: &CreateFunctionRequest,
     ) -> Result<FunctionConfiguration, Error> {
-        let (operations, image) = (&context.operations, input.code.image_uri.as_deref());
+        let operations = &context.operations;
+        let image = input.code.image_uri.as_deref();
         if image.is_some() != (input.package_type == Some(PackageType::Image)) {
             return Err(invalid("Specify ImageUri if and only if PackageType is Image."));
         }
@@ -141,7 +142,8 @@ impl Action<op::UpdateFunctionCode> for Api {
         context: &Context,
         input: &UpdateFunctionCodeRequest,
     ) -> Result<FunctionConfiguration, Error> {
-        let (operations, image) = (&context.operations, input.image_uri.as_deref());
+        let operations = &context.operations;
+        let image = input.image_uri.as_deref();
         let code = code::prepare((context, &self.0()), input.zip_file.as_ref(), image).await?;
         let updated = change(context, |tx| {
             let before = find(tx, &input.function_name, None)?.value;

@@ -70,8 +70,8 @@ impl Hook {
             }
         }
         let action = if outcome.is_ok() { HookAction::Continue } else { HookAction::Rollback };
-        let (arn, pause) =
-            (operations.scope().service_deployment(&self.key, self.deployment), self.pause.to_string());
+        let arn = operations.scope().service_deployment(&self.key, self.deployment);
+        let pause = self.pause.to_string();
         while let Err(error) = operations.continue_service_deployment(&caller(), &arn, &pause, action).await {
             tracing::warn!(service = %self.key, %error, "failed to end a lifecycle hook; retrying");
             tokio::time::sleep(RETRY_DELAY).await;
@@ -129,7 +129,8 @@ impl Hook {
     }
 
     fn event(&self, scope: &Scope) -> Value {
-        let (key, (target, base)) = (&self.key, self.revisions);
+        let key = &self.key;
+        let (target, base) = self.revisions;
         let weights = |stage: LifecycleStage, share: Share| -> Map<String, Value> {
             let weight = |(id, share): (DeploymentId, Share)| {
                 (scope.service_revision(key, id), json!(f64::from(share.thousandths()) / 1000.0))

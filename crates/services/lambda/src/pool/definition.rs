@@ -82,7 +82,8 @@ fn spec(operations: &Operations, function: &Function) -> Result<TaskDefinitionSp
 }
 
 fn container(operations: &Operations, function: &Function) -> Result<ContainerDefinition, Error> {
-    let (code, log_group) = (function.code(), function.log_group());
+    let code = function.code();
+    let log_group = function.log_group();
     let options = [
         ("awslogs-group", log_group.as_str()),
         ("awslogs-region", &operations.scope().region),

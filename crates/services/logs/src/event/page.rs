@@ -106,7 +106,8 @@ impl Action<op::GetLogEvents> for Api {
         context: &Context,
         input: &GetLogEventsRequest,
     ) -> Result<GetLogEventsResponse, Error> {
-        let (token, is_backward) = (input.next_token.as_deref(), input.start_from_head != Some(true));
+        let token = input.next_token.as_deref();
+        let is_backward = input.start_from_head != Some(true);
         let request = Request::new(input.start_time, input.end_time, token, is_backward, input.limit)?;
         let (mut found, group, stream) = read(&context.operations, Consistency::Linearizable, |view| {
             let name = requested(view, input.log_group_name.as_ref(), input.log_group_identifier.as_ref())?;
@@ -167,7 +168,8 @@ impl Action<op::FilterLogEvents> for Api {
         context: &Context,
         input: &FilterLogEventsRequest,
     ) -> Result<FilterLogEventsResponse, Error> {
-        let (token, is_backward) = (input.next_token.as_deref(), input.start_from_head == Some(false));
+        let token = input.next_token.as_deref();
+        let is_backward = input.start_from_head == Some(false);
         let end = input.end_time.map(|inclusive| inclusive.saturating_add(1));
         let request = Request::new(input.start_time, end, token, is_backward, input.limit)?;
         let pattern = Pattern::parse(input.filter_pattern.as_deref().unwrap_or_default())?;

@@ -136,7 +136,8 @@ impl Found {
     ) -> Result<Self, Error> {
         let scans = operations.local::<Scans>();
         let _permit = scans.0.acquire().await;
-        let (records, criteria) = (block.load(operations).await?, Arc::clone(criteria));
+        let records = block.load(operations).await?;
+        let criteria = Arc::clone(criteria);
         let streams = criteria.streams(operations, &records).await?;
         blocking(move || {
             let mut records: Vec<_> = records.iter().collect();
@@ -150,7 +151,8 @@ impl Found {
                     let events = Events::of(record)?;
                     for (id, message) in events.iter(record.start_ms) {
                         if self.range.contains(&id) && criteria.pattern.matches(message) {
-                            let (stream, message) = (Arc::clone(stream), message.to_owned());
+                            let stream = Arc::clone(stream);
+                            let message = message.to_owned();
                             self.insert(id, Event { stream, ingested_at_ms: events.ingested_at_ms, message });
                         }
                     }
@@ -168,7 +170,8 @@ impl Found {
         criteria: Criteria,
         keys: &[u64],
     ) -> Result<(), Error> {
-        let (criteria, deadline) = (Arc::new(criteria), Instant::now() + SEARCH_TIME);
+        let criteria = Arc::new(criteria);
+        let deadline = Instant::now() + SEARCH_TIME;
         let time_ms = self.range.start.timestamp_ms..=self.range.end.timestamp_ms;
         let selection = Selection { partition: &criteria.group.uid, time_ms, keys };
         // The caller has read the group after a barrier.
@@ -179,7 +182,8 @@ impl Found {
             blocks.sort_by_key(|block| std::cmp::Reverse(block.end_ms()));
         }
         // Waves grow, so that a page that the first block fills costs only that block.
-        let (mut rest, mut wave_size) = (blocks.as_slice(), 1);
+        let mut rest = blocks.as_slice();
+        let mut wave_size = 1;
         while let Some(next) = rest.first().filter(|next| self.overlaps(next.start_ms(), next.end_ms())) {
             let cut = EventId::first_at(if self.is_backward { next.end_ms() + 1 } else { next.start_ms() });
             if Instant::now() >= deadline && self.range.start < cut && cut < self.range.end {

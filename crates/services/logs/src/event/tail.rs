@@ -82,7 +82,8 @@ impl Streaming<op::StartLiveTail> for Api {
         let groups = read(&operations, Consistency::Linearizable, |view| {
             let select = |identifier: &String| {
                 let group = Group::find(view, identified(view, identifier)?)?;
-                let (uid, arn) = (group.uid.clone(), arn(view, &group.name));
+                let uid = group.uid.clone();
+                let arn = arn(view, &group.name);
                 let criteria = Criteria {
                     group,
                     names: names.clone(),
@@ -134,12 +135,14 @@ impl Session {
         // Fails on a master that has lost its quorum, which would otherwise report that there are no events.
         read(&self.operations, Consistency::Linearizable, |_| Ok::<_, Error>(())).await?;
         let mut blocks = self.follower.poll(&self.operations, |uid| self.groups.contains_key(uid))?;
-        let (count, mut scan_bytes) = (blocks.len(), 0);
+        let count = blocks.len();
+        let mut scan_bytes = 0;
         blocks.retain(|block| {
             scan_bytes += block.raw_bytes();
             scan_bytes <= UPDATE_SCAN_BYTES_MAX
         });
-        let (mut is_sampled, mut results) = (self.follower.has_missed() || blocks.len() < count, Vec::new());
+        let mut is_sampled = self.follower.has_missed() || blocks.len() < count;
+        let mut results = Vec::new();
         for (uid, (arn, criteria)) in &self.groups {
             let own: Vec<_> = blocks.iter().filter(|block| block.partition() == uid).cloned().collect();
             let mut found =

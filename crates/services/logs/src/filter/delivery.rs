@@ -40,7 +40,8 @@ pub(super) fn select<'a>(
     batches: impl Iterator<Item = &'a Arc<Appended>>,
     subscription: Subscription,
 ) -> Result<Vec<Matched>, Error> {
-    let (pattern, subscription) = (Pattern::parse(&subscription.pattern)?, Arc::new(subscription));
+    let pattern = Pattern::parse(&subscription.pattern)?;
+    let subscription = Arc::new(subscription);
     let select = |batch: &Arc<Appended>| {
         let events = batch.iter().filter(|(_, message)| pattern.matches(message));
         let events = events.map(|(id, message)| (id, message.to_owned())).collect();
@@ -125,7 +126,8 @@ impl Pending {
             payload_bytes >= PAYLOAD_BYTES
         });
         if let Some(last) = excess.filter(|last| last + 1 < next.events.len()) {
-            let (subscription, stream) = (Arc::clone(&next.subscription), next.stream.clone());
+            let subscription = Arc::clone(&next.subscription);
+            let stream = next.stream.clone();
             self.push(Matched { subscription, stream, events: next.events.split_off(last + 1) });
         }
         Some(next)

@@ -97,7 +97,8 @@ pub(super) struct Points {
 
 impl Points {
     pub(super) fn add(&mut self, compiled: &Compiled<'_>, batch: &Appended) {
-        let (mut values, mut last_ms) = (BTreeMap::<_, Vec<f64>>::new(), 0);
+        let mut values = BTreeMap::<_, Vec<f64>>::new();
+        let mut last_ms = 0;
         for (id, message) in batch.iter() {
             last_ms = id.timestamp_ms / MINUTE_MS * MINUTE_MS;
             if let Some((dimensions, value)) =

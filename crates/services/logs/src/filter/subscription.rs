@@ -71,8 +71,9 @@ impl Action<op::PutSubscriptionFilter> for Subscriber {
     }
 
     async fn run(&self, context: &Context, input: &PutSubscriptionFilterRequest) -> Result<Empty, Error> {
-        let (operations, scope, name) =
-            (&context.operations, context.operations.scope(), &input.log_group_name);
+        let operations = &context.operations;
+        let scope = context.operations.scope();
+        let name = &input.log_group_name;
         Pattern::parse(&input.filter_pattern)?;
         let prefix = format!("arn:aws:lambda:{}:{}:function:", scope.region, scope.account);
         let unsupported =

@@ -52,7 +52,8 @@ impl Columns {
         if parser.eat("]") {
             return Ok(Self(vec![Vec::new(), Vec::new()]));
         }
-        let (mut runs, mut run) = (Vec::new(), Vec::<Column>::new());
+        let mut runs = Vec::new();
+        let mut run = Vec::<Column>::new();
         loop {
             if parser.eat("...") {
                 runs.push(std::mem::take(&mut run));
@@ -79,7 +80,8 @@ impl Columns {
     pub(super) fn find<'a>(&'a self, message: &'a str) -> Option<Vec<(Option<&'a str>, &'a str)>> {
         let last = self.0.len() - 1;
         let texts = split(message, if last == 0 { self.0[0].len() } else { usize::MAX });
-        let (mut found, mut next): (Vec<_>, _) = (texts.into_iter().map(|text| (None, text)).collect(), 0);
+        let mut found: Vec<_> = texts.into_iter().map(|text| (None, text)).collect();
+        let mut next = 0;
         for (number, run) in self.0.iter().enumerate() {
             // The first run starts the message and the last one ends it. The others take their leftmost match.
             let latest = found.len().checked_sub(run.len()).filter(|latest| *latest >= next)?;
@@ -101,7 +103,8 @@ impl Columns {
 /// Splits a message into at most `count_max` columns, of which the last takes the rest. Text in quotes or brackets is
 /// one column.
 fn split(message: &str, count_max: usize) -> Vec<&str> {
-    let (mut rest, mut texts) = (message.trim(), Vec::new());
+    let mut rest = message.trim();
+    let mut texts = Vec::new();
     // Without this bound, each of many unclosed brackets would search the whole rest.
     let after_last_bracket = rest.rfind(']').map_or(usize::MAX, |position| rest.len() - position);
     while !rest.is_empty() {

@@ -54,7 +54,8 @@ impl<F> Expression<F> {
         if depth > DEPTH_MAX {
             return Err(parser.error("the parentheses are nested too deeply"));
         }
-        let (mut any, mut all) = (Vec::new(), Vec::new());
+        let mut any = Vec::new();
+        let mut all = Vec::new();
         loop {
             if parser.eat("(") {
                 all.push(Self::parse_nested(parser, field, depth + 1)?);

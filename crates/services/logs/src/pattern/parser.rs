@@ -69,7 +69,8 @@ impl<'a> Parser<'a> {
     /// Consumes text between two `quote`s, if one follows. A backslash escapes the quote and itself.
     pub(super) fn quoted(&mut self, quote: char) -> Result<Option<String>, PatternError> {
         let Some(inner) = self.rest.strip_prefix(quote) else { return Ok(None) };
-        let (mut characters, mut text) = (inner.chars(), String::new());
+        let mut characters = inner.chars();
+        let mut text = String::new();
         while let Some(character) = characters.next() {
             if character == quote {
                 self.rest = characters.as_str();

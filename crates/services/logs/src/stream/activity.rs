@@ -68,7 +68,9 @@ impl Unsaved {
 
     /// Returns the updates that have been due for longest.
     fn due(&self) -> Vec<(u64, Update)> {
-        let (updates, now, mut size_bytes) = (self.updates.lock(), Instant::now(), 0);
+        let updates = self.updates.lock();
+        let now = Instant::now();
+        let mut size_bytes = 0;
         let mut due: Vec<_> = updates.iter().filter(|(_, update)| update.due_at <= now).collect();
         due.sort_unstable_by_key(|(_, update)| update.due_at);
         let fitting = due.into_iter().take_while(|(_, update)| {

@@ -38,12 +38,16 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
 ///
 /// Returns an error if the store is unavailable.
 pub async fn remove_streams(operations: &Operations, now_ms: u64) -> Result<(), Error> {
-    let (mut after, mut horizons, mut kept, mut silent) = (None, BTreeMap::new(), 0, Vec::new());
+    let mut after = None;
+    let mut horizons = BTreeMap::new();
+    let mut kept = 0;
+    let mut silent = Vec::new();
     loop {
         let page = read(operations, Consistency::Linearizable, |view| {
             view.list::<Stream>("", after.as_deref()).take(PAGE_SIZE).collect::<Result<Vec<_>, _>>()
         });
-        let (page, mut unused) = (page.await?, Vec::new());
+        let page = page.await?;
+        let mut unused = Vec::new();
         let Some(last) = page.last() else { break };
         after = Some(last.id());
         for stream in page {

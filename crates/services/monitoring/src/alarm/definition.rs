@@ -41,7 +41,8 @@ impl Definition {
             alarm.metrics.iter().all(|query| query.label.len() <= LABEL_BYTES_MAX),
             "A label can have at most 1,024 bytes.",
         )?;
-        let (plan, period_s) = (Plan::new(queries(alarm))?, alarm.period_s());
+        let plan = Plan::new(queries(alarm))?;
+        let period_s = alarm.period_s();
         let results: Vec<_> = plan.evaluate(0..0, &[])?.iter().map(|(_, series)| series.len()).collect();
         let span_s = u64::from(alarm.evaluation_periods) * u64::from(period_s);
         let span_s_max = if u64::from(period_s) < HOUR_S { DAY_S } else { 7 * DAY_S };
@@ -68,12 +69,14 @@ fn queries(alarm: &Alarm) -> Vec<MetricQuery> {
     if alarm.metric.is_none() {
         return alarm.metrics.clone();
     }
-    let (id, metric_stat) = ("m1".to_owned(), alarm.metric.clone());
+    let id = "m1".to_owned();
+    let metric_stat = alarm.metric.clone();
     vec![MetricQuery { id, metric_stat, return_data: true, ..MetricQuery::default() }]
 }
 
 fn condition(alarm: &Alarm) -> Result<Condition, Error> {
-    let (periods, needed) = (alarm.evaluation_periods as usize, alarm.datapoints_to_alarm as usize);
+    let periods = alarm.evaluation_periods as usize;
+    let needed = alarm.datapoints_to_alarm as usize;
     require(needed <= periods, "DatapointsToAlarm must be less than or equal to EvaluationPeriods.")?;
     require(alarm.threshold.is_finite(), "Threshold must be a finite number.")?;
     require(
@@ -119,7 +122,8 @@ pub fn action_kind(arn: &str) -> Option<ActionKind> {
 
 /// Validates everything but the rule of a composite alarm.
 pub(super) fn validate(alarm: &Alarm) -> Result<(), Error> {
-    let (name, is_composite) = (&alarm.name, alarm.class() == Class::Composite);
+    let name = &alarm.name;
+    let is_composite = alarm.class() == Class::Composite;
     require(
         !name.trim().is_empty()
             && name.chars().count() <= NAME_LENGTH_MAX

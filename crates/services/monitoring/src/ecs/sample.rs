@@ -104,7 +104,8 @@ impl Sampler {
     #[must_use]
     pub fn new(reports: &UsageReports, now: Timestamp) -> Self {
         let used = reports.tasks.iter().filter_map(|report| {
-            let (id, used) = (report.task[..].try_into().ok()?, ResourceUsage::from_report(report));
+            let id = report.task[..].try_into().ok()?;
+            let used = ResourceUsage::from_report(report);
             let memory_mib = used.memory_bytes as f64 / f64::from(1 << 20);
             Some((TaskId(u128::from_be_bytes(id)), [used.cpu_units as f64, memory_mib]))
         });
@@ -115,7 +116,8 @@ impl Sampler {
     pub fn add_instance(&mut self, state: &State, id: InstanceId) {
         let Some(instance) = state.instance(id) else { return };
         let is_connected = state.instance_summary(id).is_some_and(|summary| summary.connected);
-        let (mut total, mut is_measured) = (Amounts::default(), is_connected);
+        let mut total = Amounts::default();
+        let mut is_measured = is_connected;
         for task in state.tasks_on(id).filter(|task| is_connected && task.last_status <= TaskStatus::Running)
         {
             let used = self.used.get(&task.id).copied();

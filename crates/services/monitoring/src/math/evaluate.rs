@@ -69,7 +69,8 @@ pub(super) struct Evaluator<'a> {
 
 impl<'a> Evaluator<'a> {
     pub(super) fn new(range: Range<u64>) -> Self {
-        let (values, metric_ids) = (BTreeMap::new(), Vec::new());
+        let values = BTreeMap::new();
+        let metric_ids = Vec::new();
         Self { range, values, metric_ids, metric_period_ms: None, period_ms: MINUTE_MS, work: 0 }
     }
 
@@ -154,8 +155,8 @@ impl<'a> Evaluator<'a> {
             self.charge(other.work())?;
             let times = other.series().iter().chain([series]).flat_map(|series| series.points.keys());
             Ok(series.with(times.map(|at_ms| {
-                let (own, other) =
-                    (series.points.get(at_ms).map_or(0.0, |own| *own), other.at(*at_ms).unwrap_or(0.0));
+                let own = series.points.get(at_ms).map_or(0.0, |own| *own);
+                let other = other.at(*at_ms).unwrap_or(0.0);
                 (*at_ms, if is_left { apply(own, other) } else { apply(other, own) })
             })))
         };

@@ -159,7 +159,8 @@ fn interpolate(series: &TimeSeries, at_ms: u64) -> Option<f64> {
 /// Evaluates `IF`. Where the chosen series has no datapoint, the first branch yields 0 and the second yields nothing.
 /// Returns `None` for a scalar condition whose result would have no definite type.
 fn choose(condition: &Value, branches: &[Value]) -> Option<Value> {
-    let (first, second) = (branches.first()?, branches.get(1));
+    let first = branches.first()?;
+    let second = branches.get(1);
     if let Value::Series(series) = condition {
         return Some(Value::Series(series.map(|at_ms, value| {
             let chosen = if value == 0.0 {

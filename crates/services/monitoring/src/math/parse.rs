@@ -121,7 +121,8 @@ impl<'a> Parser<'a> {
     }
 
     fn number(&mut self) -> Result<Expression, Problem> {
-        let (error, mut previous) = (self.error("a finite number"), ' ');
+        let error = self.error("a finite number");
+        let mut previous = ' ';
         let digits = self.take_while(|next| {
             let is_sign = matches!((std::mem::replace(&mut previous, next), next), ('e' | 'E', '+' | '-'));
             is_sign || matches!(next, '0'..='9' | '.' | 'e' | 'E')

@@ -109,7 +109,8 @@ impl Registrations {
     /// Collects the registered tasks.
     #[must_use]
     pub fn new(workloads: &Workloads, scope: &Scope) -> Self {
-        let (prefix, mut by_service) = (Service::arn_of(scope, ""), BTreeMap::<String, Vec<Member>>::new());
+        let prefix = Service::arn_of(scope, "");
+        let mut by_service = BTreeMap::<String, Vec<Member>>::new();
         for task in workloads.tasks.iter().filter(|task| task.is_registered()) {
             for registry in task.registries() {
                 let Some(service) = registry.registry_arn.strip_prefix(&prefix) else { continue };

@@ -45,7 +45,8 @@ impl Proxies {
     ///
     /// Returns an error if a row cannot be decoded.
     pub fn compile(view: &View<'_>, workloads: &Workloads) -> Result<Self, StoreError> {
-        let (directory, mut proxies) = (Directory::new(view, workloads)?, Self::default());
+        let directory = Directory::new(view, workloads)?;
+        let mut proxies = Self::default();
         for task in &workloads.tasks {
             let (Some(connect), host) = (task.service_connect(), &task.host) else { continue };
             let Some(endpoints) = directory.0.get(&connect.namespace_arn) else { continue };
@@ -65,7 +66,8 @@ impl Proxies {
     /// Returns a client's node, and adds the groups that it names.
     fn node(&mut self, task: &Task, (arn, endpoints): (&str, &Endpoints), source: Source) -> Node {
         let namespace = arn.rsplit('/').next().unwrap_or(arn);
-        let (mut listeners, mut http_idle_timeout_ms) = (Vec::new(), 0);
+        let mut listeners = Vec::new();
+        let mut http_idle_timeout_ms = 0;
         for ((name, port), discovery_name) in &endpoints.aliases {
             let found = endpoints.by_name.get(discovery_name).zip(endpoints.addresses.get(name));
             let Some((endpoint, address)) = found else { continue };

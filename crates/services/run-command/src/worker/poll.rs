@@ -26,7 +26,8 @@ pub(super) fn request(
     invocation: &Invocation,
     wait_ms: u32,
 ) -> Result<InvocationRequest, Error> {
-    let (command, now_ms) = (Command::find(view, &invocation.command_id)?, view.now().0);
+    let command = Command::find(view, &invocation.command_id)?;
+    let now_ms = view.now().0;
     let may_start = invocation.state() == State::Sent && now_ms < command.delivery_deadline_ms();
     let arguments = if may_start { Arguments::load(view, &command.command_id)? } else { None };
     Ok(InvocationRequest {

@@ -75,7 +75,8 @@ impl<'a> Step<'a> {
             if !output.is_empty() && others_bytes + size_bytes > BUDGET_BYTES {
                 OUTPUT_DISCARDED.clone_into(&mut invocation.reason);
             } else if !output.is_empty() {
-                let (command_id, instance_id) = (command.command_id.clone(), invocation.instance_id.clone());
+                let command_id = command.command_id.clone();
+                let instance_id = invocation.instance_id.clone();
                 Content { command_id, instance_id }.seal(tx, &output)?;
                 command.size_bytes = size_bytes;
             }
@@ -92,7 +93,8 @@ impl<'a> Step<'a> {
 }
 
 fn agent(view: &View<'_>, invocation: &Invocation) -> Agent {
-    let (instances, id) = (view.instances(), invocation.container_instance_id.parse::<InstanceId>().ok());
+    let instances = view.instances();
+    let id = invocation.container_instance_id.parse::<InstanceId>().ok();
     match instances.binary_search_by_key(&id, |each| Some(each.id)).map(|index| &instances[index]) {
         Err(_) => Agent::Deregistered,
         Ok(instance) if !accepts_commands(instance) => Agent::NotAccepting,

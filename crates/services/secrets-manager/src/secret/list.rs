@@ -167,7 +167,8 @@ impl Query for op::ListSecretVersionIds {
                     }
                 }))
             })?;
-        let (arn, name) = (Some(secret.arn(view)), Some(secret.name.clone()));
+        let arn = Some(secret.arn(view));
+        let name = Some(secret.name.clone());
         Ok(ListSecretVersionIdsResponse { arn, name, versions: Some(versions), next_token })
     }
 }

@@ -76,7 +76,8 @@ impl Query for op::GetResourcePolicy {
 
     fn run(view: &View<'_>, input: &GetResourcePolicyRequest) -> Result<GetResourcePolicyResponse, Error> {
         let secret = find_active(view, &input.secret_id)?;
-        let (arn, name) = (Some(secret.arn(view)), Some(secret.name.clone()));
+        let arn = Some(secret.arn(view));
+        let name = Some(secret.name.clone());
         Ok(GetResourcePolicyResponse {
             arn,
             name,

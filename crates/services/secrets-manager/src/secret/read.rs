@@ -95,7 +95,9 @@ impl Query for op::BatchGetSecretValue {
         view: &View<'_>,
         input: &BatchGetSecretValueRequest,
     ) -> Result<BatchGetSecretValueResponse, Error> {
-        let ((requests, next_token), mut values, mut errors) = (expand(view, input)?, Vec::new(), Vec::new());
+        let (requests, next_token) = expand(view, input)?;
+        let mut values = Vec::new();
+        let mut errors = Vec::new();
         for request in requests {
             match op::GetSecretValue::run(view, &request) {
                 Ok(found) => values.push(SecretValueEntry {

@@ -82,7 +82,8 @@ fn add_version(
     secret.changed_at_ms = tx.now().0;
     tx.put(secret)?;
     prune_versions(tx, secret)?;
-    let (name, created_at_ms) = (secret.name.clone(), secret.changed_at_ms);
+    let name = secret.name.clone();
+    let created_at_ms = secret.changed_at_ms;
     let version = SecretVersion { name, version_id, is_binary: value.is_binary, created_at_ms };
     tx.put(&version)?;
     tx.set_secret::<SecretVersion>(&version.id(), Some(value.bytes))?;
@@ -141,7 +142,8 @@ impl Mutation for op::CreateSecret {
         _: &Caller,
         input: &CreateSecretRequest,
     ) -> Result<CreateSecretResponse, Error> {
-        let (name, token) = (&input.name, &input.client_request_token);
+        let name = &input.name;
+        let token = &input.client_request_token;
         check_name(name)?;
         let value = parse_value(&input.secret_string, &input.secret_binary)?;
         let response = |view: &View<'_>, secret: &Secret, version_id| CreateSecretResponse {
@@ -259,8 +261,9 @@ impl Mutation for op::UpdateSecretVersionStage {
         _: &Caller,
         input: &UpdateSecretVersionStageRequest,
     ) -> Result<UpdateSecretVersionStageResponse, Error> {
-        let (stage, from, to) =
-            (&input.version_stage, &input.remove_from_version_id, &input.move_to_version_id);
+        let stage = &input.version_stage;
+        let from = &input.remove_from_version_id;
+        let to = &input.move_to_version_id;
         let mut secret = find_active(tx, &input.secret_id)?.value;
         let invalid = |message: String| Err(Error::new(code::INVALID_PARAMETER, message));
         // Naming the current holder makes the move a compare-and-swap.

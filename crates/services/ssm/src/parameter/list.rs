@@ -50,7 +50,8 @@ fn parse_filters<'a>(filters: &'a [ParameterStringFilter], keys: &[&str]) -> Res
     }
     let mut parsed: Vec<Filter<'a>> = Vec::new();
     for filter in filters {
-        let (key, values) = (filter.key.as_str(), filter.values.as_deref().unwrap_or_default());
+        let key = filter.key.as_str();
+        let values = filter.values.as_deref().unwrap_or_default();
         let class = if key.starts_with("tag:") { "tag:" } else { key };
         if !keys.contains(&class) {
             let message = format!(
@@ -125,7 +126,8 @@ impl Filter<'_> {
 
     /// Applies the filter if it concerns the parameter as a whole.
     fn accepts(&self, parameter: &Stored<Parameter>) -> bool {
-        let (id, mut values) = (without_root(&parameter.name), self.values.iter());
+        let id = without_root(&parameter.name);
+        let mut values = self.values.iter();
         match (self.key, self.key.strip_prefix("tag:")) {
             (_, Some(key)) => parameter.tags.iter().any(|tag| tag.key == key && self.matches(&tag.value)),
             ("Name", _) if self.option == "Contains" => self.matches(&parameter.name),

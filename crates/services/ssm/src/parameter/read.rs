@@ -62,7 +62,8 @@ impl Query for op::GetParameters {
     }
 
     fn run(view: &View<'_>, input: &GetParametersRequest) -> Result<GetParametersResult, Error> {
-        let (mut found, mut invalid) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut invalid = Vec::new();
         // AWS returns each name once, in alphabetical order.
         for name in BTreeSet::from_iter(&input.names) {
             match get(view, name, input.with_decryption) {

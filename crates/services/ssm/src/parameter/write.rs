@@ -47,10 +47,11 @@ impl Mutation for op::PutParameter {
         caller: &Caller,
         input: &PutParameterRequest,
     ) -> Result<PutParameterResult, Error> {
-        let (id, name) = (parse_name(&input.name)?, input.name.trim_matches(' '));
+        let id = parse_name(&input.name)?;
+        let name = input.name.trim_matches(' ');
         check_new_name(tx, id, name)?;
-        let (overwrite, tags) =
-            (input.overwrite == Some(true), to_tags(input.tags.as_deref().unwrap_or_default()));
+        let overwrite = input.overwrite == Some(true);
+        let tags = to_tags(input.tags.as_deref().unwrap_or_default());
         if overwrite && !tags.is_empty() {
             return Err(Error::invalid(
                 "Invalid request: tags and overwrite can't be used together. To create a parameter with tags, \
@@ -190,7 +191,8 @@ fn check_value(value: &str, is_advanced: bool, pattern: &str) -> Result<(), Erro
 
 /// Deletes the version that the parameter's new latest version displaces, if any.
 fn delete_oldest_version(tx: &mut Transaction<'_>, parameter: &Parameter) -> Result<(), Error> {
-    let (name, oldest) = (&parameter.name, parameter.latest_version - VERSIONS_MAX);
+    let name = &parameter.name;
+    let oldest = parameter.latest_version - VERSIONS_MAX;
     if !parameter.labels_of(oldest).is_empty() {
         let message = format!(
             "You attempted to create a new version of {name} by calling the PutParameter API with the overwrite \
@@ -233,7 +235,8 @@ impl Mutation for op::DeleteParameters {
         _: &Caller,
         input: &DeleteParametersRequest,
     ) -> Result<DeleteParametersResult, Error> {
-        let (mut deleted, mut invalid) = (Vec::new(), Vec::new());
+        let mut deleted = Vec::new();
+        let mut invalid = Vec::new();
         for name in BTreeSet::from_iter(&input.names) {
             let list = if tx.delete::<Parameter>(parse_name(name)?)? { &mut deleted } else { &mut invalid };
             list.push(name.clone());

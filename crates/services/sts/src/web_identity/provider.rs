@@ -132,7 +132,8 @@ async fn fetch(name: &str, thumbprints: &[String]) -> Result<KeySet, FetchError>
 }
 
 async fn document<T: DeserializeOwned>(client: &Client, url: &str) -> Result<T, FetchError> {
-    let (mut response, mut body) = (client.get(url).send().await?.error_for_status()?, Vec::new());
+    let mut response = client.get(url).send().await?.error_for_status()?;
+    let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
         if body.len() + chunk.len() > DOCUMENT_BYTES_MAX {
             return Err(FetchError::TooLarge);

@@ -40,7 +40,9 @@ fn drained_tasks(pass: &Pass) -> Result<Vec<TaskId>, StoreError> {
     if draining.is_empty() {
         return Ok(Vec::new());
     }
-    let (groups, busy, mut drained) = (pass.model.groups_in_use(), busy_tasks(pass), Vec::new());
+    let groups = pass.model.groups_in_use();
+    let busy = busy_tasks(pass);
+    let mut drained = Vec::new();
     for task in draining {
         let Some(drain) = task.drain.filter(|drain| drain.awaits_proxies && drain.index <= pass.model.index)
         else {
@@ -75,7 +77,8 @@ fn nodes_of<'a>(pass: &'a Pass, group: &'a Group) -> impl Iterator<Item = Sender
 
 /// Returns the proxies that have the task as a Service Connect target.
 fn service_connect_clients(pass: &Pass, task: &Task) -> Vec<Sender> {
-    let (proxies, prefix) = (&pass.model.service_connect, format!("task/{}:", task.id));
+    let proxies = &pass.model.service_connect;
+    let prefix = format!("task/{}:", task.id);
     let has_task = |group: &TargetGroup| {
         group.targets.range(prefix.clone()..).next().is_some_and(|(key, _)| key.starts_with(&prefix))
     };

@@ -30,7 +30,8 @@ pub(super) async fn record(pass: Pass) -> Result<(), StoreError> {
     for batch in changed_tasks(&pass.model, &tasks).chunks(BATCH_MAX) {
         pass.propose(Command::SetTargetHealth(SetTargetHealth { tasks: batch.to_vec() })).await?;
     }
-    let (now, mut writes) = (replica.now(), Vec::new());
+    let now = replica.now();
+    let mut writes = Vec::new();
     for group in pass.model.groups.values() {
         writes.extend(changed_targets(&pass, group).into_iter().map(Write::Health));
         writes.extend(group.obsolete_health.iter().map(|id| Write::DeleteHealth(id)));

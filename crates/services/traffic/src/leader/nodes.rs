@@ -41,7 +41,8 @@ pub(super) async fn record(pass: Pass, failing_since: &Mutex<FailingSince>) -> R
 }
 
 fn changed_nodes(pass: &Pass, failing_since: &mut FailingSince) -> Vec<Node> {
-    let (previous, mut changed) = (std::mem::take(failing_since), Vec::new());
+    let previous = std::mem::take(failing_since);
+    let mut changed = Vec::new();
     for balancer in pass.model.balancers.values() {
         for (instance, stored) in &balancer.nodes {
             let is_past_grace = || {

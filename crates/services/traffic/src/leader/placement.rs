@@ -82,7 +82,8 @@ fn needs_interfaces(model: &Model, balancer: &Balancer) -> bool {
 }
 
 fn update_groups<'a>(model: &Model, balancer: &Balancer, node: &Node) -> Option<Change<'a>> {
-    let (interface, security_groups) = (model.interfaces.get(&node.interface)?, groups_of(&balancer.row));
+    let interface = model.interfaces.get(&node.interface)?;
+    let security_groups = groups_of(&balancer.row);
     let is_same = BTreeSet::from_iter(&security_groups) == BTreeSet::from_iter(&interface.security_groups);
     (!is_same)
         .then_some(Change::Network(NetworkChange::SetInterfaceGroups { id: interface.id, security_groups }))
@@ -193,7 +194,8 @@ fn add_node(
     };
     let (Some(subnet), None) = (subnet, tx.get::<Node>(&node.id())?) else { return Ok(()) };
     if ingress.has_interfaces {
-        let (id, owner) = (InterfaceId::of(&tx.uuid()), format!("{INTERFACE_OWNER_PREFIX}{balancer}"));
+        let id = InterfaceId::of(&tx.uuid());
+        let owner = format!("{INTERFACE_OWNER_PREFIX}{balancer}");
         let security_groups = groups_of(&row);
         tx.change_network(NetworkChange::CreateInterface {
             id,
@@ -227,7 +229,8 @@ mod tests {
         let mut balancer = LoadBalancer::default();
         balancer.zones.resize_with(3, Default::default);
         balancer.zones.iter_mut().zip(0_u8..).for_each(|(zone, number)| zone.name = number.to_string());
-        let (available, hosts) = (Available::of(&model), [0, 1, 2].map(ingress));
+        let available = Available::of(&model);
+        let hosts = [0, 1, 2].map(ingress);
         let serving: Vec<_> = hosts.iter().map(|host| (host, host.zone.as_str())).collect();
         let examined = [1, 2, 3].map(|nodes| available.wanted_by(&balancer, &serving[..nodes]).count());
         assert_eq!(examined, [30, 10, 0]);

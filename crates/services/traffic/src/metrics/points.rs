@@ -64,7 +64,8 @@ struct Increase {
 impl Increase {
     /// Returns `None` if a node that may have served requests lacks a status, or if its proxy has restarted.
     fn between(before: &Reading, now: &Reading) -> Option<Self> {
-        let (mut increase, new) = (Self::default(), NodeStatus::default());
+        let mut increase = Self::default();
+        let new = NodeStatus::default();
         for instance in before.nodes.keys().filter(|id| !now.nodes.contains_key(id)).chain(now.nodes.keys()) {
             let (old, status) = match (before.nodes.get(instance), now.nodes.get(instance)) {
                 (Some(NodeReading::Reported(old)), Some(NodeReading::Reported(status))) => (old, status),
@@ -161,8 +162,9 @@ pub fn points(id: &str, before: Option<&Reading>, now: &Reading, at_ms: u64) -> 
         NodeKind::Classic => ("AWS/ELB", "LoadBalancerName", &[CLASSIC], "Latency"),
         NodeKind::ServiceConnect | NodeKind::Unspecified => return Vec::new(),
     };
-    let (mut output, own, none) =
-        (Output { namespace, at_ms, points: Vec::new() }, (dimension, id), Counters::new());
+    let mut output = Output { namespace, at_ms, points: Vec::new() };
+    let own = (dimension, id);
+    let none = Counters::new();
     if let Some(increase) = &increase {
         tables.iter().for_each(|names| output.counters(names, &[own], &increase.total));
         let mut times = Statistics::default();

@@ -146,7 +146,8 @@ async fn put_target_group(
     vpc: &str,
     resolved: &mut Resolved,
 ) -> Result<String, Error> {
-    let (name, reference) = (&port.target_group, Reference::TargetGroup(port.target_group.clone()));
+    let name = &port.target_group;
+    let reference = Reference::TargetGroup(port.target_group.clone());
     if let Some(arn) = resolved.values.get(&reference) {
         return Ok(arn.clone());
     }
@@ -184,7 +185,8 @@ pub(super) async fn prune(session: &Session, used: &[Reference]) -> Result<(), E
         session.change(format!("- load balancer {name}"), &elb("DeleteLoadBalancer"), input).await?;
     }
     for group in pages(&session.invoker, &elb("DescribeTargetGroups"), json!({}), "TargetGroups").await? {
-        let (name, arn) = (text(&group["TargetGroupName"]), &group["TargetGroupArn"]);
+        let name = text(&group["TargetGroupName"]);
+        let arn = &group["TargetGroupArn"];
         if session.names.could_name_target_group(&name)
             && !used.contains(&Reference::TargetGroup(name.clone()))
             && session.owns(&tags(session, arn).await?)

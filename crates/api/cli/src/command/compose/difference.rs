@@ -27,7 +27,8 @@ pub(super) fn of_definitions(old: &Value, new: &Value) -> String {
         remove_defaults(&mut definition);
         definition
     };
-    let (mut before, mut after) = (comparable(old), comparable(new));
+    let mut before = comparable(old);
+    let mut after = comparable(new);
     let previous = old.pointer(ENVIRONMENT).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     for variable in after.pointer_mut(ENVIRONMENT).and_then(Value::as_array_mut).into_iter().flatten() {
         let is_changed = previous.iter().any(|it| it["name"] == variable["name"] && it != variable);
@@ -79,7 +80,8 @@ pub(super) fn of_members(old: &Value, new: &Value) -> String {
 
 /// Returns the changed lines between two documents, with context, indented and each after a line break.
 fn lines(old: &Value, new: &Value) -> String {
-    let (old, new) = (format!("{old:#}\n"), format!("{new:#}\n"));
+    let old = format!("{old:#}\n");
+    let new = format!("{new:#}\n");
     let unified = TextDiff::from_lines(&old, &new).unified_diff().context_radius(2).to_string();
     let lines = unified.lines().skip(1).map(|line| if line.starts_with("@@") { "..." } else { line });
     lines.flat_map(|line| ["\n    ", line]).collect()

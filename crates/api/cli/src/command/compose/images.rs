@@ -16,7 +16,8 @@ type Images = BTreeMap<Reference, String>;
 
 /// Returns the images that the services with a `build` key were last deployed with.
 pub(super) async fn deployed(session: &Session, project: &Project) -> Result<Images, Error> {
-    let (services, mut images) = (services::list(session).await?, Images::new());
+    let services = services::list(session).await?;
+    let mut images = Images::new();
     for (service, builder) in project.services.iter().filter_map(|it| Some((it, it.built_by.clone()?))) {
         let definition = match services.get(&service.name) {
             Some(deployed) => Some(deployed.definition.clone()),
@@ -95,7 +96,8 @@ async fn has_docker() -> bool {
 async fn run_build(session: &Session, service: &Service, build: &Build) -> Result<String, Error> {
     eprintln!("Building {}", service.name);
     let directory = tempfile::tempdir()?;
-    let (id_file, dockerfile) = (directory.path().join("id"), directory.path().join("Dockerfile"));
+    let id_file = directory.path().join("id");
+    let dockerfile = directory.path().join("Dockerfile");
     let mut command = Command::new("docker");
     command.args(["build", "--tag", &session.names.repository(&service.name), "--iidfile"]).arg(&id_file);
     if let Some(inline) = &build.dockerfile {

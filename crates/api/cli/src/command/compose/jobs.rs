@@ -57,7 +57,8 @@ pub(super) async fn run(
             .change(format!("+ job {}", session.names.service(&service.name)), "ecs:RunTask", request)
             .await?;
         if let Some(failure) = items(&started["failures"]).next() {
-            let (name, reason) = (&service.name, text(&failure["reason"]));
+            let name = &service.name;
+            let reason = text(&failure["reason"]);
             let explain =
                 || format!("`barque explain {}` shows the reason for each instance", definition.name);
             let hint = volume_obstacle(session, &definition).await?.unwrap_or_else(explain);

@@ -94,7 +94,8 @@ async fn role(session: &Session) -> Result<Option<Value>, Error> {
 
 /// Creates or updates the role that may pull images, write the project's logs and read its secrets.
 pub(super) async fn put_role(session: &Session, project: &Project) -> Result<(), Error> {
-    let (name, names) = (session.names.role(), &session.names);
+    let name = session.names.role();
+    let names = &session.names;
     let patterns = project.external_secrets.keys().map(|name| format!("{name}-??????"));
     let secrets = patterns
         .chain([names.secret_prefix() + "*"])

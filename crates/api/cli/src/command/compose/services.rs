@@ -95,7 +95,8 @@ pub(super) async fn definition(session: &Session, name: &str) -> Result<Option<D
     let input = json!({"taskDefinition": name, "include": ["TAGS"]});
     let found = optional(session.invoker.call("ecs:DescribeTaskDefinition", input).await, "ClientException")?;
     Ok(found.map(|mut found| {
-        let (document, tags) = (found["taskDefinition"].take(), found["tags"].take());
+        let document = found["taskDefinition"].take();
+        let tags = found["tags"].take();
         let name = format!("{}:{}", text(&document["family"]), document["revision"]);
         Definition { name, digest: tag(&tags, DIGEST_TAG).unwrap_or_default().to_owned(), document, tags }
     }))
@@ -109,10 +110,11 @@ pub(super) async fn register(
     current: Option<&Deployed>,
     resolved: &Resolved,
 ) -> Result<Definition, Error> {
-    let (family, mut document) =
-        (session.names.service(&service.name), project.task_definition(service, resolved));
+    let family = session.names.service(&service.name);
+    let mut document = project.task_definition(service, resolved);
     let digest = hex::encode(Sha256::digest(document.to_string()));
-    let (current, latest) = (current.map(|it| &it.definition), definition(session, &family).await?);
+    let current = current.map(|it| &it.definition);
+    let latest = definition(session, &family).await?;
     // Families belong to no cluster, so the same project in another cluster shares them.
     let owner =
         latest.as_ref().map(|it| tag(&it.tags, PROJECT_TAG).and_then(|owner| owner.rsplit('/').next()));

@@ -77,7 +77,8 @@ impl Watch {
         if self.is_ready {
             return Ok(());
         }
-        let (is_job, mut earlier_failures) = (!self.job_tasks.is_empty(), None);
+        let is_job = !self.job_tasks.is_empty();
+        let mut earlier_failures = None;
         let reached = wait::until(timeout_s, true, async || {
             let status = match is_job {
                 true => jobs::status(&jobs::fetch(session, &self.job_tasks).await?),
@@ -128,7 +129,8 @@ pub(super) async fn of_service(
     name: &str,
     definition: &Definition,
 ) -> Result<Status, Error> {
-    let (cluster, name) = (&session.names.cluster, session.names.service(name));
+    let cluster = &session.names.cluster;
+    let name = session.names.service(name);
     let request = GetServiceRequest { cluster: cluster.clone(), service: name.clone(), stale: false };
     let view = ServicesClient::new(session.channel.clone()).get_service(request).await?.into_inner().service;
     let service = view.and_then(|view| view.service).unwrap_or_default();
@@ -155,7 +157,8 @@ fn assess(service: &Service, views: &[TaskView], definition: &Definition) -> Sta
                 || task.target_health.as_ref().is_some_and(|health| health.failure.is_none()))
     };
     let failed = current.iter().map(|(_, task)| *task).filter(|task| has_failed(task));
-    let (running_count, desired_count) = (running.len(), service.desired_count as usize);
+    let running_count = running.len();
+    let desired_count = service.desired_count as usize;
     let is_serving = running.iter().filter(|(_, task)| is_healthy(task)).count() >= desired_count;
     let is_alone = old.iter().all(|(view, task)| !view.connected || task.last_status == "STOPPED");
     let is_replaced = format!("{}:{}", service.family, service.revision) != definition.name;

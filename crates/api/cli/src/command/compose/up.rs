@@ -129,7 +129,9 @@ impl<'a> Deployment<'a> {
     }
 
     async fn reconcile(&self, is_detached: bool, timeout_s: u64) -> Result<(), Error> {
-        let (session, project, mut resolved) = (&self.session, &self.project, self.resolved.clone());
+        let session = &self.session;
+        let project = &self.project;
+        let mut resolved = self.resolved.clone();
         let deployed = services::list(session).await?;
         let (removed, retained) = self.partition(&deployed);
         let mut volumes = volumes::Bindings::read(session, project, &self.instances).await?;
@@ -205,7 +207,8 @@ impl<'a> Deployment<'a> {
         &self,
         deployed: &'d BTreeMap<String, Deployed>,
     ) -> (Vec<&'d Deployed>, Vec<&'d Deployed>) {
-        let (mut removed, mut retained) = (Vec::new(), Vec::new());
+        let mut removed = Vec::new();
+        let mut retained = Vec::new();
         for (name, current) in deployed {
             let is_orphan = !self.project.declared.contains(name);
             match self.project.services.iter().find(|service| service.name == *name) {

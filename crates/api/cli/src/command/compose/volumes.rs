@@ -137,7 +137,8 @@ impl<'a> Bindings<'a> {
             if self.session.announce(format!("+ volume {name} on {place}{note}"))?
                 && volume.storage == Storage::Local
             {
-                let (cluster, instance) = (self.session.names.cluster.clone(), self.instance_id(value));
+                let cluster = self.session.names.cluster.clone();
+                let instance = self.instance_id(value);
                 let request = CreateVolumeRequest { cluster, instance, name: name.clone() };
                 MachinesClient::new(self.session.channel.clone()).create_volume(request).await?;
             }
@@ -217,7 +218,8 @@ fn tagged_parameter(session: &Session, volume: &str) -> Value {
 /// Deletes the project's volumes and their parameters if `is_requested`, and otherwise says where they are. The
 /// `external` ones are skipped.
 pub(super) async fn release(session: &Session, is_requested: bool, external: &[String]) -> Result<(), Error> {
-    let (path, cluster) = (session.names.volumes_path(), &session.names.cluster);
+    let path = session.names.volumes_path();
+    let cluster = &session.names.cluster;
     for (name, host) in session.parameters(&path).await? {
         let parameter = format!("{path}/{name}");
         let input = tagged_parameter(session, &name);

@@ -38,7 +38,8 @@ impl FromStr for Location {
         let colon = text.match_indices(':').nth(if text.starts_with(ARN) { ARN_COLONS } else { 0 });
         match colon {
             Some((at, _)) if !text.starts_with(['.', '/']) => {
-                let (name, path) = (text[..at].parse()?, &text[at + 1..]);
+                let name = text[..at].parse()?;
+                let path = &text[at + 1..];
                 if path.is_empty() {
                     return Err(ArgumentError::MissingPath(text.to_owned()));
                 }

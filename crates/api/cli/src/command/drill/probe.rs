@@ -212,7 +212,8 @@ fn is_throttled(status: &Status) -> bool {
 /// Returns the names of the alarms that start with `prefix`.
 async fn list(channel: &Channel, prefix: &str) -> Result<BTreeSet<String>, Status> {
     let mut client = AlarmsClient::new(channel.clone());
-    let (mut names, mut page_token) = (BTreeSet::new(), prefix.to_owned());
+    let mut names = BTreeSet::new();
+    let mut page_token = prefix.to_owned();
     loop {
         let page =
             bounded(client.list_alarms(ListAlarmsRequest { page_token, ..Default::default() })).await?;

@@ -113,7 +113,9 @@ fn seconds(ms: u128) -> String {
 /// Returns the longest time for which requests to the unaffected masters were attempted and none succeeded.
 /// Without an outage, this is the latency of the slowest request. `samples` are in order of completion.
 pub(super) fn downtime(samples: &[Sample]) -> Duration {
-    let (mut longest, mut last_success, mut waiting_since) = (Duration::ZERO, None, None);
+    let mut longest = Duration::ZERO;
+    let mut last_success = None;
+    let mut waiting_since = None;
     for sample in samples.iter().filter(|sample| !sample.is_affected) {
         let sent_at = last_success.map_or(sample.sent_at, |at| sample.sent_at.max(at));
         let since = waiting_since.map_or(sent_at, |since| sent_at.min(since));

@@ -68,7 +68,8 @@ pub(super) async fn run(
 
 impl Scenario<'_> {
     async fn run(&mut self, mut report: Report, signals: &mut Signals) -> Result<Report, Error> {
-        let (probe, members) = (self.probe, self.members);
+        let probe = self.probe;
+        let members = self.members;
         let measured = async {
             sleep(MARGIN).await;
             self.fault(&mut report, signals).await?;
@@ -163,7 +164,8 @@ impl Scenario<'_> {
         });
         let leader_after =
             status(self.coordinator, true).await.map(|status| status.leader).unwrap_or_default();
-        let (drill, history) = (self.plan.drill.clone().unwrap_or_default(), self.probe.history.borrow());
+        let drill = self.plan.drill.clone().unwrap_or_default();
+        let history = self.probe.history.borrow();
         let failed_reads = history.reads.iter().filter(|read| !read.is_ok).count();
         Report {
             drill: kind_name(drill.kind()),

@@ -75,7 +75,8 @@ impl Workload {
         since_ms: u64,
     ) -> Result<(Vec<TaskSummary>, Vec<TaskSummary>), Status> {
         // A task that is stopped between the two calls appears in both lists.
-        let (mut started, mut stopped) = (BTreeMap::new(), Vec::new());
+        let mut started = BTreeMap::new();
+        let mut stopped = Vec::new();
         for desired in ["RUNNING", "STOPPED"] {
             for view in list_tasks(channel, &self.clusters, desired).await? {
                 let Some(task) = &view.task else { continue };
@@ -107,7 +108,8 @@ async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Re
     let mut tasks = Vec::new();
     for cluster in clusters {
         let views = pages(async |page_token| {
-            let (cluster, desired_status) = (cluster.clone(), desired.to_owned());
+            let cluster = cluster.clone();
+            let desired_status = desired.to_owned();
             let request = ListTasksRequest {
                 cluster,
                 desired_status,

@@ -137,14 +137,16 @@ async fn create_if_missing(invoker: &Invoker, repository: &str) -> Result<(), Er
 }
 
 async fn push_blobs(registry: &Registry, repository: &str, export: &Export) -> Result<(), Error> {
-    let (mut missing, mut size_bytes) = (Vec::new(), 0);
+    let mut missing = Vec::new();
+    let mut size_bytes = 0;
     for (digest, file) in &export.blobs {
         if !registry.has_blob(repository, digest).await? {
             size_bytes += file.metadata()?.len();
             missing.push((digest.as_str(), file.as_path()));
         }
     }
-    let (count, total) = (missing.len(), export.blobs.len());
+    let count = missing.len();
+    let total = export.blobs.len();
     eprintln!("Uploading {count} of {total} blobs ({}).", HumanBytes(size_bytes));
     let progress = ProgressBar::new(size_bytes);
     if let Ok(style) = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes} ({bytes_per_sec})") {

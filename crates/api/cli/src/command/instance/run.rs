@@ -145,7 +145,8 @@ impl Run {
         command: MachineCommand,
         width: usize,
     ) -> InstanceResult {
-        let (instance, name) = (selection::id(view), selection::name(view));
+        let instance = selection::id(view);
+        let name = selection::name(view);
         let started_at = Instant::now();
         let sink = match self.action {
             Some(Action::CollectLogs) => Sink::file(&self.to, &name, &instance),

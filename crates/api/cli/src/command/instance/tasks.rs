@@ -16,7 +16,8 @@ impl TaskSnapshot {
     /// Captures the tasks whose last and desired status are both RUNNING.
     pub(super) async fn capture(channel: Channel, cluster: &str, instance: &str) -> Result<Self, Error> {
         let mut client = TasksClient::new(channel);
-        let (mut tasks, mut page_token) = (Vec::new(), String::new());
+        let mut tasks = Vec::new();
+        let mut page_token = String::new();
         loop {
             let request = ListTasksRequest {
                 cluster: cluster.to_owned(),

@@ -111,8 +111,8 @@ impl Balancer {
                 .await?
         };
         let urls = listeners.iter().map(|listener| {
-            let (scheme, port) =
-                (text(&listener["Protocol"]).to_lowercase(), listener["Port"].as_u64().unwrap_or(0));
+            let scheme = text(&listener["Protocol"]).to_lowercase();
+            let port = listener["Port"].as_u64().unwrap_or(0);
             let port =
                 nodes.iter().find_map(|node| node.substituted_ports.get(&port)).map_or(port, |port| *port);
             match (scheme.as_str(), port) {

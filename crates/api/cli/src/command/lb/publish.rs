@@ -256,7 +256,8 @@ pub(crate) async fn url(
     name: &str,
     is_quiet: bool,
 ) -> Result<(String, Option<String>), Error> {
-    let (invoker, mut balancer) = (Invoker::new(channel.clone()), Balancer::default());
+    let invoker = Invoker::new(channel.clone());
+    let mut balancer = Balancer::default();
     let active = wait::until(ACTIVE_TIMEOUT_S, is_quiet, async || {
         let described = invoker.call(&elb("DescribeLoadBalancers"), json!({"Names": [name]})).await?;
         balancer = Balancer::from_v2(&described["LoadBalancers"][0]);

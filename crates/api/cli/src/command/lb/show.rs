@@ -94,7 +94,8 @@ async fn targets(invoker: &Invoker, arn: &str) -> Result<Vec<Target>, Error> {
 }
 
 fn health_check(group: &Value) -> String {
-    let (protocol, port) = (text(&group["HealthCheckProtocol"]), text(&group["HealthCheckPort"]));
+    let protocol = text(&group["HealthCheckProtocol"]);
+    let port = text(&group["HealthCheckPort"]);
     let port = if port == "traffic-port" { String::new() } else { format!(" on port {port}") };
     let timeout_s = &group["HealthCheckTimeoutSeconds"];
     match group["Matcher"]["HttpCode"].as_str().or_else(|| group["Matcher"]["GrpcCode"].as_str()) {

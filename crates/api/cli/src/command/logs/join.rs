@@ -56,7 +56,8 @@ mod tests {
             ("web", false, "short", false),
         ];
         let parts = parts.into_iter().zip(1..).map(|((container, stderr, text, is_partial), at_ms)| {
-            let (container, line) = (container.into(), text.into());
+            let container = container.into();
+            let line = text.into();
             let line = LogLine { container, at_ms, stderr, line, is_partial, is_agent_message: false };
             Ok(LogsResponse { line: Some(line) })
         });

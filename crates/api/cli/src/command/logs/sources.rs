@@ -34,7 +34,8 @@ async fn configured(
         let option = |name: &str| log.options.get(name).filter(|value| !value.is_empty()).cloned();
         // The log driver replaces the characters that stream names cannot contain.
         let name = |name: &str| option(name).map(|value| value.replace([':', '*'], "_"));
-        let (prefix, stream) = (name("awslogs-stream-prefix"), name("awslogs-stream"));
+        let prefix = name("awslogs-stream-prefix");
+        let stream = name("awslogs-stream");
         Some(Configured { container: container.name, group: option("awslogs-group")?, prefix, stream })
     });
     Ok(configured.collect())
@@ -95,7 +96,8 @@ pub(super) async fn search(
         Some(group) => vec![json!({"logGroupName": group})],
         None => invoker.list("logs:DescribeLogGroups", json!({}), ("logGroups", "nextToken")).await?,
     };
-    let (mut sources, mut tasks) = (Vec::new(), BTreeSet::new());
+    let mut sources = Vec::new();
+    let mut tasks = BTreeSet::new();
     for group in groups.iter().map(|group| text(&group["logGroupName"])) {
         let input = json!({"logGroupName": group});
         for stream in invoker.list("logs:DescribeLogStreams", input, ("logStreams", "nextToken")).await? {

@@ -61,7 +61,9 @@ impl Reader {
         if let Some(pattern) = &query.pattern {
             input["filterPattern"] = json!(pattern);
         }
-        let (events, seen, next_start_ms) = (VecDeque::new(), BTreeMap::new(), next_start_ms(&query));
+        let events = VecDeque::new();
+        let seen = BTreeMap::new();
+        let next_start_ms = next_start_ms(&query);
         Self { invoker, query, input, has_more: true, events, seen, next_start_ms }
     }
 
@@ -86,7 +88,8 @@ impl Reader {
         self.input["nextToken"] = page["nextToken"].take();
         self.has_more = !self.input["nextToken"].is_null();
         for event in page["events"].as_array_mut().map(std::mem::take).unwrap_or_default() {
-            let (id, at_ms) = (text(&event["eventId"]), event["timestamp"].as_u64().unwrap_or_default());
+            let id = text(&event["eventId"]);
+            let at_ms = event["timestamp"].as_u64().unwrap_or_default();
             if self.seen.contains_key(&id) {
                 continue;
             }

@@ -44,7 +44,8 @@ impl PlacementArgs {
         &self,
         replace_all: bool,
     ) -> (Option<PlacementConstraints>, Option<PlacementStrategies>) {
-        let (constraints, strategies) = (self.constraints(), self.strategies());
+        let constraints = self.constraints();
+        let strategies = self.strategies();
         (
             (replace_all || !constraints.is_empty()).then_some(PlacementConstraints { items: constraints }),
             (replace_all || !strategies.is_empty()).then_some(PlacementStrategies { items: strategies }),

@@ -69,7 +69,8 @@ impl Masters {
             seen.master(name).ok_or_else(|| Error::CheckFailed(format!("{name} is no longer a master")))?;
         self.transfer_leadership_from(name, binary).await?;
         let update = if self.by_hand {
-            let (grpc, version) = (&master.grpc, &binary.release.version);
+            let grpc = &master.grpc;
+            let version = &binary.release.version;
             eprintln!(
                 "replace the binary of {name} ({grpc}) with that of release {version}, then restart it"
             );

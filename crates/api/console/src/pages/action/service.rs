@@ -98,8 +98,8 @@ pub(super) async fn roll_back(context: &Context) -> Result<Plan, ApiError> {
     let revisions = completed.filter_map(|id| history.revisions.iter().find(|revision| revision.id == id));
     let mut earlier: Vec<String> =
         revisions.map(|revision| format!("{}:{}", revision.family, revision.revision)).collect();
-    let (active, requested) =
-        (in_progress(&loaded, &history).filter(|_| context.query("to").is_empty()), context.query("to"));
+    let active = in_progress(&loaded, &history).filter(|_| context.query("to").is_empty());
+    let requested = context.query("to");
     if active.is_none() {
         earlier.retain(|name| *name != current && (requested.is_empty() || name == requested));
     }

@@ -114,8 +114,8 @@ fn condition(alarm: &Value) -> Html {
         "LessThanOrEqualToThreshold" => "≤",
         other => other,
     };
-    let (threshold, periods) =
-        (alarm["Threshold"].as_f64().unwrap_or_default(), alarm.number("/EvaluationPeriods"));
+    let threshold = alarm["Threshold"].as_f64().unwrap_or_default();
+    let periods = alarm.number("/EvaluationPeriods");
     let required = alarm["DatapointsToAlarm"].as_u64().unwrap_or(periods);
     let subject = alarm["MetricName"]
         .as_str()

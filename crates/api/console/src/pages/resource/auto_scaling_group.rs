@@ -94,7 +94,8 @@ fn in_service(group: &Value) -> u64 {
 }
 
 fn capacity(group: &Value) -> Html {
-    let (running, desired) = (in_service(group), group.number("/DesiredCapacity"));
+    let running = in_service(group);
+    let desired = group.number("/DesiredCapacity");
     Meter::new(running, desired).label(format!("{running} of {desired}")).into()
 }
 

@@ -99,8 +99,8 @@ const GROUPS: Listing =
 
 fn classic_listeners(balancer: &Value) -> Html {
     chips(balancer.items("/ListenerDescriptions").iter().map(|each| {
-        let (port, target) =
-            (each.number("/Listener/LoadBalancerPort"), each.number("/Listener/InstancePort"));
+        let port = each.number("/Listener/LoadBalancerPort");
+        let target = each.number("/Listener/InstancePort");
         format!("{}:{port} → {target}", each.text("/Listener/Protocol"))
     }))
 }
@@ -164,7 +164,8 @@ async fn rules(context: &Context, balancer: &Value) -> Result<Table, ApiError> {
 
 async fn target_group(context: &Context, group: &Value) -> Html {
     let mut shown = TargetGroup::load(context, group.text("/TargetGroupArn")).await;
-    let (protocol, path) = (group.text("/HealthCheckProtocol"), group.text("/HealthCheckPath"));
+    let protocol = group.text("/HealthCheckProtocol");
+    let path = group.text("/HealthCheckPath");
     shown.detail =
         format!("Checks {protocol} {path} every {} s", group.number("/HealthCheckIntervalSeconds")).into();
     Html::render(&shown)

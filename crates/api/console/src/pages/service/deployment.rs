@@ -183,7 +183,8 @@ async fn changes(context: &Context, history: &History) -> Option<Card> {
     let selected = |parameter: &str, default: usize| {
         names.iter().find(|name| *name == context.query(parameter)).or(names.get(default))
     };
-    let (from, to) = (selected("from", 1)?, selected("to", 0)?);
+    let from = selected("from", 1)?;
+    let to = selected("to", 0)?;
     let changes = diff::definitions(context, from, to).await;
     let options = || names.iter().map(|name| (name, name));
     let filter =

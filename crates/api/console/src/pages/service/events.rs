@@ -32,7 +32,8 @@ pub(super) fn table(context: &Context, service: &Service, count: usize) -> Table
 
 /// Shortens a message in ECS's wording, and turns references such as `(task ID)` into links.
 fn message(service: &Service, message: &str) -> Html {
-    let (mut html, mut rest) = (Html::default(), message);
+    let mut html = Html::default();
+    let mut rest = message;
     while let Some((before, (inside, after))) =
         rest.split_once('(').and_then(|(before, tail)| Some((before, tail.split_once(')')?)))
     {

@@ -43,8 +43,9 @@ async fn fetch(
 ) -> Result<(Vec<TaskView>, String), ApiError> {
     let [cluster, service, instance, family, page_token] =
         [scope.cluster, scope.service, scope.instance, scope.family, token].map(str::to_owned);
-    let (page_size, stale, is_stopped) =
-        (PAGE_ROWS as u32, context.stale, context.query("status").eq_ignore_ascii_case("stopped"));
+    let page_size = PAGE_ROWS as u32;
+    let stale = context.stale;
+    let is_stopped = context.query("status").eq_ignore_ascii_case("stopped");
     // The archive of stopped tasks cannot be filtered by instance.
     if is_stopped && instance.is_empty() {
         let request = ListStoppedTasksRequest {
@@ -109,7 +110,9 @@ async fn look_up(
 
 /// Returns the table of a scope's tasks. If they fit on one page, the filter searches their text.
 pub(crate) async fn table(context: &Context, scope: &Scope<'_>, clusters: &[String]) -> Html {
-    let (query, token, status) = (context.query("q").trim(), context.query("token"), context.query("status"));
+    let query = context.query("q").trim();
+    let token = context.query("token");
+    let status = context.query("status");
     let mut page = fetch(context, scope, if query.is_empty() { token } else { "" }).await;
     let is_complete = token.is_empty() && page.as_ref().is_ok_and(|(_, next)| next.is_empty());
     if !is_complete && !query.is_empty() && page.is_ok() {

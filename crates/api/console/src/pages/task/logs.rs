@@ -59,7 +59,8 @@ async fn from_any_source(context: &Context, task: &Task) -> Html {
 }
 
 async fn from_instance(context: &Context, task: &Task) -> Result<Html, ApiError> {
-    let (search, stream) = (Search::new(context.query("q")), context.query("stream"));
+    let search = Search::new(context.query("q"));
+    let stream = context.query("stream");
     let count = context.query("lines").parse().unwrap_or(log::PAGE_LINES).clamp(1, SEARCHED_LINES);
     let is_filtered = !search.is_empty() || !stream.is_empty();
     let request = LogsRequest {
@@ -71,7 +72,9 @@ async fn from_instance(context: &Context, task: &Task) -> Result<Html, ApiError>
     };
     let mut responses = context.api.tasks().logs(request).await?.into_inner();
     // The containers' lines may arrive in any order, so the oldest are dropped by time.
-    let (mut kept, mut kept_bytes, mut total) = (std::collections::BTreeMap::new(), 0, 0_usize);
+    let mut kept = std::collections::BTreeMap::new();
+    let mut kept_bytes = 0;
+    let mut total = 0_usize;
     while let Some(response) = responses.message().await? {
         let Some(line) = response.line else { continue };
         let text = log::printable(&String::from_utf8_lossy(&line.line));
@@ -101,7 +104,8 @@ async fn from_instance(context: &Context, task: &Task) -> Result<Html, ApiError>
 
 async fn from_cloudwatch(context: &Context, task: &Task) -> Result<Html, ApiError> {
     let definition = task_definition::get(context, &format!("{}:{}", task.family, task.revision)).await?;
-    let (containers, selected) = (definition.spec.unwrap_or_default().containers, context.query("container"));
+    let containers = definition.spec.unwrap_or_default().containers;
+    let selected = context.query("container");
     let found =
         containers.iter().filter(|each| selected.is_empty() || each.name == selected).find_map(|each| {
             let (group, prefix) = log::destination(each)?;

@@ -165,7 +165,8 @@ struct Line<'a> {
 impl<'a> Figure<'a> {
     fn new(chart: &'a Chart, data: &[Points], start_s: u64, range: Range) -> Self {
         let values = || data.iter().flatten().map(|(_, value)| *value).chain(chart.threshold);
-        let (top, bottom) = (round_up(values().fold(0.0, f64::max)), values().fold(0.0, f64::min));
+        let top = round_up(values().fold(0.0, f64::max));
+        let bottom = values().fold(0.0, f64::min);
         let bottom = if bottom < 0.0 { -round_up(-bottom) } else { 0.0 };
         let width = WIDTH * range.period_s as f64 / range.length_s as f64;
         let left = |time_s: u64| time_s.saturating_sub(start_s) as f64 / range.length_s as f64 * WIDTH;

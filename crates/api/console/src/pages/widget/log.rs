@@ -25,7 +25,8 @@ pub(crate) struct Line {
 
 /// Removes terminal escape sequences, makes other control characters visible, and shortens a very long line.
 pub(crate) fn printable(line: &str) -> String {
-    let (mut text, mut characters) = (String::new(), line.trim_end_matches(['\r', '\n']).chars().peekable());
+    let mut text = String::new();
+    let mut characters = line.trim_end_matches(['\r', '\n']).chars().peekable();
     for _ in 0..LINE_CHARS_MAX {
         match characters.next() {
             None => return text,
@@ -51,7 +52,8 @@ fn highlight(text: &str, words: &[String]) -> Html {
         matches.extend(lowercase.match_indices(word.as_str()).map(|(start, _)| (start, start + word.len())));
     }
     matches.sort_unstable();
-    let (mut html, mut position) = (Html::default(), 0);
+    let mut html = Html::default();
+    let mut position = 0;
     for (start, end) in matches {
         if start >= position {
             html = html.and(&text[position..start]).and(Html::element("mark", "", &text[start..end]));
@@ -74,7 +76,8 @@ pub(crate) fn viewer(context: &Context, lines: &[Line]) -> Html {
     let words =
         context.query("q").split_whitespace().take(8).map(|word| word.trim_matches('"').to_ascii_lowercase());
     let words: Vec<String> = words.filter(|word| !word.is_empty()).collect();
-    let (mut rows, now) = (Vec::new(), format::timestamp(context.now_ms));
+    let mut rows = Vec::new();
+    let now = format::timestamp(context.now_ms);
     let today = now.split(' ').next().unwrap_or_default();
     // Stable IDs let a live update add and remove lines without disturbing the others or a selection.
     for simultaneous in lines.chunk_by(|earlier, later| earlier.at_ms == later.at_ms) {
@@ -107,7 +110,8 @@ fn filter_pattern(query: &str) -> String {
 /// Shows the newest events of a log group that match the parameter `q`, or the earlier page in `token`.
 pub(crate) async fn stored(context: &Context, group: &str, stream_prefix: &str) -> Result<Html, ApiError> {
     let mut input = json!({"logGroupName": group, "startFromHead": false, "limit": PAGE_LINES});
-    let (pattern, token) = (filter_pattern(context.query("q")), context.query("token"));
+    let pattern = filter_pattern(context.query("q"));
+    let token = context.query("token");
     for (member, value) in
         [("filterPattern", pattern.as_str()), ("logStreamNamePrefix", stream_prefix), ("nextToken", token)]
     {

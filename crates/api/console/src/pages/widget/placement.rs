@@ -67,7 +67,8 @@ fn table(context: &Context, cluster: &str, mut findings: Vec<PlacementFinding>) 
     let label = |name: &str, count: u32| format!("{name} ({})", format::count(count));
     let mut reasons = vec![(String::new(), label("All", counts.values().sum()))];
     reasons.extend(counts.iter().map(|(reason, count)| ((*reason).to_owned(), label(reason, *count))));
-    let (search, selected) = (Search::new(context.query("placement-q")), context.query("reason"));
+    let search = Search::new(context.query("placement-q"));
+    let selected = context.query("reason");
     findings.retain(|finding| {
         (selected.is_empty() || reason(finding) == selected)
             && search.matches(&[

@@ -60,7 +60,8 @@ impl TargetGroup {
         targets
             .sort_by_cached_key(|[name, state, _]| (state == "healthy", state != "unhealthy", name.clone()));
         let count = |wanted: &str| targets.iter().filter(|[_, state, _]| state == wanted).count();
-        let (healthy, total) = (count("healthy"), targets.len());
+        let healthy = count("healthy");
+        let total = targets.len();
         let tone = match (healthy, count("unhealthy")) {
             (0, 1..) => Tone::Bad,
             (_, 1..) => Tone::Warning,

@@ -60,7 +60,8 @@ impl LocalAgents {
 
     /// Launches an instance unless its log exists, which makes repeated orders harmless.
     fn launch(&self, dir: &Path, order: &FleetOrder, launch: &Launch) -> Result<(), AgentStartError> {
-        let (name, file) = (&launch.name, self.agent_file(dir, order, launch)?);
+        let name = &launch.name;
+        let file = self.agent_file(dir, order, launch)?;
         let start_error = |source| AgentStartError::Start { name: name.clone(), source };
         let log_path = log_path(dir, name);
         let entries = fs::read_dir(dir).map_err(start_error)?.flatten();
@@ -80,7 +81,8 @@ impl LocalAgents {
         }
         let mut environment = self.user_data_environment.clone();
         environment.insert("BARQUE_AGENT_URL".to_owned(), format!("http://{}", file.introspection_addr));
-        let (dir, launch) = (dir.to_owned(), launch.clone());
+        let dir = dir.to_owned();
+        let launch = launch.clone();
         // The order must complete first, because user data may wait for a lifecycle hook to begin.
         tokio::spawn(async move {
             let name = &launch.name;
@@ -130,7 +132,8 @@ fn start(dir: &Path, file: &AgentFile, name: &str, settings: &str) -> Result<(),
 
 /// Stops an instance's processes and removes its files.
 async fn terminate(dir: &Path, name: &str) {
-    let (data_dir, starting) = (dir.join(name), STARTING.lock().await);
+    let data_dir = dir.join(name);
+    let starting = STARTING.lock().await;
     // The files are missing if the launch failed or the order is repeated.
     let _ = fs::remove_file(log_path(dir, name));
     drop(starting);

@@ -57,7 +57,9 @@ fn setting(line: &str) -> Option<String> {
 
 /// Returns the first word of a shell command's arguments, without its quotes.
 fn first_word(arguments: &str) -> String {
-    let (mut letters, mut word, mut quote) = (arguments.trim_start().chars(), String::new(), None);
+    let mut letters = arguments.trim_start().chars();
+    let mut word = String::new();
+    let mut quote = None;
     while let Some(letter) = letters.next() {
         match (quote, letter) {
             (None, ' ' | '\t' | '>' | ';' | '|') => break,
@@ -97,7 +99,8 @@ pub(super) async fn execute(
         .prefix("barque-user-data-")
         .permissions(PermissionsExt::from_mode(0o700))
         .tempdir()?;
-    let (script_path, ecs_dir) = (home.path().join("user-data"), home.path().join("ecs"));
+    let script_path = home.path().join("user-data");
+    let ecs_dir = home.path().join("ecs");
     let script = String::from_utf8_lossy(&launch.user_data).replace("/etc/ecs", &ecs_dir.to_string_lossy());
     fs::create_dir(&ecs_dir)?;
     fs::write(&script_path, &script)?;

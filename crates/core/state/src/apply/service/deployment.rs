@@ -132,7 +132,8 @@ fn is_due(
     entry: &Deployment,
     command: &AdvanceDeployment,
 ) -> Result<bool, Rejection> {
-    let (key, id) = (&service.key, command.deployment);
+    let key = &service.key;
+    let id = command.deployment;
     let is_primary = entry.status == DeploymentStatus::Primary;
     let require =
         |condition: bool| if condition { Ok(true) } else { Err(Rejection::ServiceChanged(key.clone())) };

@@ -16,7 +16,8 @@ use crate::state::State;
 /// progress is marked STOPPED.
 pub(super) fn begin(service: &mut Service, base: Option<DeploymentId>, now: Timestamp) {
     let Some(primary) = service.primary() else { return };
-    let (id, definition) = (primary.id, primary.definition.clone());
+    let id = primary.id;
+    let definition = primary.definition.clone();
     end(service, ServiceDeploymentStatus::Stopped, format!("Replaced by deployment {id}."), now);
     let progress = progress::begin(service, base, now);
     // IDs are random, so a repeated ID replaces the earlier entry.

@@ -11,7 +11,8 @@ use alloc::vec::Vec;
 use barque_model::{DesiredStatus, Invalid, TaskId};
 
 pub(in crate::apply) fn protect(change: &mut Change<'_>, command: &ProtectTasks) -> Output {
-    let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+    let mut accepted = Vec::new();
+    let mut rejected = Vec::new();
     let until = command.duration_ms.map(|duration| change.now().plus_ms(duration));
     for &id in &command.tasks {
         if let Err(rejection) = check(change.state, command, id) {

@@ -22,7 +22,8 @@ const EXITED_REASON: &str = "Essential container in task exited";
 const FAILED_REASON: &str = "Task failed to start";
 
 pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -> Output {
-    let (now, index) = (change.now(), change.index);
+    let now = change.now();
+    let index = change.index;
     let mut registrations = Vec::new();
     for report in &command.reports {
         let current =

@@ -37,7 +37,8 @@ fn has_name(state: &State, task: &Task) -> bool {
 }
 
 pub(in crate::apply) fn release_drain(change: &mut Change<'_>, command: &ReleaseDrain) -> Output {
-    let (now, index) = (change.now(), change.index);
+    let now = change.now();
+    let index = change.index;
     for &id in &command.tasks {
         let Some(drain) = change.state.task(id).and_then(|task| task.drain) else { continue };
         let is_over = now >= drain.started_at.plus_ms(NAME_DRAIN_MS);

@@ -69,7 +69,8 @@ pub(in crate::apply) fn start(change: &mut Change<'_>, command: &StartTasks) -> 
 /// Records the full result of a call. Does nothing if the token has already expired.
 pub(in crate::apply) fn complete_call(change: &mut Change<'_>, command: &CompleteCall) -> Output {
     if let Some(token_record) = change.state.tokens.get(&command.token) {
-        let (tasks, failures) = (command.tasks.clone(), command.failures.clone());
+        let tasks = command.tasks.clone();
+        let failures = command.failures.clone();
         let token_record = TokenRecord { tasks, failures, ..token_record.clone() };
         change.state.tokens.insert(command.token.clone(), token_record);
     }
@@ -125,7 +126,8 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
     if let Some(instance) = instance {
         check_launch_type(state, instance, new.launch_type, reserved)?;
         check_attributes(instance, definition, &new.overrides)?;
-        let (group, distinct_instance) = (&new.group, new.distinct_instance);
+        let group = &new.group;
+        let distinct_instance = new.distinct_instance;
         check_fit(
             state,
             instance,

@@ -26,7 +26,8 @@ pub(in crate::apply) fn stop(change: &mut Change<'_>, command: &StopTasks) -> Re
     let mut rejected = Vec::new();
     let mut deregistered = Vec::new();
     let mut budgets = StopBudgets::default();
-    let (now, index) = (change.now(), change.index);
+    let now = change.now();
+    let index = change.index;
     for &id in &command.tasks {
         let found = change.state.tasks.get(id).filter(|task| task.cluster == command.cluster);
         let Some(task) = found.cloned() else {
@@ -111,7 +112,8 @@ fn has_per_deployment_counts(service: &Service) -> bool {
 /// thousands of tasks, so it loads only one full task per deployment, for the shared definition.
 fn compute_budget(state: &State, service: &Service, only: Option<DeploymentId>) -> StopBudget {
     let mut definitions = BTreeMap::new();
-    let (mut healthy, mut running) = (0_u32, 0_u32);
+    let mut healthy = 0_u32;
+    let mut running = 0_u32;
     let tasks = state.tasks.summaries_of_service(&service.key);
     for (id, task) in tasks.filter(|(_, task)| only.is_none_or(|only| task.deployment == only)) {
         let definition =

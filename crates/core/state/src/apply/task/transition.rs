@@ -28,7 +28,8 @@ pub(super) fn request_stop(task: &mut Task, now: Timestamp, index: u64, stop_cod
 
 /// Stops a task whose instance was removed, because no agent will report on it again.
 pub(in crate::apply) fn mark_lost(change: &mut Change<'_>, id: TaskId) {
-    let (now, index) = (change.now(), change.index);
+    let now = change.now();
+    let index = change.index;
     change.state.tasks.change(id, |task| {
         if task.desired_status == DesiredStatus::Running {
             request_stop(task, now, index, StopCode::TerminationNotice, DEREGISTERED_REASON);

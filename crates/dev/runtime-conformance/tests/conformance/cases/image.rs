@@ -89,7 +89,8 @@ async fn always_pulls(fixture: Fixture) {
 
 async fn garbage_collection(fixture: Fixture) {
     let registry = Registry::start().await;
-    let (image, runtime) = (registry.image(), &fixture.runtime);
+    let image = registry.image();
+    let runtime = &fixture.runtime;
     let find_pulled = async || {
         let images = runtime.images().await.expect("list the images");
         assert!(

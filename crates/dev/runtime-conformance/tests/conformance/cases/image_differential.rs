@@ -47,7 +47,9 @@ async fn docker(oci: &Fixture) -> (Fixture, tempfile::TempDir) {
         ..DockerConfig::default()
     };
     let runtime = Arc::new(DockerRuntime::connect(config).await.expect("connect to the Docker Engine"));
-    let (backend, host, task) = (Arc::clone(&oci.backend), oci.host.clone(), oci.task.clone());
+    let backend = Arc::clone(&oci.backend);
+    let host = oci.host.clone();
+    let task = oci.task.clone();
     (Fixture { backend, runtime, host, task }, directory)
 }
 
@@ -86,7 +88,8 @@ async fn files(oci: Fixture) {
     let mut config = config(&oci, "files");
     config["config"] = json!({ "Entrypoint": ["/list"], "User": "1000",
         "Volumes": { "/t/anonymous/": {}, "/t/absent": {}, "/t/link-to-volume": {} } });
-    let (mut repository, mut layers) = (Repository::default(), file_layers(&lister));
+    let mut repository = Repository::default();
+    let mut layers = file_layers(&lister);
     let image = repository.image(&OCI, config.clone(), &layers);
     repository.tag("zstd", &image);
     // Docker supports zstd only from version 23.
@@ -97,8 +100,10 @@ async fn files(oci: Fixture) {
     }
     let image = repository.image(&OCI, config, &layers);
     repository.tag("gzip", &image);
-    let (registry, (docker, _directory)) = (repository.serve().await, docker(&oci).await);
-    let (for_oci, for_docker) = (registry.tagged("zstd"), registry.tagged("gzip"));
+    let registry = repository.serve().await;
+    let (docker, _directory) = docker(&oci).await;
+    let for_oci = registry.tagged("zstd");
+    let for_docker = registry.tagged("gzip");
     let (ours, theirs) = tokio::join!(list(&oci, &for_oci), list(&docker, &for_docker));
     assert!(ours.contains("CapEff:\t000000000000000a") && ours.len() > 400, "{ours:#?}");
     let is_documented = |line: &&String| {
@@ -109,7 +114,8 @@ async fn files(oci: Fixture) {
     let only = |these: &BTreeSet<String>, others| -> Vec<String> {
         these.difference(others).filter(|line| !is_documented(line)).cloned().collect()
     };
-    let (only_ours, only_theirs) = (only(&ours, &theirs), only(&theirs, &ours));
+    let only_ours = only(&ours, &theirs);
+    let only_theirs = only(&theirs, &ours);
     assert!(only_ours.is_empty() && only_theirs.is_empty(), "oci: {only_ours:#?}\ndocker: {only_theirs:#?}");
     // The paths excluded above must still match the image, except for device nodes.
     let below = |directory| ours.iter().filter_map(move |line| line.strip_prefix(directory));
@@ -144,7 +150,8 @@ async fn pulled_id(fixture: &Fixture, image: &str) -> Result<String, String> {
 async fn platforms(oci: Fixture) {
     let [host, baseline, later] = HOST;
     let platform = |architecture: &str, variant: &str| json!({ "os": "linux", "architecture": architecture, "variant": variant });
-    let (plain, foreign) = (json!({ "os": "linux", "architecture": host }), platform("s390x", ""));
+    let plain = json!({ "os": "linux", "architecture": host });
+    let foreign = platform("s390x", "");
     let attestation = json!({ "os": "unknown", "architecture": "unknown" });
     let windows = json!({ "os": "windows", "architecture": host });
     let indexes = [
@@ -168,7 +175,8 @@ async fn platforms(oci: Fixture) {
         let index = repository.index(format, &manifests);
         repository.tag(&number.to_string(), &index);
     }
-    let (registry, (docker, _directory)) = (repository.serve().await, docker(&oci).await);
+    let registry = repository.serve().await;
+    let (docker, _directory) = docker(&oci).await;
     for (number, (_, platforms)) in indexes.iter().enumerate() {
         let image = registry.tagged(&number.to_string());
         let (ours, theirs) = tokio::join!(pulled_id(&oci, &image), pulled_id(&docker, &image));
@@ -204,7 +212,8 @@ async fn rejected_layers(oci: Fixture) {
         let image = repository.image(&DOCKER, config(&oci, name), &layers);
         repository.tag(name, &image);
     }
-    let (registry, (docker, _directory)) = (repository.serve().await, docker(&oci).await);
+    let registry = repository.serve().await;
+    let (docker, _directory) = docker(&oci).await;
     let mut unexpected = Vec::new();
     for (name, _, expected) in cases {
         let image = registry.tagged(name);

@@ -57,7 +57,8 @@ async fn exit_code(fixture: Fixture) {
 }
 
 async fn several_subscribers(fixture: Fixture) {
-    let (mut first, mut second) = (fixture.runtime.events(), fixture.runtime.events());
+    let mut first = fixture.runtime.events();
+    let mut second = fixture.runtime.events();
     drop(fixture.runtime.events());
     let id = fixture.run_app(&["exit", "3"]).await;
     assert_eq!(wait_for_exit_event(&mut first, &id).await, exited(3));
@@ -241,7 +242,8 @@ async fn remove_sandbox(fixture: Fixture) {
 
 async fn two_containers(fixture: Fixture) {
     fixture.prepare().await;
-    let (first, second) = (fixture.spec("first", &["exit", "1"]), fixture.spec("second", &["exit", "2"]));
+    let first = fixture.spec("first", &["exit", "1"]);
+    let second = fixture.spec("second", &["exit", "2"]);
     tokio::join!(fixture.run(&first), fixture.run(&second));
     assert_eq!(fixture.wait_for_exit(&first.id).await, exited(1));
     assert_eq!(fixture.wait_for_exit(&second.id).await, exited(2));

@@ -42,9 +42,11 @@ impl Definition {
         }
         let expected = parse(&reference::observe(options, &self.container.command, self.is_exec).await);
         let actual = parse(&self.observe().await);
-        let (mut listed, mut unlisted) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut unlisted = Vec::new();
         for key in expected.keys().chain(actual.keys()).collect::<BTreeSet<_>>() {
-            let (expected, actual) = (expected.get(key), actual.get(key));
+            let expected = expected.get(key);
+            let actual = actual.get(key);
             if expected != actual {
                 let key = &self.qualify(key);
                 let list =

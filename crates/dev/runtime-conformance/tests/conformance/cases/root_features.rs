@@ -23,8 +23,8 @@ fn volume(name: &str, scope: VolumeScope, options: &[(&str, &str)]) -> Vec<Mount
 async fn all_capabilities(fixture: Fixture) {
     assert!(fixture.runtime.capabilities().iter().any(|name| name == capability::PRIVILEGED));
     fixture.prepare_with(NetworkMode::None).await;
-    let (mut privileged, mut all) =
-        (fixture.spec("privileged", &["trap", "0"]), fixture.spec("all", &["trap", "0"]));
+    let mut privileged = fixture.spec("privileged", &["trap", "0"]);
+    let mut all = fixture.spec("all", &["trap", "0"]);
     privileged.privileged = true;
     all.linux.capabilities_add = vec!["ALL".into()];
     for spec in [privileged, all] {

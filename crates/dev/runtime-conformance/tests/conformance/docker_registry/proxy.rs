@@ -52,7 +52,8 @@ impl Proxy {
 
 impl Forwarder {
     async fn forward(&self, mut client: TcpStream) -> std::io::Result<()> {
-        let (mut head, mut byte) = (Vec::new(), [0]);
+        let mut head = Vec::new();
+        let mut byte = [0];
         while !head.ends_with(b"\r\n\r\n") {
             client.read_exact(&mut byte).await?;
             head.push(byte[0]);

@@ -89,7 +89,8 @@ fn format_record(record: &ResourceRecord<'_>) -> String {
 
 /// Sends each `TYPE NAME` query and compares the sorted answers. Additional records are prefixed with `+`.
 fn check(questions: &[&str], expected: Expect) {
-    let (mut table, mut text) = (table(), String::new());
+    let mut table = table();
+    let mut text = String::new();
     for question in questions {
         let (kind, name) = question.split_once(' ').unwrap();
         let kind = match kind {
@@ -208,7 +209,8 @@ fn delta_preserves_other_entries() {
 
 #[test]
 fn evicts_idle_services() {
-    let (mut table, start) = (Table::default(), Instant::now());
+    let mut table = Table::default();
+    let start = Instant::now();
     let named = |number: usize| ("default".to_owned(), number.to_string());
     for number in 0..limits::NAMED_SERVICES_MAX {
         assert!(table.record_query(&named(number), start + Duration::from_millis(number as u64)));

@@ -59,7 +59,8 @@ impl ZoneSync {
 
     /// Follows the current master until the agent stops.
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<(), AgentError> {
-        let (mut connections, changes) = (self.connections.clone(), watch::Sender::new(()));
+        let mut connections = self.connections.clone();
+        let changes = watch::Sender::new(());
         let mut unsaved = changes.subscribe();
         let follow = async {
             while connections.wait_for(Option::is_some).await.is_ok() {
@@ -87,7 +88,8 @@ impl ZoneSync {
     }
 
     async fn save(&self, file: &Path) {
-        let (file, bytes) = (file.to_owned(), self.names.zones.read().encode_to_vec());
+        let file = file.to_owned();
+        let bytes = self.names.zones.read().encode_to_vec();
         let written = tokio::task::spawn_blocking(move || barque_files::durable::write(&file, &bytes)).await;
         if let Ok(Err(error)) = written {
             tracing::warn!(%error, "failed to store the DNS zones; a restart without masters serves older records");

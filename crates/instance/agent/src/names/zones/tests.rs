@@ -17,7 +17,8 @@ fn set(ttls: [Option<u32>; 3], endpoints: &[(&str, [u8; 4], bool)]) -> RecordSet
 }
 
 fn zones() -> Zones {
-    let (a, srv) = ([Some(10), None, None], [None, Some(20), None]);
+    let a = [Some(10), None, None];
+    let srv = [None, Some(20), None];
     let apex = || set([None, None, Some(15)], &[]);
     let names = [
         ("vpc-a", "shop.internal", apex()),

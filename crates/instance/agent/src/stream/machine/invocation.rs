@@ -80,7 +80,8 @@ impl Invocations {
         caller: &CallerSender,
     ) -> Outcome {
         access.policy.admit_command()?;
-        let (is_cancelled, wait) = (request.cancel, Duration::from_millis(request.wait_ms.into()));
+        let is_cancelled = request.cancel;
+        let wait = Duration::from_millis(request.wait_ms.into());
         let status = match self.find_or_start(request)? {
             Some(Invocation { mut status, cancel, .. }) => {
                 if is_cancelled {
@@ -106,7 +107,8 @@ impl Invocations {
         if records.contains_key(&request.command_id) {
             return Ok(None);
         }
-        let (checkpoint, command_id) = (&self.shared.checkpoint, request.command_id.clone());
+        let checkpoint = &self.shared.checkpoint;
+        let command_id = request.command_id.clone();
         records.retain(|id, expiry| {
             expiry.0 > request.sent_at_ms || checkpoint.put_ssm_command(id, None).is_err()
         });
@@ -141,7 +143,8 @@ impl Invocations {
         let started_at_ms = wall_ms();
         let running = InvocationStatus { state: State::Running.into(), started_at_ms, ..Default::default() };
         let (sender, status) = watch::channel(running);
-        let (checkpoint, cancelled) = (self.shared.checkpoint.clone(), cancel.clone());
+        let checkpoint = self.shared.checkpoint.clone();
+        let cancelled = cancel.clone();
         tracing::info!(principal, command_id, "running the script of an SSM command on this host");
         let run = async move {
             let recorded = checkpoint.sync_strictly().await.map_err(StreamError::RecordCommand);
@@ -149,7 +152,8 @@ impl Invocations {
                 Ok(group) => script::wait(group, &script, started_at_ms, &cancelled).await,
                 Err(error) => script::failed(error.to_string()),
             };
-            let (state, exit_code) = (result.state(), result.exit_code);
+            let state = result.state();
+            let exit_code = result.exit_code;
             tracing::info!(command_id, ?state, exit_code, "the script of an SSM command has ended");
             sender.send_replace(result);
         };

@@ -62,7 +62,8 @@ pub(super) async fn wait(
             () = cancel.cancelled() => Ok((State::Cancelled, 0)),
         }
     };
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
     let capture = async {
         while let Some(Frame::Output(output)) = received.recv().await.and_then(|frame| frame.frame) {
             let (retained, limit) = if output.stderr {
@@ -76,7 +77,9 @@ pub(super) async fn wait(
     };
     match tokio::join!(execute, capture).0 {
         Ok((state, exit_code)) => {
-            let (state, stdout, stderr) = (state.into(), stdout.into(), stderr.into());
+            let state = state.into();
+            let stdout = stdout.into();
+            let stderr = stderr.into();
             InvocationStatus { state, exit_code, stdout, stderr, started_at_ms, ended_at_ms: wall_ms() }
         }
         Err(error) => failed(error.to_string()),

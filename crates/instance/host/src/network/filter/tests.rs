@@ -130,7 +130,8 @@ impl Fixture {
                 TaskEndpoint { address, groups: groups.iter().map(|id| (*id).to_owned()).collect() },
             )
         };
-        let (web, friend): (&[&str], &[&str]) = (&["sg-web"], &["sg-friend"]);
+        let web: &[&str] = &["sg-web"];
+        let friend: &[&str] = &["sg-friend"];
         [(WEB, web), (MEMBER, friend), (OUTSIDER, &[])].map(endpoint).into()
     }
 
@@ -161,7 +162,8 @@ impl Fixture {
 
     async fn connect(&self, bridge: &Arc<Bridge>) {
         for (task, endpoint) in Self::endpoints() {
-            let (pid, address) = (self.tasks[&endpoint.address].pid(), endpoint.address);
+            let pid = self.tasks[&endpoint.address].pid();
+            let address = endpoint.address;
             self.on_host(bridge, move |bridge| async move {
                 bridge.install_rules(&task, endpoint).await?;
                 bridge.connect(pid, &task, Some(address)).await
@@ -230,7 +232,8 @@ async fn enforces_current_rules() {
     let bridge = Arc::new(fixture.bridge(Vec::new()));
     fixture.allow(&bridge, &[tcp(80, group("sg-friend"))], &[MEMBER]).await;
     fixture.connect(&bridge).await;
-    let (web, _other) = (fixture.listen(WEB, 80).await, fixture.listen(WEB, 81).await);
+    let web = fixture.listen(WEB, 80).await;
+    let _other = fixture.listen(WEB, 81).await;
     assert!(fixture.reaches(MEMBER, 80).await);
     assert!(fixture.is_blocked(MEMBER, 81).await, "no rule allows this port");
     assert!(fixture.is_blocked(OUTSIDER, 80).await, "the sender is not in an allowed group");
@@ -252,8 +255,8 @@ async fn enforces_current_rules() {
     open.write_all(b"b").unwrap();
     accepted.read_exact(&mut [0]).unwrap_err();
     assert!(fixture.is_blocked(MEMBER, 80).await);
-    let (web_socket, outsider) =
-        (fixture.bind_udp(WEB, WEB).await, fixture.bind_udp(OUTSIDER, OUTSIDER).await);
+    let web_socket = fixture.bind_udp(WEB, WEB).await;
+    let outsider = fixture.bind_udp(OUTSIDER, OUTSIDER).await;
     outsider.send_to(b"unsolicited", (WEB, 7)).unwrap();
     web_socket.recv_from(&mut [0; 16]).unwrap_err();
     web_socket.send_to(b"question", (OUTSIDER, 7)).unwrap();
@@ -297,7 +300,8 @@ async fn task_cannot_spoof_or_bypass_rules() {
     fixture.connect(&bridge).await;
     let metadata_ip = Ipv4Addr::new(169, 254, 170, 2);
     add_address(fixture.tasks[&WEB].pid(), "lo", metadata_ip).await;
-    let (web, metadata_socket) = (fixture.bind_udp(WEB, WEB).await, fixture.bind_udp(WEB, metadata_ip).await);
+    let web = fixture.bind_udp(WEB, WEB).await;
+    let metadata_socket = fixture.bind_udp(WEB, metadata_ip).await;
     let friend = fixture.bind_udp(MEMBER, MEMBER).await;
     friend.send_to(b"hello", (WEB, 7)).unwrap();
     web.recv_from(&mut [0; 16]).unwrap();

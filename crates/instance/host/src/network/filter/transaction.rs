@@ -215,7 +215,8 @@ impl Transaction {
 
     /// Adds the anti-spoofing rules for the tasks' ports.
     fn add_port_rules(&mut self) {
-        let (iif, oif) = (MetaKeys::Iifname, MetaKeys::Oifname);
+        let iif = MetaKeys::Iifname;
+        let oif = MetaKeys::Oifname;
         self.base_chain(BRIDGE, "prerouting", (PREROUTING, EARLY_PRIORITY));
         self.rule(BRIDGE, "prerouting", |rule| {
             accept(lookup(meta(rule, iif, Registers::Reg3200), "ports", Lookup::Absent))
@@ -250,13 +251,15 @@ impl Transaction {
     }
 
     pub(super) fn remove_set(&mut self, set: Set<'_>) {
-        let (table, name) = (self.table.clone(), c_string(set.name()));
+        let table = self.table.clone();
+        let name = c_string(set.name());
         self.request().op_delset_do(&header(set.family())).encode().push_table(&table).push_name(&name);
     }
 
     /// Creates or replaces a chain that accepts the packets matching `rules` and drops all others.
     pub(super) fn chain(&mut self, name: &str, rules: &[Rule]) {
-        let (table, chain) = (self.table.clone(), c_string(name));
+        let table = self.table.clone();
+        let chain = c_string(name);
         let request = self.request().set_create().op_newchain_do(&header(INET));
         { request }.encode().push_table(&table).push_name(&chain);
         // Without a handle, this deletes all rules of the chain.
@@ -273,7 +276,8 @@ impl Transaction {
     }
 
     fn remove_chain_of(&mut self, family: u8, name: &str) {
-        let (table, chain) = (self.table.clone(), c_string(name));
+        let table = self.table.clone();
+        let chain = c_string(name);
         self.request().op_delrule_do(&header(family)).encode().push_table(&table).push_chain(&chain);
         self.request().op_delchain_do(&header(family)).encode().push_table(&table).push_name(&chain);
     }
@@ -284,7 +288,8 @@ impl Transaction {
         set: Set<'_>,
         elements: impl IntoIterator<Item = (Vec<u8>, Option<String>)>,
     ) {
-        let (table, name) = (self.table.clone(), c_string(set.name()));
+        let table = self.table.clone();
+        let name = c_string(set.name());
         let elements: Vec<_> = elements.into_iter().collect();
         if set.family() == INET4 {
             let keys = elements.iter().map(|(key, _)| key.clone());
@@ -311,7 +316,8 @@ impl Transaction {
 
     /// Removes existing elements from a set.
     pub(super) fn remove(&mut self, set: Set<'_>, keys: impl IntoIterator<Item = Vec<u8>>) {
-        let (table, name) = (self.table.clone(), c_string(set.name()));
+        let table = self.table.clone();
+        let name = c_string(set.name());
         let mut keys = keys.into_iter().peekable();
         while keys.peek().is_some() {
             let mut request = self.request().op_delsetelem_do(&header(set.family()));
@@ -379,7 +385,9 @@ impl Transaction {
     }
 
     fn create_set(&mut self, set: Set<'_>) {
-        let (table, name, id) = (self.table.clone(), c_string(set.name()), self.changes);
+        let table = self.table.clone();
+        let name = c_string(set.name());
+        let id = self.changes;
         let mut request = self.request().set_create().op_newset_do(&header(set.family()));
         let attributes = request.encode().push_table(&table).push_name(&name).push_id(id);
         let attributes = attributes.push_key_type(set.key_type()).push_key_len(set.key_bytes());
@@ -396,7 +404,8 @@ impl Transaction {
     }
 
     fn typed_chain(&mut self, family: u8, name: &str, kind: &CStr, (hook, priority): (u32, i32)) {
-        let (table, chain) = (self.table.clone(), c_string(name));
+        let table = self.table.clone();
+        let chain = c_string(name);
         let mut request = self.request().set_create().op_newchain_do(&header(family));
         let attributes = request.encode().push_table(&table).push_name(&chain).push_type(kind);
         let attributes = attributes.push_policy(VerdictCode::Accept as u32);
@@ -420,7 +429,8 @@ impl Transaction {
         comment: Option<&str>,
         write: impl FnOnce(Expressions<&mut Vec<u8>>) -> Expressions<&mut Vec<u8>>,
     ) {
-        let (table, chain) = (self.table.clone(), c_string(chain));
+        let table = self.table.clone();
+        let chain = c_string(chain);
         if family == INET4 {
             *self.contents.rule_counts.entry(chain.to_bytes_with_nul().to_vec()).or_default() += 1;
         }
@@ -600,7 +610,8 @@ fn acknowledge_only(messages: &mut [u8], number: u32) {
 
 /// Sends messages to the kernel and returns the socket on which it responds.
 fn send_messages(messages: &[u8]) -> io::Result<OwnedFd> {
-    let (kind, protocol) = (SockType::Raw, SockProtocol::NetlinkNetFilter);
+    let kind = SockType::Raw;
+    let protocol = SockProtocol::NetlinkNetFilter;
     let socket = socket(AddressFamily::Netlink, kind, SockFlag::SOCK_CLOEXEC, protocol)?;
     setsockopt(&socket, sockopt::SndBufForce, &(messages.len() + RECEIVE_BYTES))?;
     let timeout = TimeVal::seconds(i64::try_from(RECEIVE_TIMEOUT.as_secs()).unwrap_or_default());
@@ -622,7 +633,8 @@ fn code(payload: &[u8]) -> i32 {
 
 /// Splits received bytes into messages, as (type, sequence number, payload).
 fn messages(received: &[u8]) -> Vec<(u16, u32, &[u8])> {
-    let (mut messages, mut rest) = (Vec::new(), received);
+    let mut messages = Vec::new();
+    let mut rest = received;
     while let Some(header) = rest.get(..size_of::<Nlmsghdr>()) {
         let Nlmsghdr { len, r#type, seq, .. } = *Nlmsghdr::from_slice(header);
         let (message, remainder) = rest.split_at(aligned_length(len).min(rest.len()));

@@ -47,7 +47,8 @@ impl FirewallMonitor {
 /// Installs the groups that are missing, and returns the errors.
 fn repair(expected: impl Fn() -> Vec<RuleGroup>) -> BTreeSet<String> {
     let _guard = CHANGES.lock();
-    let (mut restored, mut errors) = (Vec::new(), BTreeSet::new());
+    let mut restored = Vec::new();
+    let mut errors = BTreeSet::new();
     for group in expected() {
         let repaired = match group.is_installed() {
             Ok(true) => continue,

@@ -54,7 +54,8 @@ async fn bind(netns: &Netns, address: Ipv4Addr) -> UdpSocket {
 /// arrives. Returns the source address that the server saw.
 #[track_caller]
 fn exchange(client: &UdpSocket, server: &UdpSocket, address: Ipv4Addr) -> String {
-    let (payload, mut buffer) = (rand::random::<[u8; 8]>(), [0; 8]);
+    let payload = rand::random::<[u8; 8]>();
+    let mut buffer = [0; 8];
     for socket in [client, server] {
         socket.set_read_timeout(Some(RETRANSMIT_AFTER)).unwrap();
     }
@@ -125,9 +126,11 @@ impl Host {
 
     /// Starts a task in network mode `awsvpc`.
     async fn start_task(&self, address: Ipv4Addr) -> Netns {
-        let (agent, task) = (self.agent.clone().unwrap(), Netns::new());
+        let agent = self.agent.clone().unwrap();
+        let task = Netns::new();
         let interface = Interface { address, network: NETWORK, prefix: 16, vpc: None };
-        let (attachment, pid) = (Attachment { interface, security_groups: Vec::new() }, task.pid());
+        let attachment = Attachment { interface, security_groups: Vec::new() };
+        let pid = task.pid();
         let connect =
             move || async move { agent.connect(&TaskKey("task".to_owned()), attachment, pid).await };
         run_in_netns_of(self.netns.pid(), connect).await.unwrap();
@@ -137,7 +140,8 @@ impl Host {
     /// Starts a container in network mode `bridge`, at [`CONTAINER`].
     async fn start_container(&self) -> Netns {
         let container = Netns::new();
-        let (bridge, pid) = (Bridge::new(self.config.clone()), container.pid());
+        let bridge = Bridge::new(self.config.clone());
+        let pid = container.pid();
         let connect = move || async move { bridge.connect(pid, "container", Some(CONTAINER)).await };
         run_in_netns_of(self.netns.pid(), connect).await.unwrap();
         container

@@ -46,7 +46,8 @@ impl Records {
         self.0.parent().map_or(Ok(()), fs::create_dir_all)?;
         // Any user who can open the directory could lock it.
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
-        let (directory, deadline) = (File::open(&self.0)?, Instant::now() + LOCK_TIMEOUT);
+        let directory = File::open(&self.0)?;
+        let deadline = Instant::now() + LOCK_TIMEOUT;
         while matches!(directory.try_lock(), Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
             std::thread::sleep(LOCK_POLL_INTERVAL);
         }

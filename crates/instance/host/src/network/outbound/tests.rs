@@ -58,9 +58,13 @@ async fn set_up(container: u32, firewall: &[&str], state: PathBuf) -> Result<Str
 
 /// Checks that outbound traffic is masqueraded and that the reply reaches the container.
 async fn check(firewall: &'static [&'static str], chain: &str) {
-    let (external, host, container, state) = (Netns::new(), Netns::new(), Netns::new(), StateDir::new());
+    let external = Netns::new();
+    let host = Netns::new();
+    let container = Netns::new();
+    let state = StateDir::new();
     create_link(host.pid(), external.pid()).await;
-    let (pid, path) = (container.pid(), state.path().to_owned());
+    let pid = container.pid();
+    let path = state.path().to_owned();
     let rules = run_in_netns_of(host.pid(), move || set_up(pid, firewall, path)).await.unwrap();
     for direction in ["-i", "-o"] {
         let rule = format!("-A {chain} {direction} {BRIDGE} ");

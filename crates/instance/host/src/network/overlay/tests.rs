@@ -72,7 +72,8 @@ async fn socket(task: u32, address: Ipv4Addr, port: u16) -> UdpSocket {
 async fn tasks_on_two_hosts_communicate_as_groups_allow() {
     require(&[Need::Root]);
 
-    let (hosts, tasks) = ([Netns::new(), Netns::new()], [Netns::new(), Netns::new()]);
+    let hosts = [Netns::new(), Netns::new()];
+    let tasks = [Netns::new(), Netns::new()];
     let states = [StateDir::new(), StateDir::new()];
     create_link(hosts[0].pid(), hosts[1].pid()).await;
     for number in [0, 1] {
@@ -98,7 +99,8 @@ async fn tasks_on_two_hosts_communicate_as_groups_allow() {
 async fn probe_distinguishes_open_closed_and_blocked_ports() {
     require(&[Need::Root, Need::Programs(&["nft", "ip"])]);
 
-    let (hosts, tasks) = ([Netns::new(), Netns::new()], [Netns::new(), Netns::new()]);
+    let hosts = [Netns::new(), Netns::new()];
+    let tasks = [Netns::new(), Netns::new()];
     let states = [StateDir::new(), StateDir::new()];
     create_link(hosts[0].pid(), hosts[1].pid()).await;
     let shell = async |number: usize, script: &'static str| {
@@ -134,7 +136,8 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
 async fn probe_detects_another_overlay() {
     require(&[Need::Root]);
 
-    let (host, state) = (Netns::new(), StateDir::new());
+    let host = Netns::new();
+    let state = StateDir::new();
     let _other_overlay = socket(host.pid(), Ipv4Addr::UNSPECIFIED, 4789).await;
     let config = BridgeConfig { state: state.path().to_owned(), ..BridgeConfig::default() };
     let status = run_in_netns_of(host.pid(), move || async move { check_overlay(&config).await }).await;

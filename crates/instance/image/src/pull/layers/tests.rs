@@ -35,7 +35,8 @@ impl Fixture {
     }
 
     fn pull(&self) -> AbortOnDropHandle<Result<ImageInfo, ImageError>> {
-        let (store, image) = (self.store.clone(), self.registry.image.clone());
+        let store = self.store.clone();
+        let image = self.registry.image.clone();
         let options = PullOptions { timeout: TIMEOUT, ..PullOptions::default() };
         AbortOnDropHandle::new(tokio::spawn(async move {
             store.pull(&image, PullBehavior::Always, None, &options).await
@@ -83,7 +84,8 @@ async fn unpacks_several_layers_privately_while_they_download() {
     let limit = CONCURRENT_LAYERS_MAX as usize;
     let layers: Vec<_> = (0..=limit).map(|_| Layer::random()).collect();
     let mut fixture = Fixture::new(&layers).await;
-    let (pull, mut withheld) = (fixture.pull(), Vec::new());
+    let pull = fixture.pull();
+    let mut withheld = Vec::new();
     for count in 1..=limit {
         withheld.push(fixture.send_half(&layers, count).await);
     }
@@ -135,7 +137,8 @@ async fn rejects_corrupt_and_truncated_layers() {
         blob
     };
     let published = |blob: Vec<u8>| Layer { digest: digest::sha256(&blob), blob, ..layer.clone() };
-    let (middle, other) = (layer.blob.len() / 2, Layer::random());
+    let middle = layer.blob.len() / 2;
+    let other = Layer::random();
     let without_trailer = layer.blob[..layer.blob.len() - 4].to_vec();
     let cases = [
         // Only the time in the gzip header differs, so the diff ID still matches.
@@ -162,7 +165,8 @@ async fn rejects_escaping_layers_whose_digests_match() {
     let outside = tempfile::tempdir().unwrap();
     let victim = outside.path().join("victim");
     fs::write(&victim, "original").unwrap();
-    let (directory, victim_path) = (outside.path().to_str().unwrap(), victim.to_str().unwrap());
+    let directory = outside.path().to_str().unwrap();
+    let victim_path = victim.to_str().unwrap();
     let cases: [&[_]; 3] = [
         &[(EntryType::Regular, "../../victim", "")],
         &[(EntryType::Symlink, "link", directory), (EntryType::Regular, "link/victim", "")],
@@ -242,7 +246,8 @@ async fn resumes_with_and_without_range_support() {
         let pull = fixture.pull();
         let (interrupted, layer) = fixture.send_half(&layers, 1).await;
         drop(interrupted);
-        let (request, (first, rest)) = (fixture.request().await, layer.halves());
+        let request = fixture.request().await;
+        let (first, rest) = layer.halves();
         assert!(request.head.contains(&format!("range: bytes={}-", first.len())), "{}", request.head);
         if supports_ranges {
             request.respond("206 Partial Content", rest).await;

@@ -59,8 +59,11 @@ fn interpret(
     is_head_request: bool,
 ) -> Result<Head, Failure> {
     let mut headers = HeaderMap::with_capacity(response.headers.len() + 1);
-    let (mut length, mut is_chunked, mut is_websocket) = (None, false, false);
-    let (mut closes, mut keep_alive) = (response.version != Some(1), Duration::MAX);
+    let mut length = None;
+    let mut is_chunked = false;
+    let mut is_websocket = false;
+    let mut closes = response.version != Some(1);
+    let mut keep_alive = Duration::MAX;
     let mut nominated = Vec::new();
     for Header { name, value } in response.headers.iter() {
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| MalformedResponse)?;

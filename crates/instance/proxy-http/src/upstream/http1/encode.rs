@@ -17,7 +17,8 @@ use tokio::io::AsyncWrite as _;
 /// Returns the request line and the headers.
 pub(super) fn head(request: &Request, rewriter: Rewriter<'_>) -> Vec<u8> {
     let mut head = Vec::with_capacity(1024);
-    let (method, target) = (&request.head.method, request.target());
+    let method = &request.head.method;
+    let target = request.target();
     let separator = if target.starts_with('?') { " /" } else { " " };
     for part in
         [method.as_str(), separator, target, " HTTP/1.1\r\nHost: "].into_iter().chain(rewriter.host(request))

@@ -55,8 +55,10 @@ async fn relay(mut client: TcpStream, target: SocketAddr, container_exited: Canc
     };
     let _ = client.set_nodelay(true);
     let _ = server.set_nodelay(true);
-    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
-    let (mut upload, mut download) = (pin!(copy(from_client, to_server)), pin!(copy(from_server, to_client)));
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
+    let mut upload = pin!(copy(from_client, to_server));
+    let mut download = pin!(copy(from_server, to_client));
     tokio::select! {
         // A server that has stopped reading may still have sent a response.
         end = &mut upload => if end != End::ReadFailed {

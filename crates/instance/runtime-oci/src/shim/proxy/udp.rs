@@ -117,7 +117,8 @@ async fn forward_replies(listener: &UdpSocket, upstream: Arc<Upstream>, (client,
 }
 
 fn receive(listener: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Flow)> {
-    let (mut buffers, mut control) = ([IoSliceMut::new(buffer)], nix::cmsg_space!(in6_pktinfo));
+    let mut buffers = [IoSliceMut::new(buffer)];
+    let mut control = nix::cmsg_space!(in6_pktinfo);
     let message = recvmsg::<SockaddrStorage>(
         listener.as_raw_fd(),
         &mut buffers,
@@ -140,7 +141,8 @@ fn receive(listener: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Flow)>
 
 fn send(listener: &UdpSocket, reply: &[u8], client: SocketAddr, source: Option<IpAddr>) -> io::Result<usize> {
     let send_with = |control: &[ControlMessage<'_>]| {
-        let (reply, client) = ([IoSlice::new(reply)], SockaddrStorage::from(client));
+        let reply = [IoSlice::new(reply)];
+        let client = SockaddrStorage::from(client);
         sendmsg(listener.as_raw_fd(), &reply, control, MsgFlags::empty(), Some(&client))
     };
     let sent = match source {

@@ -5,7 +5,8 @@ use super::*;
 const AND: u16 = 0x54;
 
 fn evaluate(program: &[sock_filter], arch: u32, number: u32, argument: u64) -> u32 {
-    let (mut accumulator, mut next) = (0, 0);
+    let mut accumulator = 0;
+    let mut next = 0;
     loop {
         let sock_filter { code, jt, jf, k } = program[next].clone();
         let skip = |holds: bool| usize::from(if holds { jt } else { jf });
@@ -47,7 +48,8 @@ fn every_abi_gets_the_same_policy() {
         ("socket", (1 << 32) | 40, DENY, DENY),
     ];
     for abis in [&X86, &ARM] {
-        let (plain, admin) = (compile(abis, &[]).unwrap(), compile(abis, &["CAP_SYS_ADMIN"]).unwrap());
+        let plain = compile(abis, &[]).unwrap();
+        let admin = compile(abis, &["CAP_SYS_ADMIN"]).unwrap();
         for abi in abis {
             for (name, argument, without, with) in cases {
                 let action =

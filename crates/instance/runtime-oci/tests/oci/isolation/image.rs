@@ -89,7 +89,8 @@ pub(super) async fn try_start(world: &World, spec: &ContainerSpec) -> Result<(),
 /// Runs a container that must succeed, and returns its log.
 pub(super) async fn output(world: &mut World, spec: &ContainerSpec) -> Vec<String> {
     world.start_spec(spec).await;
-    let (end, lines) = (world.wait_for_exit(&spec.id).await, world.text(&spec.id).await);
+    let end = world.wait_for_exit(&spec.id).await;
+    let lines = world.text(&spec.id).await;
     assert_eq!(end, (0, false), "{lines:?}");
     lines
 }

@@ -180,8 +180,8 @@ pub(super) async fn libraries_of_the_image_are_not_loaded_by_the_runtime() {
 /// CVE-2022-29162 and CVE-2022-27650.
 pub(super) async fn the_agents_capabilities_and_groups_are_not_inherited() {
     // Capabilities and groups are per thread, and this thread starts the zygote.
-    let (before, groups) =
-        (rustix::thread::capabilities(None).unwrap(), rustix::process::getgroups().unwrap());
+    let before = rustix::thread::capabilities(None).unwrap();
+    let groups = rustix::process::getgroups().unwrap();
     rustix::thread::set_capabilities(None, CapabilitySets { inheritable: before.permitted, ..before })
         .unwrap();
     rustix::thread::set_thread_groups(&[rustix::process::Gid::from_raw(4242)]).unwrap();

@@ -146,7 +146,8 @@ const ALLOWED_BY_SOME_ENGINES: &str = "io_uring_enter io_uring_register io_uring
 
 pub(super) async fn seccomp_is_as_strict_as_dockers() {
     let mut world = World::new().await;
-    let (log_dir, image_dir) = (world.path().join("docker-logs"), world.path().join("docker-images"));
+    let log_dir = world.path().join("docker-logs");
+    let image_dir = world.path().join("docker-images");
     let owner = format!("seccomp-{}", std::process::id());
     let config = DockerConfig { owner: owner.clone(), log_dir, image_dir, ..DockerConfig::default() };
     let docker = DockerRuntime::connect(config).await.unwrap();

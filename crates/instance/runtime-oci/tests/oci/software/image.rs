@@ -37,7 +37,8 @@ impl DebianImage {
 
     /// Copies a file or a directory from the host, following links.
     pub(crate) fn copy(mut self, path: &str) -> Self {
-        let (path, name) = (Path::new(path), path.trim_start_matches('/'));
+        let name = path.trim_start_matches('/');
+        let path = Path::new(path);
         if path.is_dir() {
             self.layer.append_dir_all(name, path).unwrap();
         } else if self.copied.insert(path.to_owned()) {

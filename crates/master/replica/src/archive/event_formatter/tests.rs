@@ -46,7 +46,8 @@ fn reports_each_task_transition_once() {
         |fixture| {
             let site = fixture.world.state().service(&fixture.world.key("site")).expect("the service exists");
             let web = site.definition.clone().expect("the service has a task definition");
-            let (task, tasks) = (TaskId(7 << 96), vec![new_task(7 << 96, &web, InstanceId(1))]);
+            let task = TaskId(7 << 96);
+            let tasks = vec![new_task(7 << 96, &web, InstanceId(1))];
             let cluster = ClusterName::new("default").expect("a name");
             fixture.apply(
                 "arn:aws:iam::0:user/ann",

@@ -60,7 +60,8 @@ fn deduplicates_tasks_across_restart() {
     let mut second = new_writer(&dir, LIMITS);
     second.add_tasks(&tasks(41..=60));
     assert_eq!(second.open_store().expect("the store opens").count, 60);
-    let (cluster, ids) = (ClusterName::new("default").expect("a name"), 50..=50);
+    let cluster = ClusterName::new("default").expect("a name");
+    let ids = 50..=50;
     let found = second.with_store(|store| store.find(&cluster, &ids)).expect("the lookup succeeds");
     assert_eq!(found, tasks([50]));
 }

@@ -37,7 +37,8 @@ impl StateMachine for Stateless {
 
 #[test]
 fn response_is_ambiguous_only_before_unanswered_empty_request() {
-    let (unanswered, requests) = (Unanswered::default(), [3, 1, 0, 0, 2]);
+    let unanswered = Unanswered::default();
+    let requests = [3, 1, 0, 0, 2];
     for entries in requests {
         unanswered.push(entries);
     }
@@ -48,7 +49,8 @@ fn response_is_ambiguous_only_before_unanswered_empty_request() {
 
 #[tokio::test]
 async fn transport_reports_each_position_only_after_its_last_request() {
-    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let node = Node { raft_addr: listener.local_addr().unwrap().to_string(), ..Node::default() };
     let config = ConsensusConfig::new(2, node.clone(), dir.path().to_owned(), "c".to_owned());
     let follower = Consensus::start(config, Stateless).await.unwrap();

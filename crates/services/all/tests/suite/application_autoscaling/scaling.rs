@@ -85,7 +85,8 @@ async fn scale_in_that_would_exceed_the_target_does_not_happen() {
 #[tokio::test]
 async fn scale_in_waits_for_a_policy_without_data_and_ignores_old_triggers() {
     let mut scaled = Scaled::start(4, 1, 10).await;
-    let (cpu, queue) = (scaled.put_policy(cpu(50.0)).await, scaled.put_policy(queue(10.0)).await);
+    let cpu = scaled.put_policy(cpu(50.0)).await;
+    let queue = scaled.put_policy(queue(10.0)).await;
     scaled.ahead_ms = 20 * MINUTE_MS;
     scaled.evaluate(&cpu[1], &[5.0; 15]).await;
     assert_eq!(scaled.reconcile().await, 4);

@@ -56,8 +56,8 @@ fn statistic(points: &[Point], name: &str, dimensions: usize, statistic: &str) -
 #[test]
 fn ecs_metrics_match_aws_examples() {
     let mut builder = Builder::new("default");
-    let (large, definition) =
-        (builder.instance(1, "a", 16384, 30158), builder.definition("web", 1024, 2048, &[]));
+    let large = builder.instance(1, "a", 16384, 30158);
+    let definition = builder.definition("web", 1024, 2048, &[]);
     builder.instance(2, "a", 2048, 3768);
     (1..=10).for_each(|number| _ = builder.task(number, &definition, large));
     let reserved =
@@ -72,7 +72,8 @@ fn ecs_metrics_match_aws_examples() {
 
 #[test]
 fn missing_report_never_lowers_the_load() {
-    let (mut builder, one) = (fleet(), [(1, 500, 512)]);
+    let mut builder = fleet();
+    let one = [(1, 500, 512)];
     assert_eq!(
         values(&sample(&builder, &one, false), "CPUUtilization"),
         [None, None],
@@ -112,7 +113,9 @@ fn lost_instance_is_not_spare_capacity() {
 
 #[test]
 fn minute_is_stored_with_its_last_sample() {
-    let (builder, mut aggregator, mut stored) = (fleet(), Aggregator::default(), Vec::new());
+    let builder = fleet();
+    let mut aggregator = Aggregator::default();
+    let mut stored = Vec::new();
     for step in 0..6 {
         assert_eq!(stored, []);
         let cpu = if step < 3 { 250 } else { 500 };

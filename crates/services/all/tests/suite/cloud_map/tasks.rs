@@ -64,9 +64,11 @@ impl World {
         };
         master.propose(Command::RegisterInstance(instance)).await;
         let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-        let (catalog, services) = (barque_services::catalog(), barque_services::shared());
+        let catalog = barque_services::catalog();
+        let services = barque_services::shared();
         let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
-        let (name, protocol) = ("http".into(), "tcp".into());
+        let name = "http".into();
+        let protocol = "tcp".into();
         let container = wire::ContainerDefinition {
             name: "main".into(),
             image: "web:1".into(),
@@ -91,7 +93,9 @@ impl World {
     }
 
     async fn create(&self, name: &str, routing: wire::Routing) -> Result<(), Status> {
-        let (name, task_definition, routing) = (name.into(), "web".into(), Some(routing));
+        let name = name.into();
+        let task_definition = "web".into();
+        let routing = Some(routing);
         let create =
             CreateServiceRequest { name, task_definition, routing, desired_count: 2, ..Default::default() };
         ServicesClient::new(self.routes.clone()).create_service(request(create)).await.map(drop)
@@ -113,7 +117,9 @@ impl World {
     }
 
     async fn stop(&self, number: u128) {
-        let (tasks, stop_code, reason) = (vec![TaskId(number)], StopCode::UserInitiated, "test".into());
+        let tasks = vec![TaskId(number)];
+        let stop_code = StopCode::UserInitiated;
+        let reason = "test".into();
         self.master
             .propose(Command::StopTasks(StopTasks { cluster: cluster(), tasks, stop_code, reason }))
             .await;
@@ -128,7 +134,8 @@ impl World {
 
     /// Subscribes to a zone. The returned function applies updates until the zone satisfies its condition.
     async fn watch(&self, id: &str) -> impl AsyncFnMut(&dyn Fn(&Zone) -> bool) + use<> {
-        let (server, zones) = (ZoneServer::new(self.master.operations.clone()), vec![id.to_owned()]);
+        let server = ZoneServer::new(self.master.operations.clone());
+        let zones = vec![id.to_owned()];
         let mut updates =
             server.watch_zones(Request::new(WatchZonesRequest { zones })).await.unwrap().into_inner();
         let mut zone = Zone::default();
@@ -144,7 +151,8 @@ impl World {
 }
 
 fn registry(arn: &str) -> wire::Routing {
-    let (registry_arn, container_name) = (arn.into(), "main".into());
+    let registry_arn = arn.into();
+    let container_name = "main".into();
     let registry =
         wire::ServiceRegistry { registry_arn, container_name, container_port: Some(80), port: None };
     wire::Routing { registries: vec![registry], ..Default::default() }
@@ -158,7 +166,8 @@ fn connect(namespace: &str, offers: &[(&str, &str)]) -> wire::Routing {
         client_aliases: vec![wire::ClientAlias { port: 8080, dns_name: (*alias).into() }],
         ..Default::default()
     };
-    let (namespace, services) = (namespace.into(), offers.iter().map(offer).collect());
+    let namespace = namespace.into();
+    let services = offers.iter().map(offer).collect();
     let connect = wire::ServiceConnect { enabled: true, namespace, services, ..Default::default() };
     wire::Routing { service_connect: Some(connect), ..Default::default() }
 }
@@ -166,10 +175,10 @@ fn connect(namespace: &str, offers: &[(&str, &str)]) -> wire::Routing {
 #[tokio::test]
 async fn tasks_are_instances_until_their_stop_is_requested() {
     let world = World::start().await;
-    let (master, shop) =
-        (&world.master, namespace(&world.master, "Shop.internal", Some(&default_vpc())).await);
-    let (web, address_only) =
-        (service(master, &shop, "web", "SRV").await, service(master, &shop, "a", "A").await);
+    let master = &world.master;
+    let shop = namespace(&world.master, "Shop.internal", Some(&default_vpc())).await;
+    let web = service(master, &shop, "web", "SRV").await;
+    let address_only = service(master, &shop, "a", "A").await;
     for (arn, expected) in [(&address_only, "only SRV records"), (&format!("{web}x"), "could not be found")] {
         let status = world.create("web", registry(arn)).await.unwrap_err();
         assert!(status.message().contains(expected), "{status}");
@@ -205,7 +214,8 @@ async fn tasks_are_instances_until_their_stop_is_requested() {
 #[tokio::test]
 async fn service_connect_clients_get_aliases_of_their_namespace() {
     let world = World::start().await;
-    let (master, shop) = (&world.master, namespace(&world.master, "shop", None).await);
+    let master = &world.master;
+    let shop = namespace(&world.master, "shop", None).await;
     let arn = ok(master, "GetNamespace", json!({"Id": shop})).await["Namespace"]["Arn"].take();
     let arn = arn.as_str().unwrap();
     namespace(master, "other", None).await;

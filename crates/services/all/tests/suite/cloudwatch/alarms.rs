@@ -164,8 +164,8 @@ async fn failed_read_keeps_state() {
     let mut fixture = Fixture::start(json!({"TreatMissingData": "breaching"}), &[(0, 1.0), (60, 1.0)]).await;
     fixture.set("errors", "OK").await;
     let lost = Arc::new(object_store::memory::InMemory::new());
-    let (replica, scope) =
-        (fixture.master.operations.replica().clone(), fixture.master.operations.scope().clone());
+    let replica = fixture.master.operations.replica().clone();
+    let scope = fixture.master.operations.scope().clone();
     fixture.master.operations = barque_operations::Operations::new(replica, scope, Arc::new(NoAgents))
         .with_sealer(barque_identity::Sealer::from_secret(b"test").unwrap())
         .with_blobs(lost);

@@ -62,7 +62,8 @@ fn evaluates_operators_and_functions() {
 
 #[test]
 fn rejects_invalid_expressions() {
-    let (nested, long) = ("(".repeat(2000), "a+".repeat(1000) + "a");
+    let nested = "(".repeat(2000);
+    let long = "a+".repeat(1000) + "a";
     for (expression, expected) in [
         ("a +", "expected a number, an ID or a function at offset 3"),
         ("a b", "expected an operator or the end"),

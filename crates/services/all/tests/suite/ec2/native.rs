@@ -25,7 +25,8 @@ fn request<T>(user: &str, message: T) -> Request<T> {
 async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
     let master = Master::start().await;
     let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-    let (catalog, services) = (barque_services::catalog(), barque_services::shared());
+    let catalog = barque_services::catalog();
+    let services = barque_services::shared();
     let client =
         SecurityGroupsClient::new(barque_control::routes(master.operations.clone(), node, catalog, services));
     let create = async |name: &str| {
@@ -33,7 +34,9 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
         let created = client.clone().create_security_group(request("admin", input)).await.unwrap();
         created.into_inner().group.unwrap().id
     };
-    let (named, tagged, _) = (create("named").await, create("tagged").await, create("open").await);
+    let named = create("named").await;
+    let tagged = create("tagged").await;
+    let _ = create("open").await;
     master
         .ok("ec2:CreateTags", json!({"Resources": [tagged], "Tags": [{"Key": "stage", "Value": "prod"}]}))
         .await;
@@ -49,7 +52,8 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
     for (group, egress, expected) in
         [("open", false, None), ("open", true, denied), ("named", false, denied), (&tagged, false, denied)]
     {
-        let (protocol, peer) = ("tcp".into(), "10.0.0.0/8".into());
+        let protocol = "tcp".into();
+        let peer = "10.0.0.0/8".into();
         let allow = vec![SecurityGroupRule { egress, protocol, first_port: 80, last_port: 80, peer }];
         let input = ChangeSecurityGroupRulesRequest { group: group.into(), allow, revoke: Vec::new() };
         let changed = client.clone().change_security_group_rules(request("ann", input)).await;

@@ -23,8 +23,8 @@ impl Network {
     async fn create() -> Self {
         let master = Master::start().await;
         let vpc = create_vpc(&master).await;
-        let (public, private) =
-            (create_subnet(&master, &vpc, 0).await, create_subnet(&master, &vpc, 1).await);
+        let public = create_subnet(&master, &vpc, 0).await;
+        let private = create_subnet(&master, &vpc, 1).await;
         let internet_gateway =
             text(&master, "CreateInternetGateway", json!({}), "/InternetGateway/InternetGatewayId").await;
         master
@@ -89,8 +89,8 @@ async fn egress_follows_routes_associations_and_gateways() {
         .await;
     assert_eq!(network.modes(), [Egress::InternetGateway, Egress::None]);
 
-    let (main, pointer) =
-        (json!({"RouteTableIds": [main_table]}), "/RouteTables/0/Associations/0/RouteTableAssociationId");
+    let main = json!({"RouteTableIds": [main_table]});
+    let pointer = "/RouteTables/0/Associations/0/RouteTableAssociationId";
     let id = text(master, "DescribeRouteTables", main, pointer).await;
     assert_fails(master, "DisassociateRouteTable", json!({"AssociationId": id}), "InvalidParameterValue")
         .await;

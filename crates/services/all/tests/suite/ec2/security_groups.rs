@@ -32,7 +32,8 @@ fn permission(group: &str, protocol: &str, (from, to): (i32, i32), range: &str) 
 async fn rules_keep_their_ids_and_tags_until_revoked() {
     let master = Master::start().await;
     let vpc = create_vpc(&master).await;
-    let (web, db) = (create_group(&master, &vpc, "web").await, create_group(&master, &vpc, "db").await);
+    let web = create_group(&master, &vpc, "web").await;
+    let db = create_group(&master, &vpc, "db").await;
     master.ok("ec2:RevokeSecurityGroupEgress", permission(&db, "-1", (0, 0), "0.0.0.0/0")).await;
     let pairs = json!([{"GroupId": web, "Description": "first"}]);
     let input = json!({

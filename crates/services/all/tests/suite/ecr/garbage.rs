@@ -73,7 +73,8 @@ async fn frees_deleted_repository_but_keeps_shared_blobs() {
 #[tokio::test]
 async fn expires_only_idle_uploads() {
     let ecr = Ecr::start().await;
-    let (idle, active) = (ecr.start_upload().await, ecr.start_upload().await);
+    let idle = ecr.start_upload().await;
+    let active = ecr.start_upload().await;
     ecr.ok("UploadLayerPart", part(&idle, 0, b"one")).await;
     ecr.master.advance_clock(13).await;
     ecr.ok("UploadLayerPart", part(&active, 0, b"one")).await;

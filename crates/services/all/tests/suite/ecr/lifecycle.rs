@@ -52,7 +52,8 @@ impl Ecr {
             async || members(&self.ok("DescribeImages", json!({})).await["imageDetails"], "imageDigest");
         self.ok("PutLifecyclePolicy", json!({"lifecyclePolicyText": policy(selections)})).await;
         self.ok("StartLifecyclePolicyPreview", json!({})).await;
-        let (preview, mut deleted) = (self.ok("GetLifecyclePolicyPreview", json!({})).await, digests().await);
+        let preview = self.ok("GetLifecyclePolicyPreview", json!({})).await;
+        let mut deleted = digests().await;
         Maintenance::new(&self.master.operations).expire_images().await.expect("the pass succeeds");
         self.collect_garbage().await;
         let kept = digests().await;
@@ -66,7 +67,8 @@ impl Ecr {
     }
 
     async fn register(&self, image: &str) -> TaskDefinitionId {
-        let (name, image) = ("main".to_owned(), image.to_owned());
+        let name = "main".to_owned();
+        let image = image.to_owned();
         let container =
             ContainerDefinition { name, image, memory_mib: Some(8), essential: true, ..Default::default() };
         let spec = TaskDefinitionSpec::new(Family::new("web").expect("the name is valid"), vec![container]);
@@ -76,7 +78,9 @@ impl Ecr {
 
     /// Creates or updates the service, and completes the deployment `id` while retiring the previous one.
     async fn deploy(&self, id: u64, image: &str) -> TaskDefinitionId {
-        let (definition, key, deployment) = (self.register(image).await, service_key(), DeploymentId(id));
+        let definition = self.register(image).await;
+        let key = service_key();
+        let deployment = DeploymentId(id);
         let advance = |deployment, step| {
             Command::AdvanceDeployment(AdvanceDeployment {
                 key: service_key(),
@@ -99,7 +103,8 @@ impl Ecr {
     }
 
     async fn start_task(&self, task: NewTask) -> TaskId {
-        let (id, cluster) = (task.id, ClusterName::new("default").expect("the name is valid"));
+        let id = task.id;
+        let cluster = ClusterName::new("default").expect("the name is valid");
         self.master
             .propose(Command::StartTasks(StartTasks { cluster, tasks: vec![task], token: None }))
             .await;
@@ -290,7 +295,8 @@ async fn keeps_image_of_task_set() {
         verbatim: Verbatim::default(),
         routing: Routing::default(),
     };
-    let (key, id) = (service_key(), DeploymentId(7));
+    let key = service_key();
+    let id = DeploymentId(7);
     ecr.master
         .propose(Command::CreateTaskSet(CreateTaskSet { key, id, definition, task_set, token: None }))
         .await;

@@ -86,7 +86,8 @@ async fn upgrades_advance_one_minor_version_at_a_time() {
 
 #[tokio::test]
 async fn deletion_honours_protection_and_cancels_the_update() {
-    let (master, name) = (start_with_cluster().await, json!({"name": "shop"}));
+    let master = start_with_cluster().await;
+    let name = json!({"name": "shop"});
     let protect = |is_protected: bool| json!({"name": "shop", "deletionProtection": is_protected});
     master.ok("eks:UpdateClusterConfig", protect(true)).await;
     assert_refused(&master, "DeleteCluster", name.clone(), "InvalidRequestException", "protection").await;

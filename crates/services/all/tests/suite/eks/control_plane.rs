@@ -60,7 +60,8 @@ async fn the_resources_of_an_endpoint_are_restored_and_their_names_are_reserved(
     let has_endpoint = |output: &Value| output.to_string().contains("hosts the load balancer");
     lead_until(&master, "eks:DescribeCluster", json!({"name": "shop"}), has_endpoint).await;
     let old = &master.ok(&elb("DescribeLoadBalancers"), json!({})).await["LoadBalancers"][0];
-    let (name, vpc) = (old["LoadBalancerName"].as_str().unwrap(), &old["VpcId"]);
+    let name = old["LoadBalancerName"].as_str().unwrap();
+    let vpc = &old["VpcId"];
     let etcd = name.replace("-api", "-etcd");
     let filter = json!({"Filters": [{"Name": "group-name", "Values": [etcd]}]});
     let groups = master.ok("ec2:DescribeSecurityGroups", filter.clone()).await;

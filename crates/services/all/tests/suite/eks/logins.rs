@@ -33,7 +33,8 @@ struct Fixture {
 
 /// Starts a task of a new definition.
 async fn run_task(master: &Master, requester: &Requester, family: &str) -> Arc<Task> {
-    let (services, operations) = (barque_services::shared(), &master.operations);
+    let services = barque_services::shared();
+    let operations = &master.operations;
     let input =
         json!({"family": family, "containerDefinitions": [{"name": "main", "image": "main:1", "memory": 8}]});
     services.invoke(operations, requester, "ecs:RegisterTaskDefinition", input).await.unwrap();
@@ -47,7 +48,8 @@ async fn run_task(master: &Master, requester: &Requester, family: &str) -> Arc<T
 fn presign(key: &Value, cluster: Option<&str>, age_minutes: i64) -> String {
     let time =
         (Timestamp::now() - SignedDuration::from_mins(age_minutes)).strftime("%Y%m%dT%H%M%SZ").to_string();
-    let (scope, host) = (format!("{}/us-east-1/sts/aws4_request", &time[..8]), "sts.us-east-1.amazonaws.com");
+    let scope = format!("{}/us-east-1/sts/aws4_request", &time[..8]);
+    let host = "sts.us-east-1.amazonaws.com";
     let (names, header) = cluster
         .map_or(("host", String::new()), |name| ("host;x-k8s-aws-id", format!("x-k8s-aws-id:{name}\n")));
     let session = key["SessionToken"]
@@ -140,7 +142,8 @@ impl Fixture {
 #[tokio::test]
 async fn only_a_fresh_token_for_this_cluster_is_accepted() {
     let fixture = Fixture::start().await;
-    let (key, valid) = (&fixture.key, presign(&fixture.key, Some("shop"), 10));
+    let key = &fixture.key;
+    let valid = presign(&fixture.key, Some("shop"), 10);
     let user = fixture.log_in(&valid).await["user"].take();
     assert_eq!([&user["username"], &user["groups"]], [&json!(ANN), &json!(["readers"])]);
 
@@ -182,7 +185,8 @@ async fn a_disabled_key_and_a_recreated_user_are_refused() {
 #[tokio::test]
 async fn sessions_log_in_as_their_role() {
     let fixture = Fixture::start().await;
-    let (master, role) = (&fixture.master, "arn:aws:iam::000000000000:role/deploy");
+    let master = &fixture.master;
+    let role = "arn:aws:iam::000000000000:role/deploy";
     let bob = master.user("bob", &[]).await;
     create_role(master, "deploy", json!({"AWS": "arn:aws:iam::000000000000:user/bob"})).await;
     let assumed =

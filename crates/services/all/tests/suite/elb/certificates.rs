@@ -15,7 +15,8 @@ fn text(blob: &Value) -> String {
 async fn private_key_is_stored_only_encrypted() {
     let elb = Elb::start().await;
     let input = import(&params("example.com"));
-    let (certificate, key) = (text(&input["Certificate"]), text(&input["PrivateKey"]));
+    let certificate = text(&input["Certificate"]);
+    let key = text(&input["PrivateKey"]);
     let combined = with(input, json!({"Certificate": blob(&format!("{key}{certificate}"))}));
     let arn = elb.ok("acm:ImportCertificate", combined).await;
     assert_eq!(elb.ok("acm:GetCertificate", arn.clone()).await, json!({"Certificate": certificate}));
@@ -29,7 +30,8 @@ async fn private_key_is_stored_only_encrypted() {
 async fn replacement_keeps_the_arn_and_refuses_bad_certificates() {
     let elb = Elb::start().await;
     let arn = json!({"CertificateArn": elb.certificate("old.example").await});
-    let (good, other) = (with(import(&params("new.example")), arn.clone()), import(&params("other.example")));
+    let good = with(import(&params("new.example")), arn.clone());
+    let other = import(&params("other.example"));
     let mut expired = params("new.example");
     expired.not_after = rcgen::date_time_ymd(2020, 1, 1);
     for (changes, message) in [
@@ -63,7 +65,8 @@ async fn replacement_keeps_the_arn_and_refuses_bad_certificates() {
 async fn certificate_in_use_cannot_be_deleted() {
     let elb = Elb::start().await;
     let balancer = elb.balancer("web", "application").await;
-    let (default, extra) = (elb.certificate("a.example").await, elb.certificate("b.example").await);
+    let default = elb.certificate("a.example").await;
+    let extra = elb.certificate("b.example").await;
     let [default, extra] = [default, extra].map(|arn| json!({"CertificateArn": arn}));
     let listener = elb.listener(&balancer, json!({"Protocol": "HTTPS", "Certificates": [default]})).await;
     elb.call("AddListenerCertificates", json!({"ListenerArn": listener, "Certificates": [extra]})).await;

@@ -67,7 +67,8 @@ async fn settings_reach_the_rows_of_each_listener() {
     let enabled = json!([{"AttributeName": "ProxyProtocol", "AttributeValue": "True"}]);
     let policy = json!({"PolicyName": "proxy", "PolicyTypeName": "ProxyProtocolPolicyType", "PolicyAttributes": enabled});
     elb.classic("CreateLoadBalancerPolicy", policy).await;
-    let (front, back) = ("SetLoadBalancerPoliciesOfListener", "SetLoadBalancerPoliciesForBackendServer");
+    let front = "SetLoadBalancerPoliciesOfListener";
+    let back = "SetLoadBalancerPoliciesForBackendServer";
     for (operation, input) in [
         (front, json!({"LoadBalancerPort": 25, "PolicyNames": ["sticky"]})),
         (back, json!({"InstancePort": 8080, "PolicyNames": ["proxy"]})),
@@ -101,15 +102,16 @@ async fn instance_is_in_service_once_healthy() {
     let elb = Elb::start().await;
     elb.register_host(1, "host-1", "red").await;
     elb.classic("CreateLoadBalancer", creation()).await;
-    let (instances, unknown) =
-        (json!({"Instances": [{"InstanceId": "host-1"}]}), json!({"Instances": [{"InstanceId": "x"}]}));
+    let instances = json!({"Instances": [{"InstanceId": "host-1"}]});
+    let unknown = json!({"Instances": [{"InstanceId": "x"}]});
     assert_eq!(elb.classic_code("RegisterInstancesWithLoadBalancer", unknown).await, "InvalidInstance");
     assert_eq!(elb.classic("RegisterInstancesWithLoadBalancer", instances.clone()).await, instances);
     let state = async || {
         elb.classic("DescribeInstanceHealth", instances.clone()).await["InstanceStates"][0]["State"].clone()
     };
     assert_eq!(state().await, "OutOfService");
-    let (target_group, key) = ("classic/app/25".to_owned(), "host-1:8025".to_owned());
+    let target_group = "classic/app/25".to_owned();
+    let key = "host-1:8025".to_owned();
     let health = TargetHealth { target_group, key, is_healthy: true, ..Default::default() };
     elb.write(|tx| Ok(tx.put(&health)?)).await;
     assert_eq!(state().await, "InService");

@@ -13,8 +13,8 @@ async fn creation_is_idempotent_and_validates_the_network() {
     let input = json!({"Name": "Web", "Subnets": [subnet("b"), subnet("a")]});
     let created = elb.call("CreateLoadBalancer", input.clone()).await;
     assert_eq!(elb.call("CreateLoadBalancer", input.clone()).await, created);
-    let (balancer, default_group) =
-        (&created["LoadBalancers"][0], |vpc| SecurityGroupId::in_vpc(VpcId::of(vpc), "default"));
+    let balancer = &created["LoadBalancers"][0];
+    let default_group = |vpc| SecurityGroupId::in_vpc(VpcId::of(vpc), "default");
     assert_eq!(balancer["SecurityGroups"], json!([default_group("main").to_string()]));
     let dns_name = balancer["DNSName"].as_str().unwrap();
     assert!(dns_name.starts_with("web-") && dns_name.ends_with(".elb.barque.internal"), "{dns_name}");
@@ -108,9 +108,11 @@ async fn unsupported_attributes_accept_only_their_defaults() {
 #[tokio::test]
 async fn deletion_honors_protection_and_frees_target_groups() {
     let elb = Elb::start().await;
-    let (arn, group) = (elb.balancer("web", "application").await, elb.group("web", json!({})).await);
+    let arn = elb.balancer("web", "application").await;
+    let group = elb.group("web", json!({})).await;
     elb.listener(&arn, json!({"DefaultActions": forward(&group)})).await;
-    let (balancer, group) = (json!({"LoadBalancerArn": arn}), json!({"TargetGroupArn": group}));
+    let balancer = json!({"LoadBalancerArn": arn});
+    let group = json!({"TargetGroupArn": group});
     let protect = |value| json!({"LoadBalancerArn": arn, "Attributes": attributes(&[("deletion_protection.enabled", value)])});
     elb.call("ModifyLoadBalancerAttributes", protect("true")).await;
     assert_eq!(elb.code("DeleteLoadBalancer", balancer.clone()).await, "OperationNotPermitted");

@@ -57,7 +57,8 @@ async fn refuses_invalid_conditions() {
 async fn refuses_invalid_actions() {
     let elb = Elb::start().await;
     let listener = elb.listener(&elb.balancer("web", "application").await, json!({})).await;
-    let (group, taken) = (elb.group("web", json!({})).await, elb.group("taken", json!({})).await);
+    let group = elb.group("web", json!({})).await;
+    let taken = elb.group("taken", json!({})).await;
     elb.listener(&elb.balancer("other", "application").await, json!({"DefaultActions": forward(&taken)}))
         .await;
     let missing = json!(group.as_str().unwrap().replace("/web/", "/gone/"));
@@ -89,7 +90,8 @@ async fn refuses_invalid_actions() {
 async fn described_rules_can_be_sent_back() {
     let elb = Elb::start().await;
     let listener = elb.listener(&elb.balancer("web", "application").await, json!({})).await;
-    let (blue, green) = (elb.group("blue", json!({})).await, elb.group("green", json!({})).await);
+    let blue = elb.group("blue", json!({})).await;
+    let green = elb.group("green", json!({})).await;
     let conditions = json!([
         {"Field": "host-header", "HostHeaderConfig": {"Values": ["*.example.com"]}},
         {"Field": "http-header", "HttpHeaderConfig": {"HttpHeaderName": "X-Beta", "RegexValues": ["^y"]}},
@@ -141,8 +143,8 @@ async fn priorities_are_unique_and_can_be_swapped() {
 #[tokio::test]
 async fn listeners_match_their_load_balancer() {
     let elb = Elb::start().await;
-    let (application, network) =
-        (elb.balancer("web", "application").await, elb.balancer("db", "network").await);
+    let application = elb.balancer("web", "application").await;
+    let network = elb.balancer("db", "network").await;
     let listener = elb.listener(&application, json!({})).await;
     assert_eq!(elb.listener(&application, json!({})).await, listener);
     let tcp = forward(&elb.group("db", json!({"Protocol": "TCP"})).await);

@@ -83,7 +83,8 @@ async fn target_passes_through_its_states() {
     expect("unused", "Target.NotInUse").await;
     elb.listener(&elb.balancer("web", "application").await, json!({"DefaultActions": forward(&group)})).await;
     expect("initial", "Elb.InitialHealthChecking").await;
-    let (target_group, key) = (elb.id::<TargetGroup>(&group), "10.1.2.7:8080".to_owned());
+    let target_group = elb.id::<TargetGroup>(&group);
+    let key = "10.1.2.7:8080".to_owned();
     let id = format!("{target_group}/{key}");
     let health = TargetHealth { target_group, key, reason: "Target.Timeout".into(), ..Default::default() };
     elb.write(|tx| Ok(tx.put(&health)?)).await;
@@ -105,8 +106,8 @@ async fn refuses_unreachable_targets() {
     for (number, name) in [(1, "host-1"), (2, "twin"), (3, "twin")] {
         elb.register_host(number, name, "red").await;
     }
-    let (ip, instance) =
-        (elb.group("ip", json!({})).await, elb.group("instance", json!({"TargetType": "instance"})).await);
+    let ip = elb.group("ip", json!({})).await;
+    let instance = elb.group("instance", json!({"TargetType": "instance"})).await;
     for (group, id) in [
         (&ip, "127.0.0.1"),
         (&ip, "169.254.170.2"),

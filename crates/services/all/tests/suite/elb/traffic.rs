@@ -138,8 +138,8 @@ impl Elb {
 async fn private_keys_reach_only_the_machines_that_host_the_load_balancer() {
     let elb = Elb::start().await;
     let traffic = elb.start_traffic().await;
-    let (balancer, certificate) =
-        (elb.balancer("web", "application").await, elb.certificate("a.example").await);
+    let balancer = elb.balancer("web", "application").await;
+    let certificate = elb.certificate("a.example").await;
     elb.certificate("unused.example").await;
     elb.listener(&balancer, json!({"Protocol": "HTTPS", "Certificates": [{"CertificateArn": certificate}]}))
         .await;
@@ -163,8 +163,8 @@ async fn agent_connects_when_last_entry_is_not_a_command() {
     let traffic = elb.start_traffic().await;
     let replica = elb.operations.replica();
     let learner = barque_consensus::Node { raft_addr: "127.0.0.1:1".to_owned(), ..Default::default() };
-    let (mut applied, last_command) =
-        (replica.applied(), replica.with_state(barque_state::State::last_applied));
+    let mut applied = replica.applied();
+    let last_command = replica.with_state(barque_state::State::last_applied);
     tokio::select! {
         result = replica.consensus().add_learner(2, &learner) => panic!("the learner is unreachable: {result:?}"),
         result = applied.wait_for(|index| *index > last_command) => drop(result.unwrap()),
@@ -177,12 +177,14 @@ async fn agent_connects_when_last_entry_is_not_a_command() {
 async fn health_follows_the_majority_and_deregistered_targets_drain() {
     let elb = Elb::start().await;
     let traffic = elb.start_traffic().await;
-    let (balancer, group) = (elb.balancer("web", "application").await, elb.group("web", json!({})).await);
+    let balancer = elb.balancer("web", "application").await;
+    let group = elb.group("web", json!({})).await;
     elb.listener(&balancer, json!({"DefaultActions": forward(&group)})).await;
     let target = |address: &str| json!({"TargetGroupArn": group, "Targets": [{"Id": address}]});
     elb.call("RegisterTargets", target("10.1.0.10")).await;
     elb.call("RegisterTargets", target("10.1.0.11")).await;
-    let (disputed, failed) = ("10.1.0.10:8080", "10.1.0.11:8080");
+    let disputed = "10.1.0.10:8080";
+    let failed = "10.1.0.11:8080";
     for (id, is_healthy, error) in [(1, false, None), (2, true, Some("port 80 is in use"))] {
         let mut agent = Agent::connect(&traffic, InstanceId(id), InstanceId(id)).await.unwrap();
         agent.until(|config| !config.nodes.is_empty()).await;
@@ -211,7 +213,8 @@ async fn health_follows_the_majority_and_deregistered_targets_drain() {
 #[tokio::test]
 async fn services_are_validated_against_target_groups_and_rules() {
     let elb = Elb::start().await;
-    let (balancer, mut arns) = (elb.balancer("web", "application").await, Vec::new());
+    let balancer = elb.balancer("web", "application").await;
+    let mut arns = Vec::new();
     for (name, kind) in [("blue", "instance"), ("green", "instance"), ("ip", "ip"), ("unused", "instance")] {
         arns.push(elb.group(name, json!({"TargetType": kind})).await.as_str().unwrap().to_owned());
     }
@@ -226,8 +229,8 @@ async fn services_are_validated_against_target_groups_and_rules() {
             .unwrap()
             .to_owned()
     };
-    let (swapped, split) =
-        (rule(80, &[(blue, 0), (green, 1)]).await, rule(81, &[(blue, 1), (green, 1)]).await);
+    let swapped = rule(80, &[(blue, 0), (green, 1)]).await;
+    let split = rule(81, &[(blue, 1), (green, 1)]).await;
     let foreign = rule(82, &[(ip, 1)]).await;
     let validate = |network_mode, group: &str, production: Option<&String>| {
         let advanced = production.map(|rule| AdvancedConfiguration {
@@ -243,8 +246,8 @@ async fn services_are_validated_against_target_groups_and_rules() {
             network_mode,
             ..TaskDefinitionSpec::new(Family::new("web").unwrap(), Vec::new())
         };
-        let (scope, service) =
-            (elb.operations.scope(), &barque_state::builder::Builder::new("default").key("web"));
+        let scope = elb.operations.scope();
+        let service = &barque_state::builder::Builder::new("default").key("web");
         let outcome = elb.operations.replica().with_state(|state| {
             let request = RoutingRequest { state, scope, service, definition: Some(&spec), network: None };
             Validator.validate(&request, &mut routing)

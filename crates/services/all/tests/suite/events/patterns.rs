@@ -13,7 +13,8 @@ fn basic_operators_agree_with_quamina() {
         {"equals-ignore-case": "AB"}, {"numeric": [">", 1, "<=", 5]}, {"cidr": "10.0.0.0/24"}, {"exists": true}, {"exists": false}]);
     let values = json!(["ab", "Ab", "axbx", "", "5", 5, 5.0, 1, 6, null, true, "10.0.0.7", "10.0.1.7", ["x", "ab"], {"b": 1}]);
     for matcher in matchers.as_array().unwrap() {
-        let (pattern, mut oracle) = (json!({"a": [matcher]}), quamina::Quamina::<u8>::new());
+        let pattern = json!({"a": [matcher]});
+        let mut oracle = quamina::Quamina::<u8>::new();
         oracle.add_pattern(0, &pattern.to_string()).unwrap();
         for event in
             values.as_array().unwrap().iter().map(|value| json!({"a": value})).chain([json!({"b": 1})])

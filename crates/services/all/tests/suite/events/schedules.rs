@@ -39,7 +39,8 @@ async fn only_latest_slot_runs_after_outage_although_workers_overlap() {
             prost::encoding::uint64::encode(field, &time_ms, &mut bytes);
             bytes
         };
-        let (old, new) = (encode(first_ms), encode(first_ms - 3 * 3_600_000));
+        let old = encode(first_ms);
+        let new = encode(first_ms - 3 * 3_600_000);
         let start = row.body.windows(old.len()).position(|window| window == old).unwrap();
         row.body.splice(start..start + old.len(), new);
     }

@@ -28,7 +28,8 @@ async fn add_webhook(fixture: &Fixture, name: &str, origin: &str) -> TcpListener
 }
 
 async fn respond(listener: &TcpListener, head: &str) -> String {
-    let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+    let mut stream = listener.accept().await.unwrap().0;
+    let mut request = Vec::new();
     while !request.ends_with(b"}") {
         assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
     }

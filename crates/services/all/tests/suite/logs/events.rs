@@ -111,7 +111,8 @@ async fn invalid_batches_fail_and_untimely_events_are_reported() {
 async fn flood_is_throttled_and_spares_other_groups() {
     let (master, now_ms) = start().await;
     set_group_rate(&master.operations, std::num::NonZeroU32::new(1));
-    let (root, message) = (requester(Principal::Root), "x".repeat(1_000_000));
+    let root = requester(Principal::Root);
+    let message = "x".repeat(1_000_000);
     let flood = (0..12).map(|position| {
         let mut batch = lines("s", now_ms, position..position + 1);
         batch.lines[0].message.clone_from(&message);
@@ -169,7 +170,8 @@ async fn event_ids_survive_compaction_and_new_streams() {
 async fn live_tail_returns_new_matches_once_and_samples_floods() {
     let (master, now_ms) = start().await;
     put(&master, "s", &[(now_ms, "1 before")]).await;
-    let ((service, operation), root) = (master.find("logs:StartLiveTail"), requester(Principal::Root));
+    let (service, operation) = master.find("logs:StartLiveTail");
+    let root = requester(Principal::Root);
     let request =
         Request { operation, caller: &Caller::new(&master.operations, Principal::Root), requester: &root };
     let input = json!({"logGroupIdentifiers": [GROUP_ARN], "logEventFilterPattern": "1"});
@@ -199,7 +201,8 @@ async fn live_tail_returns_new_matches_once_and_samples_floods() {
 #[tokio::test]
 async fn live_tail_sessions_have_a_quota() {
     let (master, _) = start().await;
-    let ((service, operation), root) = (master.find("logs:StartLiveTail"), requester(Principal::Root));
+    let (service, operation) = master.find("logs:StartLiveTail");
+    let root = requester(Principal::Root);
     let caller = Caller::new(&master.operations, Principal::Root);
     let open = async || {
         let request = Request { operation, caller: &caller, requester: &root };

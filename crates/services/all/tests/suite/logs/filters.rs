@@ -121,7 +121,8 @@ async fn subscription_needs_permission_and_delivers_matches() {
     let payload: Value = serde_json::from_slice(&delivery.payload).unwrap();
     let compressed = Blob::from_base64(payload["awslogs"]["data"].as_str().unwrap()).unwrap().0;
     let mut data: Value = serde_json::from_reader(flate2::read::GzDecoder::new(&compressed[..])).unwrap();
-    let (events, stored) = (data["logEvents"].take(), in_group(json!({"filterPattern": "ERROR"})));
+    let events = data["logEvents"].take();
+    let stored = in_group(json!({"filterPattern": "ERROR"}));
     assert_eq!(texts(&events, "message"), ["ERROR 1", "ERROR 2"]);
     assert_eq!(
         texts(&events, "id"),

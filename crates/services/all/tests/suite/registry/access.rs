@@ -20,9 +20,13 @@ pub(super) async fn user(master: &Master, name: &str, statements: &[Value]) -> C
 /// Returns a request for every operation on the repository `web`, with the actions that it requires. They
 /// succeed in this order.
 async fn requests(root: &Client) -> Vec<(&'static str, String, String, Vec<&'static str>)> {
-    let (image, layer) = (root.push_image("web", "1", b"layer").await, digest(b"layer"));
-    let (upload, cancelled) = (root.start_upload("web").await, root.start_upload("web").await);
-    let (initiate, part, complete) = ("InitiateLayerUpload", "UploadLayerPart", "CompleteLayerUpload");
+    let image = root.push_image("web", "1", b"layer").await;
+    let layer = digest(b"layer");
+    let upload = root.start_upload("web").await;
+    let cancelled = root.start_upload("web").await;
+    let initiate = "InitiateLayerUpload";
+    let part = "UploadLayerPart";
+    let complete = "CompleteLayerUpload";
     let request = |method, path: &str, body: &str, actions: &[&'static str]| {
         (method, path.to_owned(), body.to_owned(), actions.to_vec())
     };
@@ -49,7 +53,8 @@ async fn requests(root: &Client) -> Vec<(&'static str, String, String, Vec<&'sta
 #[tokio::test]
 async fn every_operation_requires_a_token() {
     let (master, root) = start(&["web"]).await;
-    let (requests, valid) = (requests(&root).await, &root.authorization);
+    let requests = requests(&root).await;
+    let valid = &root.authorization;
     assert_eq!(root.call("GET", "/v2/").await.status, 200);
     let before = master.rows();
     for authorization in ["", "Basic QVdTOjAw", &valid[..valid.len() - 8], &valid.replace("Basic", "Bearer")]
@@ -93,7 +98,8 @@ async fn every_operation_requires_exactly_its_actions() {
 async fn mount_from_unreadable_repository_starts_an_upload() {
     let (master, root) = start(&["private", "web"]).await;
     root.push_image("private", "1", b"layer").await;
-    let (ann, layer) = (user(&master, "ann", &[statement("Allow", "ecr:*", "web")]).await, digest(b"layer"));
+    let ann = user(&master, "ann", &[statement("Allow", "ecr:*", "web")]).await;
+    let layer = digest(b"layer");
     for from in ["&from=private", ""] {
         let mount = ann.call("POST", &format!("web/blobs/uploads/?mount={layer}{from}")).await;
         assert!(mount.status == 202 && mount.header("location").contains("/uploads/"), "{mount:?}");
@@ -113,7 +119,8 @@ async fn mount_from_unreadable_repository_starts_an_upload() {
 async fn repository_policy_applies_to_existing_tokens() {
     let (master, root) = start(&["web"]).await;
     root.push_image("web", "1", b"layer").await;
-    let (ann, bob) = (user(&master, "ann", &[]).await, user(&master, "bob", &[]).await);
+    let ann = user(&master, "ann", &[]).await;
+    let bob = user(&master, "bob", &[]).await;
     assert_eq!(ann.call("GET", "web/manifests/1").await.status, 403);
     let policy = json!({"Version": "2012-10-17", "Statement": [
         {"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:user/ann"}, "Action": "ecr:BatchGetImage"},

@@ -31,7 +31,8 @@ async fn chunked_upload_must_be_contiguous() {
 #[tokio::test]
 async fn large_and_empty_blobs_round_trip_and_are_stored_once() {
     let (master, client) = start(&["web", "api"]).await;
-    let (layer, url) = (large_layer(), client.start_upload("web").await);
+    let layer = large_layer();
+    let url = client.start_upload("web").await;
     assert_eq!(client.send("PATCH", &url, &[], layer.clone()).await.status, 202);
     assert_eq!(client.call("PUT", &format!("{url}?digest={}", digest(&layer))).await.status, 201);
     for content in [layer, Vec::new()] {
@@ -88,7 +89,8 @@ async fn blobs_and_uploads_belong_to_their_repository() {
 #[tokio::test]
 async fn cancelled_upload_frees_its_content() {
     let (master, client) = start(&["web"]).await;
-    let (before, url) = (master.rows(), client.start_upload("web").await);
+    let before = master.rows();
+    let url = client.start_upload("web").await;
     client.send("PATCH", &url, &[], "content").await;
     assert_eq!(object_count(&master).await, 1);
     assert_eq!(client.call("DELETE", &url).await.status, 204);

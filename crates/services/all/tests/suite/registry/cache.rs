@@ -68,7 +68,8 @@ impl Upstream {
 
     /// Points the tag `1` to an index of an image with this layer, and returns the paths of that image in the cache.
     fn publish(&self, layer: &[u8]) -> [String; 4] {
-        let (child, index) = (manifest(layer).to_string(), index(&manifest(layer)).to_string());
+        let child = manifest(layer).to_string();
+        let index = index(&manifest(layer)).to_string();
         let files = [
             ("manifests/1".to_owned(), index.as_bytes()),
             (format!("manifests/{}", digest(child.as_bytes())), child.as_bytes()),
@@ -147,8 +148,8 @@ async fn import_requires_its_own_permissions() {
     let paths = upstream.publish(b"layer");
     let actions = ["BatchGetImage", "GetDownloadUrlForLayer", "BatchImportUpstreamImage", "CreateRepository"];
     let statements = actions.map(|action| statement("Allow", &format!("ecr:{action}"), "hub/*"));
-    let (reader, importer) =
-        (user(&master, "ann", &statements[..2]).await, user(&master, "bob", &statements[..3]).await);
+    let reader = user(&master, "ann", &statements[..2]).await;
+    let importer = user(&master, "bob", &statements[..3]).await;
     let before = master.rows();
     for client in [&reader, &importer] {
         assert_eq!(client.call("GET", &paths[0]).await.outcome(), "404 MANIFEST_UNKNOWN");

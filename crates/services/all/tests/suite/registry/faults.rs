@@ -18,7 +18,8 @@ use super::{large_layer, object_count, start};
 async fn invalid_requests_change_nothing() {
     let (master, client) = start(&["web"]).await;
     client.push_image("web", "1", b"layer").await;
-    let (valid, other) = (manifest(b"layer").to_string(), digest(b"other"));
+    let valid = manifest(b"layer").to_string();
+    let other = digest(b"other");
     let upload = client.start_upload("web").await;
     let before = (master.rows(), object_count(&master).await);
     for (method, path, body, outcome) in [
@@ -56,7 +57,8 @@ async fn invalid_requests_change_nothing() {
 #[tokio::test]
 async fn wrong_digest_discards_the_upload() {
     let (master, client) = start(&["web"]).await;
-    let (before, url) = (master.rows(), client.start_upload("web").await);
+    let before = master.rows();
+    let url = client.start_upload("web").await;
     assert_eq!(client.send("PATCH", &url, &[], "content").await.status, 202);
     let reply = client.call("PUT", &format!("{url}?digest={}", digest(b"other"))).await;
     assert_eq!(reply.outcome(), "400 DIGEST_INVALID");
@@ -86,7 +88,8 @@ async fn full_blob_store_rejects_pushes_and_serves_pulls() {
     client.push_image("web", "1", b"layer").await;
     let store = master.operations.blobs().expect("the master has a blob store");
     master.operations = master.operations.with_blobs(Arc::new(Full(store)));
-    let (client, before) = (Client::root(&master).await, master.rows());
+    let client = Client::root(&master).await;
+    let before = master.rows();
     for layer in [b"small".to_vec(), large_layer()] {
         let path = format!("web/blobs/uploads/?digest={}", digest(&layer));
         assert_eq!(client.send("POST", &path, &[], layer).await.outcome(), "403 DENIED");

@@ -7,7 +7,8 @@ use super::start;
 
 /// Follows the `Link` headers, and returns the list `member` of each page.
 async fn pages(client: &Client, path: &str, member: &str) -> Value {
-    let (mut pages, mut next) = (Vec::new(), Some(path.to_owned()));
+    let mut pages = Vec::new();
+    let mut next = Some(path.to_owned());
     while let Some(path) = next {
         let reply = client.call("GET", &path).await;
         pages.push(reply.json()[member].clone());
@@ -78,8 +79,8 @@ async fn lists_are_paginated() {
 #[tokio::test]
 async fn referrers_are_listed_even_if_their_subject_is_missing() {
     let (_master, client) = start(&["web"]).await;
-    let (subject, path) =
-        (descriptor(OCI_MANIFEST, b"absent"), format!("web/referrers/{}", digest(b"absent")));
+    let subject = descriptor(OCI_MANIFEST, b"absent");
+    let path = format!("web/referrers/{}", digest(b"absent"));
     let none = client.call("GET", &path).await;
     assert_eq!((none.header("content-type"), &none.json()["manifests"]), (OCI_INDEX, &json!([])));
 

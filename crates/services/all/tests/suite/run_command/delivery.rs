@@ -157,7 +157,8 @@ async fn largest_command_fits_in_log_entries() {
 #[ignore = "full/services: slow"]
 async fn deletes_oldest_commands_to_make_room_for_output() {
     // Each command stores about 6 MiB, so twelve exceed the budget.
-    let (fleet, text) = (Fleet::start(50).await, "\u{1f600}".repeat(24_000));
+    let fleet = Fleet::start(50).await;
+    let text = "\u{1f600}".repeat(24_000);
     let status = InvocationStatus { stdout: text.clone().into(), stderr: text.clone().into(), ..exited(0) };
     let mut ids = Vec::new();
     for _ in 0..12 {

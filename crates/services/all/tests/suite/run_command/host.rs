@@ -115,8 +115,8 @@ impl Fleet {
 
     /// Starts a worker without any state, as a new leader does.
     pub(super) fn start_worker(&mut self) {
-        let (operations, services) =
-            (self.master.operations.clone(), Services::new(vec![barque_run_command::service()]));
+        let operations = self.master.operations.clone();
+        let services = Services::new(vec![barque_run_command::service()]);
         self.worker.spawn(async move { match services.run_workers(&operations).await {} });
     }
 
@@ -143,7 +143,8 @@ impl Fleet {
     }
 
     pub(super) async fn wait_for_start(&self, id: &str, number: u128) {
-        let (key, mut records) = ((id.to_owned(), number), self.agents.0.subscribe());
+        let key = (id.to_owned(), number);
+        let mut records = self.agents.0.subscribe();
         let started = timeout(TIMEOUT, records.wait_for(|records| records.contains_key(&key))).await;
         assert!(started.is_ok(), "instance {number} did not receive the command");
     }

@@ -58,7 +58,8 @@ pub(super) fn definition(execution_role: &str, references: &[&str]) -> TaskDefin
         secrets: references.iter().enumerate().map(secret).collect(),
         ..ContainerDefinition::default()
     };
-    let (family, execution_role_arn) = ("web".into(), execution_role.into());
+    let family = "web".into();
+    let execution_role_arn = execution_role.into();
     TaskDefinitionSpec {
         family,
         execution_role_arn,
@@ -106,7 +107,8 @@ impl Cluster {
             master.propose(Command::RegisterInstance(instance)).await;
         }
         let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-        let (catalog, services) = (barque_services::catalog(), barque_services::shared());
+        let catalog = barque_services::catalog();
+        let services = barque_services::shared();
         Self { routes: barque_control::routes(master.operations.clone(), node, catalog, services), master }
     }
 
@@ -132,7 +134,8 @@ impl Cluster {
 
     /// Starts a task of the latest definition as an operator.
     pub(super) async fn launch_as(&self, operator: &str) -> Result<Agent<'_>, Status> {
-        let (task_definition, instances) = ("web".into(), vec![OWN.to_string()]);
+        let task_definition = "web".into();
+        let instances = vec![OWN.to_string()];
         let start = StartTaskRequest { task_definition, instances, ..StartTaskRequest::default() };
         let started = TasksClient::new(self.routes.clone())
             .start_task(request(Role::Operator, operator, start))

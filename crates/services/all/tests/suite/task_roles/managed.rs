@@ -61,7 +61,8 @@ async fn schedule(cluster: &Cluster) -> Vec<Command> {
 async fn start() -> (Cluster, Arc<Task>) {
     let mut master = Master::start().await;
     master.operations = master.operations.with_secret_source(Arc::new(Keys));
-    let (cluster, eks) = (Cluster::with_master(master).await, managed::requester());
+    let cluster = Cluster::with_master(master).await;
+    let eks = managed::requester();
     let mut member = container();
     member["secrets"] = json!([{"name": "/pki/key", "valueFrom": "barque:eks:key"}]);
     let mut register = json!({"family": NAME, "containerDefinitions": [member], "volumes": volume("data")});
@@ -108,7 +109,9 @@ fn register(family: &str, member: &str, value: Value) -> Value {
 fn attacks(task: &str) -> Vec<(&'static str, Value, &'static str)> {
     let arn = |resource: String| format!("arn:aws:ecs:us-east-1:000000000000:{resource}");
     let tag = |resource| json!({"resourceArn": arn(resource), "tags": [{"key": "barque:on-disconnect", "value": "keep"}]});
-    let (managed, reserved, own) = ("managed by EKS", "reserved for EKS", OWN.to_string());
+    let managed = "managed by EKS";
+    let reserved = "reserved for EKS";
+    let own = OWN.to_string();
     let secrets = json!([{"name": "KEY", "valueFrom": "barque:eks:key"}]);
     let node = json!([{"name": barque_model::managed::NODE_CAPABILITY}]);
     vec![
@@ -177,7 +180,8 @@ fn attacks(task: &str) -> Vec<(&'static str, Value, &'static str)> {
 #[tokio::test]
 async fn callers_can_see_but_not_change_or_use_managed_resources() {
     let (cluster, task) = start().await;
-    let (root, id) = (root(), task.id.to_string());
+    let root = root();
+    let id = task.id.to_string();
     let external = json!({"serviceName": "external", "deploymentController": {"type": "EXTERNAL"}});
     call(&cluster, &root, "ecs:CreateService", external).await.unwrap();
     let describe =
@@ -201,8 +205,8 @@ async fn callers_can_see_but_not_change_or_use_managed_resources() {
     let scaling = cluster.master.rejected("application-autoscaling:RegisterScalableTarget", target).await;
     assert!(scaling.message.contains("EKS"), "{scaling}");
 
-    let (mut tasks, mut services) =
-        (TasksClient::new(cluster.routes.clone()), ServicesClient::new(cluster.routes.clone()));
+    let mut tasks = TasksClient::new(cluster.routes.clone());
+    let mut services = ServicesClient::new(cluster.routes.clone());
     let stop = StopTaskRequest { task: id.clone(), ..Default::default() };
     let file = GetFileRequest { task: id.clone(), path: "/pki/key".into(), ..Default::default() };
     let delete = DeleteServiceRequest { service: NAME.into(), force: true, ..Default::default() };
@@ -220,7 +224,8 @@ async fn callers_can_see_but_not_change_or_use_managed_resources() {
 #[tokio::test]
 async fn only_eks_reaches_containers_and_volumes() {
     let (cluster, task) = start().await;
-    let (operations, user) = (&cluster.master.operations, Caller { principal: "root".into() });
+    let operations = &cluster.master.operations;
+    let user = Caller { principal: "root".into() };
     // This master has no agents, so a permitted request fails later.
     for (caller, expected) in
         [(&user, ErrorKind::AccessDenied), (&managed::caller(), ErrorKind::TargetNotConnected)]

@@ -59,7 +59,8 @@ impl Input<'_> {
     }
 
     fn member_issue(&self, member: &Member) -> Option<Issue> {
-        let (state, instance) = (self.state(member), &member.instance_name);
+        let state = self.state(member);
+        let instance = &member.instance_name;
         let subject =
             format!("The etcd member {} in {}", member.number, self.row.zone_name(member.zone_index()));
         let condition = match (state.host, member.stage()) {

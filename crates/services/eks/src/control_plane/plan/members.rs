@@ -35,10 +35,12 @@ impl Input<'_> {
 
     /// Returns the next step in the life of a member.
     fn advance(&self, member: &Member) -> Option<Step> {
-        let (state, number, peer) = (self.state(member), member.number, self.peer(member));
+        let state = self.state(member);
+        let number = member.number;
+        let peer = self.peer(member);
         let needs_start = state.service.as_ref().is_none_or(|service| self.should_retry(service));
-        let (start, enter) =
-            (needs_start.then_some(Step::StartMember(number)), |it| Some(Step::SetStage(number, it)));
+        let start = needs_start.then_some(Step::StartMember(number));
+        let enter = |it| Some(Step::SetStage(number, it));
         let is_hopeless = self.is_lost(member) || member.image != self.seen.etcd_image;
         match member.stage() {
             Stage::Restoring if self.restore_status() != RestoreStatus::Copying => enter(Stage::Removed),
@@ -83,7 +85,8 @@ impl Input<'_> {
     /// Returns whether a member has outlived its certificate. A new task renews it, which unlike a new member needs
     /// neither a quorum nor capacity.
     fn has_expired(&self, member: &Member) -> bool {
-        let (state, now) = (self.state(member), self.seen.now);
+        let state = self.state(member);
+        let now = self.seen.now;
         let lifetime_ms = u64::from(self.settings.certificate_lifetime_s) * 1000;
         !state.is_healthy
             && state.started_at.is_some_and(|at| now.since_ms(at) > lifetime_ms)

@@ -60,8 +60,8 @@ impl Mutation for op::CreateLoadBalancerPolicy {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (supported, attributes) =
-            (attribute_of(&input.policy_type_name)?, list(&input.policy_attributes));
+        let supported = attribute_of(&input.policy_type_name)?;
+        let attributes = list(&input.policy_attributes);
         let mut names =
             attributes.iter().map(|attribute| attribute.attribute_name.as_deref().unwrap_or_default());
         if let Some(name) = names.find(|name| *name != supported) {
@@ -110,7 +110,8 @@ impl Mutation for op::DeleteLoadBalancerPolicy {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let (mut balancer, name) = (find(tx, &input.load_balancer_name)?.value, &input.policy_name);
+        let mut balancer = find(tx, &input.load_balancer_name)?.value;
+        let name = &input.policy_name;
         let classic = settings(&mut balancer);
         if classic
             .listener_policies

@@ -32,7 +32,8 @@ fn view(level: u32, masters: &str) -> MastersSnapshot {
 }
 
 fn check(level: u32, masters: &str, levels: RangeInclusive<u32>, expected: &Expect) {
-    let (seen, program) = (view(level, masters), binary(levels));
+    let seen = view(level, masters);
+    let program = binary(levels);
     let output = match steps(&seen, &program, &[]) {
         Ok(steps) => render(&seen, &program, &[], &steps),
         Err(reason) => format!("rejected: {reason}"),
@@ -96,7 +97,8 @@ fn rejects_unsafe_upgrades() {
 
 #[test]
 fn upgrades_only_named_masters() {
-    let (seen, program) = (view(1, "a b c"), binary(1..=2));
+    let seen = view(1, "a b c");
+    let program = binary(1..=2);
     assert_eq!(steps(&seen, &program, &["c".into()]).unwrap(), ["c"]);
     assert!(
         steps(&seen, &program, &["x".into()]).unwrap_err().to_string().contains("the masters are: a, b, c")

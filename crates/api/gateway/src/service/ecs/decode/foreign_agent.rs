@@ -73,7 +73,8 @@ pub(in crate::service::ecs) fn bindings(
 pub(in crate::service::ecs) fn resources(
     input: Option<Vec<shapes::Resource>>,
 ) -> Result<(Resources, Vec<Port>), Invalid> {
-    let (mut total, mut ports) = (Resources::default(), Vec::new());
+    let mut total = Resources::default();
+    let mut ports = Vec::new();
     for resource in input.unwrap_or_default() {
         check_value_type(&resource)?;
         let amount = || number::unsigned("integerValue", resource.integer_value.unwrap_or_default());

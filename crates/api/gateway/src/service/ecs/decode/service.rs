@@ -62,7 +62,8 @@ pub(in crate::service::ecs) fn settings(
 
 /// Decodes `monitoring`. A metric that it does not name has the standard resolution.
 fn monitoring(input: shapes::MonitoringConfiguration) -> Result<Monitoring, Invalid> {
-    let (mut cpu, mut memory) = (None, None);
+    let mut cpu = None;
+    let mut memory = None;
     for configuration in input.metric_configurations.unwrap_or_default() {
         let is_high = match configuration.resolution_seconds.and_then(|seconds| u32::try_from(seconds).ok()) {
             Some(Monitoring::HIGH_RESOLUTION_PERIOD_S) => true,

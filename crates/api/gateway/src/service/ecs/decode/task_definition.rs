@@ -63,10 +63,8 @@ pub(in crate::service::ecs) fn spec(
 /// Enforces ECS's 64 KiB limit on task definitions, measured on the JSON of the containers, which dominate
 /// the size.
 fn check_size(containers: &[shapes::ContainerDefinition]) -> Result<(), Invalid> {
-    let (length, max) = (
-        serde_json::to_string(containers).map_or(usize::MAX, |json| json.len()),
-        limits::TASK_DEFINITION_SIZE_BYTES_MAX,
-    );
+    let length = serde_json::to_string(containers).map_or(usize::MAX, |json| json.len());
+    let max = limits::TASK_DEFINITION_SIZE_BYTES_MAX;
     if length > max {
         let message = format!("Actual length: '{length}'. Max allowed length is '{max}' bytes.");
         return Err(Invalid::client(message));

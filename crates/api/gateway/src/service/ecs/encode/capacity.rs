@@ -11,7 +11,8 @@ pub(in crate::service::ecs) fn capacity_provider(
     view: &CapacityProviderView,
     include_tags: bool,
 ) -> shapes::CapacityProvider {
-    let (provider, settings) = (&view.provider, &view.provider.settings);
+    let provider = &view.provider;
+    let settings = &view.provider.settings;
     let scaling = settings.scaling;
     if fargate::is_provider(&provider.name) {
         return shapes::CapacityProvider {

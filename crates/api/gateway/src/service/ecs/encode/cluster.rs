@@ -68,7 +68,8 @@ fn statistics(view: &ClusterView) -> Vec<shapes::KeyValuePair> {
 
 fn settings(settings: &ClusterSettings) -> Vec<shapes::ClusterSetting> {
     let insights = settings.container_insights.unwrap_or(ContainerInsights::Disabled);
-    let (name, value) = (Some("containerInsights".to_owned()), Some(insights.to_string()));
+    let name = Some("containerInsights".to_owned());
+    let value = Some(insights.to_string());
     vec![shapes::ClusterSetting { name, value }]
 }
 

@@ -10,7 +10,8 @@ use crate::service::ecs::shapes;
 
 /// Encodes the strategy-related members of a `deploymentConfiguration`.
 pub(super) fn rollout(rollout: &Rollout) -> shapes::DeploymentConfiguration {
-    let (share, bake) = (Some(percent(rollout.steps.share)), count(rollout.steps.bake_minutes));
+    let share = Some(percent(rollout.steps.share));
+    let bake = count(rollout.steps.bake_minutes);
     let linear = shapes::LinearConfiguration { step_percent: share, step_bake_time_in_minutes: bake };
     let canary = shapes::CanaryConfiguration { canary_percent: share, canary_bake_time_in_minutes: bake };
     let guard = &rollout.alarms;

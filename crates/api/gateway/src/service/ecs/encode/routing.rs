@@ -81,7 +81,8 @@ fn connect_service(service: &ServiceConnectService) -> shapes::ServiceConnectSer
         dns_name: text(&alias.dns_name),
         test_traffic_rules: None,
     });
-    let (idle, per_request) = (service.idle_timeout_s, service.per_request_timeout_s);
+    let idle = service.idle_timeout_s;
+    let per_request = service.per_request_timeout_s;
     shapes::ServiceConnectService {
         port_name: text(&service.port_name),
         discovery_name: text(&service.discovery_name),

@@ -16,7 +16,8 @@ pub(in crate::service::ecs) fn brief(
     view: &ServiceDeploymentView,
     scope: &Scope,
 ) -> shapes::ServiceDeploymentBrief {
-    let (key, record) = (&view.service.key, &view.deployment);
+    let key = &view.service.key;
+    let record = &view.deployment;
     shapes::ServiceDeploymentBrief {
         service_deployment_arn: Some(scope.service_deployment(key, record.id)),
         service_arn: Some(scope.service(key)),
@@ -34,7 +35,8 @@ pub(in crate::service::ecs) fn service_deployment(
     view: &ServiceDeploymentView,
     scope: &Scope,
 ) -> shapes::ServiceDeployment {
-    let (key, record) = (&view.service.key, &view.deployment);
+    let key = &view.service.key;
+    let record = &view.deployment;
     let is_stopped = record.status == ServiceDeploymentStatus::Stopped;
     let shape = shapes::ServiceDeployment {
         service_deployment_arn: Some(scope.service_deployment(key, record.id)),
@@ -122,7 +124,8 @@ pub(in crate::service::ecs) fn revision(
     view: &ServiceRevisionView,
     scope: &Scope,
 ) -> shapes::ServiceRevision {
-    let (key, revision): (&ServiceKey, _) = (&view.key, &view.revision);
+    let key: &ServiceKey = &view.key;
+    let revision = &view.revision;
     let containers = view.definition.iter().flat_map(|definition| &definition.spec.containers);
     let images = containers.map(|container| shapes::ContainerImage {
         container_name: Some(container.name.clone()),

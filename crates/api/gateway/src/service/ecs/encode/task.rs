@@ -62,7 +62,8 @@ struct TaskContext<'a> {
 
 impl TaskContext<'_> {
     fn task(&self, view: &TaskView, include_tags: bool) -> shapes::Task {
-        let (task, scope) = (&view.task, self.scope);
+        let task = &view.task;
+        let scope = self.scope;
         let connectivity = if view.connected { Connectivity::Connected } else { Connectivity::Disconnected };
         // Connectivity is tracked per instance, so clamp the time to the task's creation.
         let connectivity_at = self.connectivity_changed_at.map(|index| index.max(task.times.created_at));
@@ -114,7 +115,8 @@ impl TaskContext<'_> {
     }
 
     fn container(&self, view: &TaskView, index: usize, container: &ContainerState) -> shapes::Container {
-        let (task, scope) = (&view.task, self.scope);
+        let task = &view.task;
+        let scope = self.scope;
         let definition = self.definition.and_then(|definition| definition.spec.container(&container.name));
         let overridden =
             task.overrides.containers.iter().find(|overridden| overridden.name == container.name);
@@ -210,7 +212,8 @@ fn architecture(value: &str) -> shapes::Attribute {
 }
 
 fn binding(binding: &NetworkBinding) -> shapes::NetworkBinding {
-    let (bind_ip, protocol) = (Some(binding.bind_ip.clone()), Some(binding.protocol.as_str().to_owned()));
+    let bind_ip = Some(binding.bind_ip.clone());
+    let protocol = Some(binding.protocol.as_str().to_owned());
     if binding.port_count > 1 {
         let range = |first: u16| {
             let last = first.saturating_add(binding.port_count - 1);

@@ -24,7 +24,8 @@ pub(super) fn volume(volume: &Volume) -> shapes::Volume {
 }
 
 fn docker(docker: &DockerVolume) -> shapes::DockerVolumeConfiguration {
-    let (options, labels) = (&docker.driver_options, &docker.labels);
+    let options = &docker.driver_options;
+    let labels = &docker.labels;
     shapes::DockerVolumeConfiguration {
         scope: docker.scope.map(|scope| scope.to_string()),
         autoprovision: docker.autoprovision,

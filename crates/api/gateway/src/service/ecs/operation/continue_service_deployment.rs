@@ -15,7 +15,8 @@ async fn run(
     input: ContinueServiceDeploymentRequest,
     caller: Caller,
 ) -> Result<ContinueServiceDeploymentResponse, ApiError> {
-    let (arn, hook) = (input.service_deployment_arn.unwrap_or_default(), input.hook_id.unwrap_or_default());
+    let arn = input.service_deployment_arn.unwrap_or_default();
+    let hook = input.hook_id.unwrap_or_default();
     let action = input.action.as_deref().and_then(HookAction::parse).unwrap_or(HookAction::Continue);
     let arn = ecs.operations.continue_service_deployment(&principal(caller), &arn, &hook, action).await?;
     Ok(ContinueServiceDeploymentResponse { service_deployment_arn: Some(arn) })

@@ -27,7 +27,8 @@ async fn run(
         termination_protection: switch(group.managed_termination_protection.as_deref(), false),
         draining: switch(group.managed_draining.as_deref(), true),
     };
-    let (caller, name) = (principal(caller), input.name.unwrap_or_default());
+    let caller = principal(caller);
+    let name = input.name.unwrap_or_default();
     let group = group.auto_scaling_group_arn.unwrap_or_default();
     let tags = tags(input.tags);
     let view = ecs.operations.create_capacity_provider(&caller, &name, &group, settings, tags).await?;

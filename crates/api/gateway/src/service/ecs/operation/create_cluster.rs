@@ -44,7 +44,8 @@ async fn run(
         capacity: Some(capacity).filter(|capacity| *capacity != ClusterCapacity::default()),
         verbatim,
     };
-    let (caller, tags) = (principal(caller), tags(input.tags));
+    let caller = principal(caller);
+    let tags = tags(input.tags);
     let view = ecs.operations.create_cluster_with(&caller, name, tags.clone(), update.clone()).await?;
     if let Some(member) = differing_member(&view.cluster, &tags, &update) {
         return Err(Invalid::parameter(format!(

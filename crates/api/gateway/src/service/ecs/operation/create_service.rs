@@ -107,7 +107,8 @@ async fn run(
         routing: routing.applied_to(&Routing::default()),
         verbatim,
     };
-    let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());
+    let cluster = input.cluster.as_deref();
+    let token = input.client_token.as_deref();
     let view = ecs.operations.create_service(&principal(caller), cluster, request, token).await?;
     Ok(CreateServiceResponse { service: Some(service(&view, ecs.scope(), true)) })
 }

@@ -55,7 +55,8 @@ async fn run(
             .applied_to(&Routing::default()),
         verbatim,
     };
-    let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());
+    let cluster = input.cluster.as_deref();
+    let token = input.client_token.as_deref();
     let service = input.service.unwrap_or_default();
     let caller = principal(caller);
     let created = ecs.operations.create_task_set(&caller, cluster, &service, request, token);

@@ -16,7 +16,8 @@ async fn run(
     caller: Caller,
 ) -> Result<DeleteAttributesResponse, ApiError> {
     let changes = changes(input.attributes.unwrap_or_default())?;
-    let (caller, cluster) = (principal(caller), input.cluster.as_deref());
+    let caller = principal(caller);
+    let cluster = input.cluster.as_deref();
     let views = ecs.operations.delete_attributes(&caller, cluster, &changes).await?;
     Ok(DeleteAttributesResponse { attributes: Some(attributes(&views)) })
 }

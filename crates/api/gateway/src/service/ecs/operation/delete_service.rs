@@ -14,7 +14,8 @@ async fn run(
     input: DeleteServiceRequest,
     caller: Caller,
 ) -> Result<DeleteServiceResponse, ApiError> {
-    let (cluster, name) = (input.cluster.as_deref(), input.service.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let name = input.service.unwrap_or_default();
     let force = input.force.unwrap_or_default();
     let view = ecs.operations.delete_service(&principal(caller), cluster, &name, force).await?;
     Ok(DeleteServiceResponse { service: Some(service(&view, ecs.scope(), true)) })

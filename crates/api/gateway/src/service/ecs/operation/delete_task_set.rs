@@ -14,8 +14,10 @@ async fn run(
     input: DeleteTaskSetRequest,
     caller: Caller,
 ) -> Result<DeleteTaskSetResponse, ApiError> {
-    let (cluster, service) = (input.cluster.as_deref(), input.service.unwrap_or_default());
-    let (name, force) = (input.task_set.unwrap_or_default(), input.force.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let service = input.service.unwrap_or_default();
+    let name = input.task_set.unwrap_or_default();
+    let force = input.force.unwrap_or_default();
     let caller = principal(caller);
     let deleted = ecs.operations.delete_task_set(&caller, cluster, &service, &name, force);
     Ok(DeleteTaskSetResponse { task_set: Some(task_set(&deleted.await?, ecs.scope(), false)) })

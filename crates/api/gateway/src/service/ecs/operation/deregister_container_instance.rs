@@ -14,8 +14,10 @@ async fn run(
     input: DeregisterContainerInstanceRequest,
     caller: Caller,
 ) -> Result<DeregisterContainerInstanceResponse, ApiError> {
-    let (cluster, instance) = (input.cluster.as_deref(), input.container_instance.unwrap_or_default());
-    let (caller, force) = (principal(caller), input.force.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let instance = input.container_instance.unwrap_or_default();
+    let caller = principal(caller);
+    let force = input.force.unwrap_or_default();
     let view = ecs.operations.deregister_instance(&caller, cluster, &instance, force).await?;
     Ok(DeregisterContainerInstanceResponse { container_instance: Some(container_instance(&view, false)) })
 }

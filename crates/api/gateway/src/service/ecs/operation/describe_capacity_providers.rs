@@ -22,7 +22,8 @@ async fn run(
     input: DescribeCapacityProvidersRequest,
     _caller: Caller,
 ) -> Result<DescribeCapacityProvidersResponse, ApiError> {
-    let (tags, cluster) = (includes(input.include.as_ref(), "TAGS"), input.cluster.as_deref());
+    let tags = includes(input.include.as_ref(), "TAGS");
+    let cluster = input.cluster.as_deref();
     if let Some(names) = input.capacity_providers.filter(|names| !names.is_empty()) {
         let described =
             ecs.operations.describe_capacity_providers(cluster, &names, Consistency::Linearizable).await?;

@@ -18,7 +18,8 @@ async fn run(
     input: DescribeTaskSetsRequest,
     _caller: Caller,
 ) -> Result<DescribeTaskSetsResponse, ApiError> {
-    let (cluster, service) = (input.cluster.as_deref(), input.service.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let service = input.service.unwrap_or_default();
     let names = input.task_sets.unwrap_or_default();
     let described =
         ecs.operations.describe_task_sets(cluster, &service, &names, Consistency::Linearizable).await?;

@@ -18,7 +18,8 @@ async fn run(
     input: DescribeTasksRequest,
     _caller: Caller,
 ) -> Result<DescribeTasksResponse, ApiError> {
-    let (cluster, ids) = (input.cluster.as_deref(), input.tasks.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let ids = input.tasks.unwrap_or_default();
     let described = ecs.operations.describe_tasks(cluster, &ids, Consistency::Linearizable).await?;
     let include_tags = includes(input.include.as_ref(), "TAGS");
     Ok(DescribeTasksResponse {

@@ -25,7 +25,8 @@ async fn run(
     let task = input.task.unwrap_or_default();
     let target = ecs.operations.exec_target(input.cluster.as_deref(), &task, input.container.as_deref());
     let target = target.await?;
-    let (task, scope) = (&target.task.task, ecs.scope());
+    let task = &target.task.task;
+    let scope = ecs.scope();
     let session = format!("ecs-execute-command-{:032x}", request_id::random());
     let ticket = Ticket {
         session: session.clone(),

@@ -33,7 +33,8 @@ async fn run(
         created_after: created_at.after.map(milliseconds),
         created_before: created_at.before.map(milliseconds),
     };
-    let (cluster, service) = (input.cluster.as_deref(), input.service.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let service = input.service.unwrap_or_default();
     let listed =
         ecs.operations.list_service_deployments(cluster, &service, &filter, &page, Consistency::Linearizable);
     let paged = listed.await?;

@@ -16,8 +16,8 @@ async fn run(
     input: ListServicesByNamespaceRequest,
     _caller: Caller,
 ) -> Result<ListServicesByNamespaceResponse, ApiError> {
-    let (page, namespace) =
-        (page(input.max_results, input.next_token, 10)?, input.namespace.unwrap_or_default());
+    let page = page(input.max_results, input.next_token, 10)?;
+    let namespace = input.namespace.unwrap_or_default();
     let paged =
         ecs.operations.list_services_by_namespace(&namespace, &page, Consistency::Linearizable).await?;
     Ok(ListServicesByNamespaceResponse { service_arns: Some(paged.items), next_token: paged.next })

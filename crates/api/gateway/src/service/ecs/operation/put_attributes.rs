@@ -16,7 +16,8 @@ async fn run(
     caller: Caller,
 ) -> Result<PutAttributesResponse, ApiError> {
     let changes = changes(input.attributes.unwrap_or_default())?;
-    let (caller, cluster) = (principal(caller), input.cluster.as_deref());
+    let caller = principal(caller);
+    let cluster = input.cluster.as_deref();
     let views = ecs.operations.put_attributes(&caller, cluster, &changes).await?;
     Ok(PutAttributesResponse { attributes: Some(attributes(&views)) })
 }

@@ -26,7 +26,8 @@ async fn run(
         input.default_capacity_provider_strategy,
     )?;
     let update = ClusterUpdate { capacity: Some(capacity), ..ClusterUpdate::default() };
-    let (caller, name) = (principal(caller), input.cluster.as_deref());
+    let caller = principal(caller);
+    let name = input.cluster.as_deref();
     let view = ecs.operations.update_cluster(&caller, name, update).await?;
     Ok(PutClusterCapacityProvidersResponse { cluster: Some(cluster(&view, Include::ALL)) })
 }

@@ -73,7 +73,8 @@ async fn run(ecs: &Ecs, input: RunTaskRequest, caller: Caller) -> Result<RunTask
             enable_execute_command: input.enable_execute_command.unwrap_or_default(),
         },
     };
-    let (cluster, token) = (input.cluster.as_deref(), input.client_token.as_deref());
+    let cluster = input.cluster.as_deref();
+    let token = input.client_token.as_deref();
     let started = ecs.operations.run_task(&principal(caller), cluster, request, token).await?;
     Ok(RunTaskResponse {
         tasks: Some(tasks(&ecs.operations, &started.tasks, true)),

@@ -57,7 +57,8 @@ async fn run(ecs: &Ecs, input: StartTaskRequest, caller: Caller) -> Result<Start
         enable_managed_tags: input.enable_ecs_managed_tags.unwrap_or_default(),
         enable_execute_command: input.enable_execute_command.unwrap_or_default(),
     };
-    let (caller, cluster) = (principal(caller), input.cluster.as_deref());
+    let caller = principal(caller);
+    let cluster = input.cluster.as_deref();
     let definition = launch::task_definition(input.task_definition)?;
     let instances = input.container_instances.unwrap_or_default();
     let started = ecs.operations.start_task(&caller, cluster, &definition, &instances, launch).await?;

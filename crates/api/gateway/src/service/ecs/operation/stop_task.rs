@@ -10,7 +10,8 @@ use crate::service::ecs::shapes::{StopTaskRequest, StopTaskResponse};
 operation!("StopTask", ["cluster", "task", "reason"]);
 
 async fn run(ecs: &Ecs, input: StopTaskRequest, caller: Caller) -> Result<StopTaskResponse, ApiError> {
-    let (cluster, reason) = (input.cluster.as_deref(), input.reason.as_deref());
+    let cluster = input.cluster.as_deref();
+    let reason = input.reason.as_deref();
     let task = input.task.unwrap_or_default();
     let view = ecs.operations.stop_task(&principal(caller), cluster, &task, reason).await?;
     Ok(StopTaskResponse { task: tasks(&ecs.operations, &[view], true).pop() })

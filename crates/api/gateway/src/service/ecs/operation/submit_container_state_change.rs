@@ -43,7 +43,8 @@ async fn run(
         network_bindings: bindings(input.network_bindings)?,
     };
     let change = TaskChange { containers: vec![container], ..TaskChange::default() };
-    let (cluster, task) = (input.cluster.as_deref(), input.task.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let task = input.task.unwrap_or_default();
     ecs.operations.report_task(&principal(caller), cluster, &task, change).await?;
     Ok(SubmitContainerStateChangeResponse { acknowledgment: Some(ACKNOWLEDGEMENT.to_owned()) })
 }

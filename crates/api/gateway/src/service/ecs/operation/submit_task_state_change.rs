@@ -48,7 +48,8 @@ async fn run(
         pull_stopped_at: input.pull_stopped_at.map(time).transpose()?,
         execution_stopped_at: input.execution_stopped_at.map(time).transpose()?,
     };
-    let (cluster, task) = (input.cluster.as_deref(), input.task.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let task = input.task.unwrap_or_default();
     ecs.operations.report_task(&principal(caller), cluster, &task, change).await?;
     Ok(SubmitTaskStateChangeResponse { acknowledgment: Some(ACKNOWLEDGEMENT.to_owned()) })
 }

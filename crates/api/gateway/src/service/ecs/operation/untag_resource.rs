@@ -13,7 +13,8 @@ async fn run(
     input: UntagResourceRequest,
     caller: Caller,
 ) -> Result<UntagResourceResponse, ApiError> {
-    let (arn, keys) = (input.resource_arn.unwrap_or_default(), input.tag_keys.unwrap_or_default());
+    let arn = input.resource_arn.unwrap_or_default();
+    let keys = input.tag_keys.unwrap_or_default();
     ecs.operations.change_tags(&principal(caller), &arn, Vec::new(), keys).await?;
     Ok(UntagResourceResponse {})
 }

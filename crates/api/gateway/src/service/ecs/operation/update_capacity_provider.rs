@@ -18,7 +18,8 @@ async fn run(
     caller: Caller,
 ) -> Result<UpdateCapacityProviderResponse, ApiError> {
     let group = input.auto_scaling_group_provider.unwrap_or_default();
-    let (caller, name) = (principal(caller), input.name.unwrap_or_default());
+    let caller = principal(caller);
+    let name = input.name.unwrap_or_default();
     let change = |current: ProviderSettings| {
         Ok(ProviderSettings {
             scaling: scaling(group.managed_scaling, current.scaling)?,

@@ -25,7 +25,8 @@ async fn run(
         capacity: None,
         verbatim,
     };
-    let (caller, name) = (principal(caller), input.cluster.as_deref());
+    let caller = principal(caller);
+    let name = input.cluster.as_deref();
     let view = ecs.operations.update_cluster(&caller, name, update).await?;
     Ok(UpdateClusterResponse { cluster: Some(cluster(&view, Include::ALL)) })
 }

@@ -18,7 +18,8 @@ async fn run(
     caller: Caller,
 ) -> Result<UpdateClusterSettingsResponse, ApiError> {
     let update = ClusterUpdate { container_insights: insights(input.settings)?, ..ClusterUpdate::default() };
-    let (caller, name) = (principal(caller), input.cluster.as_deref());
+    let caller = principal(caller);
+    let name = input.cluster.as_deref();
     let view = ecs.operations.update_cluster(&caller, name, update).await?;
     Ok(UpdateClusterSettingsResponse { cluster: Some(cluster(&view, Include::ALL)) })
 }

@@ -17,8 +17,10 @@ async fn run(
     input: UpdateContainerInstancesStateRequest,
     caller: Caller,
 ) -> Result<UpdateContainerInstancesStateResponse, ApiError> {
-    let (ids, status) = (input.container_instances.unwrap_or_default(), input.status.unwrap_or_default());
-    let (caller, cluster) = (principal(caller), input.cluster.as_deref());
+    let ids = input.container_instances.unwrap_or_default();
+    let status = input.status.unwrap_or_default();
+    let caller = principal(caller);
+    let cluster = input.cluster.as_deref();
     let described = ecs.operations.set_instances_status(&caller, cluster, &ids, &status).await?;
     Ok(UpdateContainerInstancesStateResponse {
         container_instances: Some(

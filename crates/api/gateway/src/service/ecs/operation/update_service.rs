@@ -63,7 +63,8 @@ async fn run(
     caller: Caller,
 ) -> Result<UpdateServiceResponse, ApiError> {
     let verbatim = capture_update(&input);
-    let (cluster, name) = (input.cluster.as_deref(), input.service.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let name = input.service.unwrap_or_default();
     if input.deployment_controller.is_some() {
         check_controller(ecs, cluster, &name).await?;
     }

@@ -14,7 +14,8 @@ async fn run(
     input: UpdateServicePrimaryTaskSetRequest,
     caller: Caller,
 ) -> Result<UpdateServicePrimaryTaskSetResponse, ApiError> {
-    let (cluster, service) = (input.cluster.as_deref(), input.service.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let service = input.service.unwrap_or_default();
     let name = input.primary_task_set.unwrap_or_default();
     let caller = principal(caller);
     let promoted = ecs.operations.promote_task_set(&caller, cluster, &service, &name);

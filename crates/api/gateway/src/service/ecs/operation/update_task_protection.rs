@@ -21,7 +21,8 @@ async fn run(
     let minutes = number::optional("expiresInMinutes", input.expires_in_minutes)?;
     let enabled = input.protection_enabled.unwrap_or_default();
     let minutes = enabled.then(|| minutes.unwrap_or(limits::PROTECTION_MINUTES_DEFAULT));
-    let (cluster, tasks) = (input.cluster.as_deref(), input.tasks.unwrap_or_default());
+    let cluster = input.cluster.as_deref();
+    let tasks = input.tasks.unwrap_or_default();
     let described = ecs.operations.protect_tasks(&principal(caller), cluster, &tasks, minutes).await?;
     Ok(UpdateTaskProtectionResponse {
         protected_tasks: protected_tasks(&described.found),

@@ -15,8 +15,10 @@ async fn run(
     input: UpdateTaskSetRequest,
     caller: Caller,
 ) -> Result<UpdateTaskSetResponse, ApiError> {
-    let (cluster, service) = (input.cluster.as_deref(), input.service.unwrap_or_default());
-    let (name, scale) = (input.task_set.unwrap_or_default(), scale(input.scale)?);
+    let cluster = input.cluster.as_deref();
+    let service = input.service.unwrap_or_default();
+    let name = input.task_set.unwrap_or_default();
+    let scale = scale(input.scale)?;
     let caller = principal(caller);
     let scaled = ecs.operations.scale_task_set(&caller, cluster, &service, &name, scale);
     Ok(UpdateTaskSetResponse { task_set: Some(task_set(&scaled.await?, ecs.scope(), false)) })

@@ -299,10 +299,8 @@ async fn audits_allowed_denied_and_unauthenticated_mutations() {
 async fn task_has_permissions_of_its_role() {
     let master = Master::start(recorded_at).await;
     let task = master.task_with_role("web").await;
-    let (credentials, other) = (
-        master.operations.role_credentials(&task).unwrap(),
-        master.operations.role_credentials(&task).unwrap(),
-    );
+    let credentials = master.operations.role_credentials(&task).unwrap();
+    let other = master.operations.role_credentials(&task).unwrap();
     let call = async |token: &str| {
         let key = (credentials.access_key_id.as_str(), credentials.secret_access_key.as_str());
         let target = format!("{ECS_TARGET}.ListClusters");

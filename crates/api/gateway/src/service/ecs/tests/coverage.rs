@@ -109,7 +109,8 @@ fn collect(schema: &Schema, shape: ShapeId, pruned: &BTreeSet<String>, found: &m
 
 /// Returns the members that this test is responsible for, including the `exceptions` but nothing below them.
 fn expected(schema: &Schema, exceptions: &BTreeSet<String>) -> BTreeSet<String> {
-    let (mut returned, mut given) = (BTreeSet::new(), BTreeSet::new());
+    let mut returned = BTreeSet::new();
+    let mut given = BTreeSet::new();
     for operation in OPERATIONS {
         let shapes = schema.operation(operation.name).unwrap();
         collect(schema, shapes.output.unwrap(), exceptions, &mut returned);
@@ -130,7 +131,8 @@ async fn every_response_member_is_produced() {
     let exceptions = NEVER_PRODUCED.iter().flat_map(|(_, members)| *members);
     let exceptions: BTreeSet<String> = exceptions.map(|member| (*member).to_owned()).collect();
     let absent = &expected(&recorder.schema, &exceptions) - &recorder.produced;
-    let (unexplained, obsolete) = (&absent - &exceptions, &exceptions - &absent);
+    let unexplained = &absent - &exceptions;
+    let obsolete = &exceptions - &absent;
     assert!(unexplained.is_empty(), "no scenario produces {unexplained:#?}");
     assert!(obsolete.is_empty(), "remove {obsolete:#?} from NEVER_PRODUCED");
 }

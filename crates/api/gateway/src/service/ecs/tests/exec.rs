@@ -93,7 +93,8 @@ async fn fixture() -> (Master, Value, Value) {
 async fn plugin_opens_terminal_and_exchanges_data() {
     let (master, task, _) = fixture().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, shutdown) = (listener.local_addr().unwrap(), CancellationToken::new());
+    let address = listener.local_addr().unwrap();
+    let shutdown = CancellationToken::new();
     let served = tokio::spawn(serve(master.gateway.clone(), listener, plain(), shutdown.clone()));
     let described = master.ok("DescribeTasks", json!({"tasks": [task]})).await;
     let agent = &described["tasks"][0]["containers"][1]["managedAgents"][0];
@@ -102,7 +103,8 @@ async fn plugin_opens_terminal_and_exchanges_data() {
     let execute = json!({"task": task, "container": "db", "command": "sh -c 'ls /'", "interactive": true});
     let response = master.ok("ExecuteCommand", execute.clone()).await;
     let session = &response["session"];
-    let (id, url) = (session["sessionId"].as_str().unwrap(), session["streamUrl"].as_str().unwrap());
+    let id = session["sessionId"].as_str().unwrap();
+    let url = session["streamUrl"].as_str().unwrap();
     assert_eq!(url, format!("ws://127.0.0.1:7030/v1/data-channel/{id}?role=publish_subscribe"));
     assert_eq!(response["containerArn"], described["tasks"][0]["containers"][1]["containerArn"]);
 

@@ -93,7 +93,8 @@ async fn task_definition_pages_are_complete() {
     }
     for sort in ["ASC", "DESC"] {
         let unpaged = master.ok("ListTaskDefinitions", json!({"sort": sort})).await;
-        let (mut seen, mut token) = (Vec::new(), Value::Null);
+        let mut seen = Vec::new();
+        let mut token = Value::Null;
         loop {
             let page = master
                 .ok("ListTaskDefinitions", json!({"sort": sort, "maxResults": 1, "nextToken": token}))

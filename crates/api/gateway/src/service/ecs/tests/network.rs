@@ -85,7 +85,8 @@ async fn task_reports_network_interface() {
 #[tokio::test]
 async fn network_change_starts_deployment() {
     let master = master().await;
-    let (one, other) = (subnet(&master, "us-east-1a"), subnet(&master, "us-east-1b"));
+    let one = subnet(&master, "us-east-1a");
+    let other = subnet(&master, "us-east-1b");
     let create = json!({"serviceName": "web", "taskDefinition": "own", "desiredCount": 1,
         "networkConfiguration": in_subnet(&one)});
     let service = &master.ok("CreateService", create).await["service"];
@@ -178,7 +179,8 @@ async fn returns_security_groups_and_rejects_unknown_ones() {
     master.propose(Command::CreateSecurityGroup(create)).await;
     let subnet = subnet(&master, "us-east-1b");
     let group = |id: &str| json!({"awsvpcConfiguration": {"subnets": [subnet], "securityGroups": [id]}});
-    let (known, unknown) = (group(&web.to_string()), group("sg-0123456789abcdef0"));
+    let known = group(&web.to_string());
+    let unknown = group("sg-0123456789abcdef0");
 
     let create = json!({"serviceName": "web", "taskDefinition": "own", "desiredCount": 1,
         "networkConfiguration": known});

@@ -86,7 +86,8 @@ impl Plugin {
         let number = |at: usize| u32::from_be_bytes(bytes[at..at + 4].try_into().unwrap());
         let kind = String::from_utf8(bytes[4..36].to_vec()).unwrap();
         let sequence = i64::from_be_bytes(bytes[48..56].try_into().unwrap());
-        let (payload_type, payload) = (number(112), bytes[number(0) as usize + 4..].to_vec());
+        let payload_type = number(112);
+        let payload = bytes[number(0) as usize + 4..].to_vec();
         assert_eq!((number(0), number(116) as usize), (116, payload.len()));
         assert_eq!(bytes[80..112], Sha256::digest(&payload)[..]);
         match kind.trim_end() {

@@ -73,7 +73,8 @@ impl Harness {
         let master = Master::start(recorded_at).await;
         master.role("task").await;
         master.role("execution").await;
-        let (name, description) = ("web".to_owned(), "Web servers".to_owned());
+        let name = "web".to_owned();
+        let description = "Web servers".to_owned();
         master.propose(Command::CreateSecurityGroup(CreateSecurityGroup { name, description })).await;
         let name = ClusterName::new("services").unwrap();
         master.propose(Command::CreateCluster(CreateCluster { name, tags: Vec::new() })).await;

@@ -20,7 +20,8 @@ async fn stop_task_returns_resources_and_ports() {
         let input = json!({"containerInstances": [INSTANCE.to_string()]});
         let instance = master.ok("DescribeContainerInstances", input).await["containerInstances"][0].take();
         let remaining = &instance["remainingResources"];
-        let (running, pending) = (&instance["runningTasksCount"], &instance["pendingTasksCount"]);
+        let running = &instance["runningTasksCount"];
+        let pending = &instance["pendingTasksCount"];
         json!([remaining[0]["integerValue"], remaining[2]["stringSetValue"], running, pending])
     };
     let arn = run().await["tasks"][0]["taskArn"].take();

@@ -25,7 +25,8 @@ impl Layer {
 
     pub(super) fn add_with(mut self, entry: &str, value: &[u8]) -> Self {
         let words: Vec<&str> = entry.split(' ').collect();
-        let (kind, owner) = (EntryType::new(words[0].as_bytes()[0]), words[2].parse().expect("an ID"));
+        let kind = EntryType::new(words[0].as_bytes()[0]);
+        let owner = words[2].parse().expect("an ID");
         let data = if kind.is_file() { value } else { &[] };
         let mut header = Header::new_ustar();
         header.set_entry_type(kind);

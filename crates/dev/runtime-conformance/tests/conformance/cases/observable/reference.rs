@@ -62,10 +62,8 @@ pub(super) async fn observe(options: &str, command: &[String], is_exec: bool) ->
 
 fn build_image() -> Vec<u8> {
     let observer = tool::compile(OBSERVER);
-    let (passwd, group) = (
-        "root:x:0:0::/root:/\napp:x:1000:1001::/app:/\n",
-        "root:x:0:\nwheel:x:10:root\napp:x:1001:\naudio:x:29:app\n",
-    );
+    let passwd = "root:x:0:0::/root:/\napp:x:1000:1001::/app:/\n";
+    let group = "root:x:0:\nwheel:x:10:root\napp:x:1001:\naudio:x:29:app\n";
     let entries: [(&str, EntryType, u32, u64, &[u8]); 13] = [
         ("observer", EntryType::Regular, 0o755, 0, &observer),
         ("etc", EntryType::Directory, 0o755, 0, b""),

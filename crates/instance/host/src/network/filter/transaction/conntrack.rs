@@ -89,6 +89,7 @@ fn key(entry: &[u8]) -> Option<Vec<u8>> {
 /// Encodes a request: `nlmsghdr` without a sequence number or port, `nfgenmsg`, and the attributes.
 fn message(kind: u16, flags: u16, attributes: &[u8]) -> Vec<u8> {
     let length = u32::try_from(20 + attributes.len()).unwrap_or(u32::MAX).to_ne_bytes();
-    let (kind, flags) = (kind.to_ne_bytes(), (NLM_F_REQUEST | flags).to_ne_bytes());
+    let kind = kind.to_ne_bytes();
+    let flags = (NLM_F_REQUEST | flags).to_ne_bytes();
     [length.as_slice(), &kind, &flags, &[0; 8], &[INET4, 0, 0, 0], attributes].concat()
 }

@@ -154,7 +154,8 @@ impl Transaction {
             PortSet::AnyAddress => (PROTOCOL << 6 | PORT, 8),
             PortSet::OneAddress | PortSet::Loopback => (ADDRESS << 12 | PROTOCOL << 6 | PORT, 12),
         };
-        let (table, id) = (self.table.clone(), self.changes);
+        let table = self.table.clone();
+        let id = self.changes;
         let mut request = self.request().set_create().op_newset_do(&header(INET4));
         let attributes = request.encode().push_table(&table).push_name(set.name()).push_id(id);
         let attributes = attributes.push_key_type(key_type).push_key_len(key_bytes);

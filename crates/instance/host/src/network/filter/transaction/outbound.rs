@@ -59,7 +59,8 @@ impl Transaction {
     /// Accepts traffic from a bridge and the replies to it. The commit fails with `NotFound` if the chain
     /// does not exist.
     pub(crate) fn accept_forwarding(&mut self, chain: &str, position: Position, bridge: &str) {
-        let (from, to) = (MetaKeys::Iifname, MetaKeys::Oifname);
+        let from = MetaKeys::Iifname;
+        let to = MetaKeys::Oifname;
         self.rule_at(position, INET4, chain, None, |rule| accept(match_interface(rule, from, bridge)));
         self.rule_at(position, INET4, chain, None, |rule| {
             accept(match_state(match_interface(rule, to, bridge), ESTABLISHED_OR_RELATED))

@@ -48,7 +48,8 @@ impl Transaction {
     /// Flips `bits` of the port in local connections to the addresses that start with `prefix`. The commit fails
     /// with `AlreadyExists` if the table exists.
     pub(crate) fn flip_port_bits(&mut self, prefix: [u8; 2], bits: u16) {
-        let (table, [high, low]) = (self.table.clone(), bits.to_be_bytes());
+        let table = self.table.clone();
+        let [high, low] = bits.to_be_bytes();
         let request = self.request().set_create().set_excl();
         request.op_newtable_do(&header(INET4)).encode().push_name(&table);
         let directions =

@@ -60,7 +60,8 @@ impl Transaction {
 
     /// Adds routes, each as the address of an owner and the first address of its prefix.
     pub(in crate::network::filter) fn add_routes(&mut self, routes: &[(Ipv4Addr, Ipv4Addr)]) {
-        let (table, name) = (self.table.clone(), c_string(Set::Routes.name()));
+        let table = self.table.clone();
+        let name = c_string(Set::Routes.name());
         for chunk in routes.chunks(ELEMENTS_MAX) {
             let mut request = self.request().set_create().op_newsetelem_do(&header(BRIDGE));
             let mut list = request.encode().push_table(&table).push_set(&name).nested_elements();

@@ -127,7 +127,8 @@ async fn intact_rules_are_not_reported_as_missing() {
     let fixture = Fixture::new().await;
     // More addresses than fit in one netlink message.
     let peers: Vec<Ipv4Addr> = (0..3000).map(|n| Ipv4Addr::from_bits(0xc612_0000 + n)).collect();
-    let (config, network) = (fixture.host.config.clone(), "10.191.0.0/16".parse().unwrap());
+    let config = fixture.host.config.clone();
+    let network = "10.191.0.0/16".parse().unwrap();
     let update = move || super::super::peers::update(config, network, peers.into_iter().collect());
     run_in_netns_of(fixture.host.netns.pid(), update).await.unwrap();
     let status = fixture.host.status().await;

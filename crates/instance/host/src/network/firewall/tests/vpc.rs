@@ -47,10 +47,12 @@ impl Host {
 
     /// Starts a task and returns its namespace and a socket in it.
     async fn start(&self, key: &str, interface: Interface, group: &str) -> (Netns, UdpSocket) {
-        let (agent, task, key) = (self.agent.clone().unwrap(), Netns::new(), TaskKey(key.to_owned()));
+        let agent = self.agent.clone().unwrap();
+        let task = Netns::new();
+        let key = TaskKey(key.to_owned());
         let interface = Interface { vpc: interface.vpc.map(|vpc| vpc << 8), ..interface };
-        let (attachment, pid) =
-            (Attachment { interface, security_groups: vec![group.to_owned()] }, task.pid());
+        let attachment = Attachment { interface, security_groups: vec![group.to_owned()] };
+        let pid = task.pid();
         run_in_netns_of(self.netns.pid(), move || async move { agent.connect(&key, attachment, pid).await })
             .await
             .unwrap();

@@ -50,7 +50,8 @@ async fn only_current_members_can_send_even_after_a_flush() {
 
     let [mut host, outside] = Host::pair().await;
     outside.shell(&format!("ip address add {FOREIGN}/24 dev wire")).await;
-    let (member, foreign) = (bind(&outside.netns, PEER).await, bind(&outside.netns, FOREIGN).await);
+    let member = bind(&outside.netns, PEER).await;
+    let foreign = bind(&outside.netns, FOREIGN).await;
     host.start_agent().await;
     host.join(&[HOST, PEER]).await;
     let task = host.start_task(TASK).await;
@@ -81,7 +82,8 @@ async fn containers_cannot_send_as_a_member() {
         node.join(&[HOST, PEER, absent_member]).await;
     }
     let task = host.start_task(TASK).await;
-    let (target, member) = (Target(bind(&task, TASK).await), bind(&peer.netns, PEER).await);
+    let target = Target(bind(&task, TASK).await);
+    let member = bind(&peer.netns, PEER).await;
     target.assert_accepts(&member);
     // On the peer, masquerading would give these packets the peer's address.
     for node in [&peer, &host] {
@@ -107,7 +109,8 @@ async fn multihomed_member_sends_from_registered_address() {
         node.join(&[HOST, secondary]).await;
     }
     let tasks = [host.start_task(TASK).await, peer.start_task(REMOTE_TASK).await];
-    let (server, client) = (bind(&tasks[0], TASK).await, bind(&tasks[1], REMOTE_TASK).await);
+    let server = bind(&tasks[0], TASK).await;
+    let client = bind(&tasks[1], REMOTE_TASK).await;
     client.send_to(b"request", server.local_addr().unwrap()).unwrap();
     let (_, source) = server.recv_from(&mut [0; 16]).unwrap();
     assert_eq!(source.ip(), IpAddr::V4(REMOTE_TASK));

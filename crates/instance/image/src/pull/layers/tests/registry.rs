@@ -105,7 +105,8 @@ impl Registry {
         let (sender, requests) = mpsc::channel(16);
         let server = tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
-                let (mut reader, mut head) = (BufReader::new(&mut stream), String::new());
+                let mut reader = BufReader::new(&mut stream);
+                let mut head = String::new();
                 while reader.read_line(&mut head).await.is_ok_and(|length| length > "\r\n".len()) {}
                 let request = Request { head: head.to_lowercase(), stream };
                 match files.get(head.split(' ').nth(1).unwrap_or_default()) {

@@ -13,7 +13,8 @@ const HOST: InstanceId = InstanceId(1);
 async fn claims_keep_their_age_and_listeners_reserve_their_ports() {
     let elb = Elb::start().await;
     let traffic = elb.start_traffic().await;
-    let (balancer, group) = (elb.balancer("web", "application").await, elb.group("web", json!({})).await);
+    let balancer = elb.balancer("web", "application").await;
+    let group = elb.group("web", json!({})).await;
     let listener = elb.listener(&balancer, json!({"DefaultActions": forward(&group)})).await;
     let claims = |config: &ProxyConfig| {
         let listener = config.nodes.values().flat_map(|node| &node.listeners).next();
@@ -30,7 +31,8 @@ async fn claims_keep_their_age_and_listeners_reserve_their_ports() {
     assert!(first.iter().all(|(name, since_ms)| claims(&agent.config)[name] == *since_ms));
 
     agent.report(&[], None);
-    let (replica, port) = (elb.operations.replica(), Port { protocol: Protocol::Tcp, number: 80 });
+    let replica = elb.operations.replica();
+    let port = Port { protocol: Protocol::Tcp, number: 80 };
     let mut applied = replica.applied();
     while !replica.with_state(|state| listeners::instances(state, port).any(|instance| instance == HOST)) {
         tokio::time::timeout(TIMEOUT, applied.changed()).await.unwrap().unwrap();

@@ -5,7 +5,8 @@ use crate::service::ecs::encode::scalar::{count, text, texts};
 use crate::service::ecs::shapes;
 
 pub(super) fn parameters(linux: &LinuxParameters) -> shapes::LinuxParameters {
-    let (add, drop) = (&linux.capabilities_add, &linux.capabilities_drop);
+    let add = &linux.capabilities_add;
+    let drop = &linux.capabilities_drop;
     let changed = !add.is_empty() || !drop.is_empty();
     shapes::LinuxParameters {
         capabilities: changed.then(|| shapes::KernelCapabilities { add: texts(add), drop: texts(drop) }),

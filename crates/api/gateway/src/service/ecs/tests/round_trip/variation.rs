@@ -78,7 +78,8 @@ pub(super) fn of(
         let values = boundary_values(schema, shape).into_iter().map(Some).chain([None]);
         for (value, is_sample) in values.map(|value| (value, false)).chain(sample) {
             if value != current.value {
-                let (parent, name) = (current.parent.clone(), current.name.clone());
+                let parent = current.parent.clone();
+                let name = current.name.clone();
                 variations.push(Variation { parent, name, value, is_sample });
             }
         }
@@ -96,7 +97,8 @@ fn visit(
 ) {
     if let Kind::Structure { members } = &schema.shape(shape).kind {
         for (name, member) in members {
-            let (parent, value) = (pointer.to_owned(), value.get(name));
+            let parent = pointer.to_owned();
+            let value = value.get(name);
             let current = Variation { parent, name: name.clone(), value: value.cloned(), is_sample: false };
             found(current, member.shape);
             if let Some(value) = value {

@@ -40,10 +40,12 @@ impl Cluster {
     async fn start(vpc: Option<u64>) -> Self {
         let hosts = hosts().await;
         let interface = |address| Interface { address, network: NETWORK, prefix: 16, vpc };
-        let (mut nodes, mut pods) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut pods = Vec::new();
         for (index, host) in hosts.iter().enumerate() {
             host.apply(admitting(vpc, &[group("client")], &[group("nodes")])).await;
-            let (node, pod) = (host.start("node", interface(NODES[index]), "nodes").await.0, Netns::new());
+            let node = host.start("node", interface(NODES[index]), "nodes").await.0;
+            let pod = Netns::new();
             create_link(node.pid(), pod.pid()).await;
             let gateway = Ipv4Addr::from_bits(PREFIXES[index].to_bits() + 1);
             let link = |address| format!("ip address add {address}/32 dev wire; ip link set wire up");
@@ -83,11 +85,12 @@ async fn pods_count_as_their_nodes_in_security_groups() {
 
     for vpc in [None, Some(1)] {
         let cluster = Cluster::start(vpc).await;
-        let (pods, client) = ([&cluster.pods[0].1, &cluster.pods[1].1], &cluster.client.1);
+        let pods = [&cluster.pods[0].1, &cluster.pods[1].1];
+        let client = &cluster.client.1;
         assert_eq!(exchange(pods[0], pods[1], PODS[1]), PODS[0].to_string());
         for (pod, address) in pods.into_iter().zip(PODS) {
-            let (from_client, from_pod) =
-                (bind(&cluster.client.0, CLIENT).await, bind(&cluster.pods[0].0, PODS[0]).await);
+            let from_client = bind(&cluster.client.0, CLIENT).await;
+            let from_pod = bind(&cluster.pods[0].0, PODS[0]).await;
             assert_eq!(exchange(&from_client, pod, address), CLIENT.to_string());
             assert_eq!(exchange(&from_pod, client, CLIENT), PODS[0].to_string());
         }
@@ -112,10 +115,13 @@ async fn only_the_owner_sends_from_a_prefix_and_only_inside_the_vpc() {
     let cluster = Cluster::start(None).await;
     let anyone = [TrafficPeer::Addresses(Ipv4Addr::UNSPECIFIED, 0)];
     cluster.admit(&anyone, &anyone).await;
-    let (pod, target, client) = (&cluster.pods[0].1, &cluster.pods[1].1, &cluster.client.1);
+    let pod = &cluster.pods[0].1;
+    let target = &cluster.pods[1].1;
+    let client = &cluster.client.1;
     exchange(pod, target, PODS[1]);
 
-    let (of_first, of_second) = (Ipv4Addr::new(100, 64, 1, 9), Ipv4Addr::new(100, 64, 1, 65 + 9));
+    let of_first = Ipv4Addr::new(100, 64, 1, 9);
+    let of_second = Ipv4Addr::new(100, 64, 1, 65 + 9);
     forge(&cluster.client.0, of_first).await.send_to(b"forged", (PODS[1], 7)).unwrap();
     forge(&cluster.nodes[0], of_second).await.send_to(b"forged", (CLIENT, 7)).unwrap();
     let host = &cluster.hosts[0];
