@@ -1,6 +1,7 @@
 //! Repository lint rules. Each rule is a function of file paths and contents; [`check_repository`] applies
 //! them to the checkout.
 
+pub mod bindings;
 pub mod deploy;
 pub mod docs;
 pub mod errors;
@@ -27,7 +28,7 @@ pub use source_file::SourceFile;
 pub type Rule = fn(&SourceFile) -> Vec<Finding>;
 
 /// All single-file rules, with their names.
-pub const RULES: [(&str, Rule); 16] = [
+pub const RULES: [(&str, Rule); 17] = [
     ("size", size::check),
     ("page-length", markdown::check_length),
     ("header", docs::check_header),
@@ -38,6 +39,7 @@ pub const RULES: [(&str, Rule); 16] = [
     ("allow", words::check_allow),
     ("typed-errors", errors::check),
     ("waiting", test_sleeps::check),
+    ("bindings", bindings::check),
     ("tier", tiers::check_labels),
     ("no-std", purity::check_no_std),
     ("extern-std", purity::check_extern_std),
