@@ -3,8 +3,8 @@
 use prost::Message as _;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=proto\ncargo:rerun-if-changed=../compute/proto");
-    let descriptors = protox::compile(["autoscaling.proto"], ["proto", "../compute/proto"])?;
+    println!("cargo:rerun-if-changed=proto\ncargo:rerun-if-changed=../shared/compute/proto");
+    let descriptors = protox::compile(["autoscaling.proto"], ["proto", "../shared/compute/proto"])?;
     std::fs::write(format!("{}/descriptors.bin", std::env::var("OUT_DIR")?), descriptors.encode_to_vec())?;
     tonic_prost_build::Config::new()
         .enable_type_names()

@@ -45,7 +45,7 @@ fn test_exists(files: &[SourceFile], name: &str) -> bool {
 /// `crates/instance/agent/src/endpoint/relay.rs`.
 fn module_of(path: &str) -> Option<String> {
     let path = match path.strip_prefix("crates/") {
-        Some(path) if !path.starts_with("barque/") => path.split_once('/')?.1,
+        Some(path) if !path.starts_with("barque/") => path.split_once('/')?.1.trim_start_matches("shared/"),
         ungrouped => ungrouped.unwrap_or(path),
     };
     let path = path.strip_suffix(".rs")?;
