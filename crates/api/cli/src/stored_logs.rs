@@ -1,5 +1,6 @@
 //! The log configuration of the task definitions that Barque's own commands register.
 
+use barque_model::Arn;
 use barque_proto::control::v1::ListClustersRequest;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::types::v1::LogConfiguration;
@@ -13,7 +14,10 @@ pub async fn log_configuration(channel: Channel, family: &str) -> LogConfigurati
     let request = ListClustersRequest { page_size: 1, stale: true, ..ListClustersRequest::default() };
     let clusters = ClustersClient::new(channel).list_clusters(request).await;
     let clusters = clusters.map(|response| response.into_inner().clusters).unwrap_or_default();
-    let region = clusters.first().and_then(|cluster| cluster.arn.split(':').nth(3)).unwrap_or(REGION_DEFAULT);
+    let region = clusters
+        .first()
+        .and_then(|cluster| Arn::parse(&cluster.arn))
+        .map_or(REGION_DEFAULT, |arn| arn.region);
     let options = [
         ("awslogs-group", format!("/ecs/{family}")),
         ("awslogs-create-group", "true".to_owned()),

@@ -38,7 +38,7 @@ impl Access {
         let found = view.operations.and_then(|operations| {
             operations.replica().with_state(|state| operations.find_role(state, role)).ok()?
         });
-        Self::on(format!("arn:aws:iam::{}:role/{path}", view.scope().account))
+        Self::on(view.scope().global_arn("iam", format_args!("role/{path}")))
             .action("iam:PassRole")
             .key("iam:PassedToService", service)
             .resource_tags(found.map(|role| role.identity.tags).unwrap_or_default())

@@ -10,6 +10,44 @@ use alloc::format;
 use alloc::string::String;
 use core::fmt::{self, Write as _};
 
+/// The fields of `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`. Any of them may be empty.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Arn<'a> {
+    /// Partition, such as `aws`.
+    pub partition: &'a str,
+    /// Service namespace, such as `ecs`.
+    pub service: &'a str,
+    /// Region. It is empty for a global resource.
+    pub region: &'a str,
+    /// Account ID, or `aws` for a managed policy.
+    pub account: &'a str,
+    /// The rest of the text, which may contain colons.
+    pub resource: &'a str,
+}
+
+impl<'a> Arn<'a> {
+    /// Splits an ARN without validating its fields. Returns `None` if `text` lacks the prefix or a field.
+    ///
+    /// ```
+    /// use barque_model::Arn;
+    ///
+    /// let arn = Arn::parse("arn:aws:logs:us-east-1:123456789012:log-group:web");
+    /// assert_eq!(arn.map(|arn| arn.resource), Some("log-group:web"));
+    /// assert_eq!(Arn::parse("arn:aws:logs"), None);
+    /// ```
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let mut fields = text.strip_prefix("arn:")?.splitn(5, ':');
+        Some(Self {
+            partition: fields.next()?,
+            service: fields.next()?,
+            region: fields.next()?,
+            account: fields.next()?,
+            resource: fields.next()?,
+        })
+    }
+}
+
 /// The region and account in all ARNs of an installation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scope {
@@ -20,30 +58,38 @@ pub struct Scope {
 }
 
 impl Scope {
-    fn arn(&self, resource: fmt::Arguments<'_>) -> String {
+    /// Returns `arn:aws:SERVICE:REGION:ACCOUNT:RESOURCE`.
+    #[must_use]
+    pub fn arn(&self, service: &str, resource: impl fmt::Display) -> String {
         // Preallocate enough for most ARNs, because a list response formats up to a hundred.
         let mut arn = String::with_capacity(128);
         // Writing to a String cannot fail.
-        let _ = write!(arn, "arn:aws:ecs:{}:{}:{resource}", self.region, self.account);
+        let _ = write!(arn, "arn:aws:{service}:{}:{}:{resource}", self.region, self.account);
         arn
+    }
+
+    /// Returns `arn:aws:SERVICE::ACCOUNT:RESOURCE`, for services without regions, such as IAM and STS.
+    #[must_use]
+    pub fn global_arn(&self, service: &str, resource: impl fmt::Display) -> String {
+        format!("arn:aws:{service}::{}:{resource}", self.account)
     }
 
     /// Returns the ARN ending in `cluster/NAME`.
     #[must_use]
     pub fn cluster(&self, name: &ClusterName) -> String {
-        self.arn(format_args!("cluster/{name}"))
+        self.arn("ecs", format_args!("cluster/{name}"))
     }
 
     /// Returns the ARN ending in `service/CLUSTER/NAME`.
     #[must_use]
     pub fn service(&self, key: &ServiceKey) -> String {
-        self.arn(format_args!("service/{}/{}", key.cluster, key.name))
+        self.arn("ecs", format_args!("service/{}/{}", key.cluster, key.name))
     }
 
     /// Returns the ARN ending in `capacity-provider/NAME`.
     #[must_use]
     pub fn capacity_provider(&self, name: &CapacityProviderName) -> String {
-        self.arn(format_args!("capacity-provider/{name}"))
+        self.arn("ecs", format_args!("capacity-provider/{name}"))
     }
 
     /// Parses a capacity provider's name or ARN.
@@ -58,13 +104,13 @@ impl Scope {
     /// Returns the ARN ending in `task/CLUSTER/ID`.
     #[must_use]
     pub fn task(&self, cluster: &ClusterName, id: TaskId) -> String {
-        self.arn(format_args!("task/{cluster}/{id}"))
+        self.arn("ecs", format_args!("task/{cluster}/{id}"))
     }
 
     /// Returns the ARN ending in `container-instance/CLUSTER/ID`.
     #[must_use]
     pub fn instance(&self, cluster: &ClusterName, id: InstanceId) -> String {
-        self.arn(format_args!("container-instance/{cluster}/{id}"))
+        self.arn("ecs", format_args!("container-instance/{cluster}/{id}"))
     }
 
     /// Returns the ARN ending in `container/CLUSTER/TASK/UUID`. Containers have no ID of their own, so the
@@ -77,31 +123,31 @@ impl Scope {
         for at in [20, 16, 12, 8] {
             uuid.insert(at, '-');
         }
-        self.arn(format_args!("container/{cluster}/{task}/{uuid}"))
+        self.arn("ecs", format_args!("container/{cluster}/{task}/{uuid}"))
     }
 
     /// Returns the ARN ending in `task-definition/FAMILY:REVISION`.
     #[must_use]
     pub fn task_definition(&self, id: &TaskDefinitionId) -> String {
-        self.arn(format_args!("task-definition/{id}"))
+        self.arn("ecs", format_args!("task-definition/{id}"))
     }
 
     /// Returns the ARN ending in `service-deployment/CLUSTER/SERVICE/DIGITS`.
     #[must_use]
     pub fn service_deployment(&self, key: &ServiceKey, id: DeploymentId) -> String {
-        self.arn(format_args!("service-deployment/{}/{}/{:019}", key.cluster, key.name, id.0))
+        self.arn("ecs", format_args!("service-deployment/{}/{}/{:019}", key.cluster, key.name, id.0))
     }
 
     /// Returns the ARN ending in `service-revision/CLUSTER/SERVICE/DIGITS`.
     #[must_use]
     pub fn service_revision(&self, key: &ServiceKey, id: DeploymentId) -> String {
-        self.arn(format_args!("service-revision/{}/{}/{:019}", key.cluster, key.name, id.0))
+        self.arn("ecs", format_args!("service-revision/{}/{}/{:019}", key.cluster, key.name, id.0))
     }
 
     /// Returns the ARN ending in `task-set/CLUSTER/SERVICE/ecs-svc/DIGITS`.
     #[must_use]
     pub fn task_set(&self, key: &ServiceKey, id: DeploymentId) -> String {
-        self.arn(format_args!("task-set/{}/{}/{id}", key.cluster, key.name))
+        self.arn("ecs", format_args!("task-set/{}/{}/{id}", key.cluster, key.name))
     }
 
     /// Parses the ID or ARN of a task set of the service `key`.
@@ -118,7 +164,7 @@ impl Scope {
     /// Returns the ARN of a taggable resource.
     #[must_use]
     pub fn tagged(&self, resource: &TaggedResource) -> String {
-        self.arn(format_args!("{resource}"))
+        self.arn("ecs", resource)
     }
 
     /// Parses the ARN of a taggable resource.
@@ -128,7 +174,7 @@ impl Scope {
     /// Returns `InvalidParameterException` unless it is a long ARN of a taggable resource in this region and
     /// account.
     pub fn parse_tagged(&self, arn: &str) -> Result<TaggedResource, Invalid> {
-        let resource = arn.strip_prefix(&self.arn(format_args!("")));
+        let resource = arn.strip_prefix(&self.arn("ecs", ""));
         resource
             .ok_or_else(|| {
                 Invalid::parameter(format!(
@@ -147,16 +193,10 @@ impl Scope {
         if !text.starts_with("arn:") {
             return Ok(text);
         }
-        let mut parts = text.splitn(6, ':');
-        let _ = parts.next();
-        let _ = parts.next();
-        let service = parts.next();
-        let region = parts.next();
-        let account = parts.next();
-        let resource = parts.next().unwrap_or_default();
-        let is_in_scope =
-            service == Some("ecs") && region == Some(&self.region) && account == Some(&self.account);
-        match resource.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')) {
+
+        let arn = Arn::parse(text).unwrap_or_default();
+        let is_in_scope = arn.service == "ecs" && arn.region == self.region && arn.account == self.account;
+        match arn.resource.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')) {
             Some(rest) if is_in_scope && !rest.is_empty() => Ok(rest),
             _ => Err(Invalid::parameter(format!(
                 "Invalid identifier: {text} is not a {kind} ARN of this region and account"

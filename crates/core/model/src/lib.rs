@@ -92,7 +92,7 @@ pub mod webhook;
 
 pub use account_setting::{AccountSetting, AccountSettingName};
 pub use alarm::Alarm;
-pub use arn::Scope;
+pub use arn::{Arn, Scope};
 pub use attribute::Attribute;
 pub use audit::{AuditHead, AuditRecord, ChainedRecord};
 pub use capacity_provider::CapacityProvider;

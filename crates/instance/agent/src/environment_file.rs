@@ -2,6 +2,7 @@
 //! S3-compatible service, or from a local directory laid out as `BUCKET/FILE.env`.
 
 use crate::role::RoleCredentials;
+use barque_model::Arn;
 use barque_runtime::{RuntimeError, RuntimeErrorKind};
 use object_store::aws::AmazonS3Builder;
 use object_store::{ClientOptions, ObjectStoreExt, RetryConfig, path};
@@ -56,7 +57,7 @@ impl Reader<'_> {
     }
 
     async fn read(&self, arn: &str) -> Result<String, FetchError> {
-        let object = arn.splitn(6, ':').nth(5).unwrap_or(arn);
+        let object = Arn::parse(arn).map_or(arn, |arn| arn.resource);
         let is_plain = Path::new(object).components().all(|part| matches!(part, Component::Normal(_)));
         let location = self.location.filter(|_| is_plain);
         let (Some(location), Some((bucket, file))) = (location, object.split_once('/')) else {

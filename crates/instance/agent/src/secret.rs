@@ -4,6 +4,7 @@
 //! where KEY selects a field of a JSON document) and Parameter Store (`arn:aws:ssm:...:parameter/NAME`, or
 //! the bare name).
 
+use barque_model::Arn;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -85,7 +86,7 @@ impl Secrets {
 /// Splits a reference into the name, without a leading slash, and the JSON key. An empty key selects the
 /// whole value.
 fn parse(reference: &str) -> (&str, &str) {
-    let Some(resource) = reference.strip_prefix("arn:").and_then(|_| reference.splitn(6, ':').nth(5)) else {
+    let Some(Arn { resource, .. }) = Arn::parse(reference) else {
         return (reference.trim_start_matches('/'), "");
     };
     if let Some(secret) = resource.strip_prefix("secret:") {

@@ -22,7 +22,7 @@ impl Operations {
     /// Returns the ARN of the root user, whose settings are the account defaults.
     #[must_use]
     pub fn root_principal(&self) -> String {
-        format!("arn:aws:iam::{}:root", self.scope().account)
+        self.scope().global_arn("iam", "root")
     }
 
     /// Lists account settings, ordered by name.
@@ -102,7 +102,7 @@ impl Operations {
 
     fn principal(&self, caller: &Caller, named: Option<&str>) -> Result<String, OperationError> {
         let Some(arn) = named.filter(|arn| !arn.is_empty()) else { return Ok(caller.principal.clone()) };
-        let resource = arn.strip_prefix(&format!("arn:aws:iam::{}:", self.scope().account));
+        let resource = arn.strip_prefix(&self.scope().global_arn("iam", ""));
         let is_valid = resource.is_some_and(|resource| {
             resource == "root" || resource.starts_with("user/") || resource.starts_with("role/")
         }) && arn.len() <= limits::PRINCIPAL_LENGTH_MAX;

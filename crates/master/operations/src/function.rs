@@ -70,7 +70,7 @@ pub(crate) struct Functions {
 /// Returns the ARN of a function.
 #[must_use]
 pub fn arn(scope: &Scope, name: &str) -> String {
-    format!("arn:aws:lambda:{}:{}:function:{name}", scope.region, scope.account)
+    scope.arn("lambda", format_args!("function:{name}"))
 }
 
 /// The service principal that a function's role must trust.

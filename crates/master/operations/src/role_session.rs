@@ -124,7 +124,7 @@ impl RoleSession {
     /// Returns `arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION`.
     #[must_use]
     pub fn arn(&self, scope: &Scope) -> String {
-        format!("arn:aws:sts::{}:assumed-role/{}/{}", scope.account, self.role_name(), self.name)
+        scope.global_arn("sts", format_args!("assumed-role/{}/{}", self.role_name(), self.name))
     }
 
     /// Returns `ROLE_ID:SESSION`.

@@ -74,9 +74,9 @@ impl ScalingPolicy {
 fn create(tx: &mut Transaction<'_>, resource_id: &str, name: &str) -> ScalingPolicy {
     let uuid = tx.uuid();
     let scope = tx.scope();
-    let arn = format!(
-        "arn:aws:autoscaling:{}:{}:scalingPolicy:{uuid}:resource/ecs/{resource_id}:policyName/{name}",
-        scope.region, scope.account
+    let arn = scope.arn(
+        "autoscaling",
+        format_args!("scalingPolicy:{uuid}:resource/ecs/{resource_id}:policyName/{name}"),
     );
     let resource_id = resource_id.to_owned();
     let name = name.to_owned();

@@ -87,9 +87,9 @@ fn create(tx: &mut Transaction<'_>, resource_id: &str, name: &str) -> Result<Sch
     }
     let uuid = tx.uuid();
     let scope = tx.scope();
-    let arn = format!(
-        "arn:aws:autoscaling:{}:{}:scheduledAction:{uuid}:resource/ecs/{resource_id}:scheduledActionName/{name}",
-        scope.region, scope.account
+    let arn = scope.arn(
+        "autoscaling",
+        format_args!("scheduledAction:{uuid}:resource/ecs/{resource_id}:scheduledActionName/{name}"),
     );
     let resource_id = resource_id.to_owned();
     let name = name.to_owned();

@@ -62,10 +62,8 @@ impl ScalableTarget {
             min_capacity: self.min_capacity.cast_signed(),
             max_capacity: self.max_capacity.cast_signed(),
             predicted_capacity: None,
-            role_arn: format!(
-                "arn:aws:iam::{}:role/aws-service-role/{SERVICE_PRINCIPAL}/{ROLE_NAME}",
-                scope.account
-            ),
+            role_arn: scope
+                .global_arn("iam", format_args!("role/aws-service-role/{SERVICE_PRINCIPAL}/{ROLE_NAME}")),
             creation_time: Timestamp::from_ms(self.created_at_ms),
             scalable_target_arn: Some(arn(scope, &self.unique_id)),
             suspended_state: Some(shapes::SuspendedState {
@@ -78,7 +76,7 @@ impl ScalableTarget {
 }
 
 pub(crate) fn arn(scope: &Scope, unique_id: &str) -> String {
-    format!("arn:aws:application-autoscaling:{}:{}:scalable-target/{unique_id}", scope.region, scope.account)
+    scope.arn("application-autoscaling", format_args!("scalable-target/{unique_id}"))
 }
 
 pub(crate) fn parse_resource_id(resource_id: &str) -> Result<ServiceKey, Error> {

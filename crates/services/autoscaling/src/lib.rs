@@ -43,7 +43,7 @@ const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors
 const EVENT_SOURCE: &str = "aws.autoscaling";
 
 fn arn(view: &View<'_>, resource: &str) -> String {
-    format!("arn:aws:autoscaling:{}:{}:{resource}", view.scope().region, view.scope().account)
+    view.scope().arn("autoscaling", resource)
 }
 
 /// Returns the `autoscaling` service.

@@ -159,7 +159,7 @@ fn end(
         "StatusMessage": activity.status_message,
     });
     let scope = tx.scope();
-    let instance_arn = format!("arn:aws:ec2:{}:{}:instance/{}", scope.region, scope.account, instance.id);
+    let instance_arn = scope.arn("ec2", format_args!("instance/{}", instance.id));
     let resources = vec![group.arn(tx), instance_arn];
     Ok(barque_outbox::publish(tx, Event { source: crate::EVENT_SOURCE, detail_type, resources, detail })?)
 }

@@ -61,7 +61,7 @@ impl Requested<'_> {
         let source = self.find(view).ok().flatten();
         let resolved = source.as_ref().map(|source| resolve(view, source)).transpose()?.flatten();
         let scope = view.scope();
-        let arn = |id: &str| format!("arn:aws:ec2:{}:{}:launch-template/{id}", scope.region, scope.account);
+        let arn = |id: &str| scope.arn("ec2", format_args!("launch-template/{id}"));
         let template = arn(source.as_ref().map_or("*", |source| &source.template));
         let run = self.0.map(|_| Access::on(template).shown_as(arn("*")).action("ec2:RunInstances"));
         Ok(run.into_iter().chain(resolved.and_then(|resolved| resolved.spec.pass_role(view))).collect())

@@ -64,7 +64,7 @@ fn of_task(view: &View<'_>, task: &Task) -> Option<(String, shapes::NetworkInter
     let scope = view.scope();
     let attachment = attachment_id(task.id);
     let described = shapes::NetworkInterface {
-        description: Some(format!("arn:aws:ecs:{}:{}:attachment/{attachment}", scope.region, scope.account)),
+        description: Some(scope.arn("ecs", format_args!("attachment/{attachment}"))),
         mac_address: Some(interface.mac_string()),
         private_dns_name: Some(interface.private_dns_name(&scope.region)),
         ..common(view, (&id, &scope.account), (interface.subnet, interface.address), &task.security_groups())

@@ -104,7 +104,7 @@ impl Type {
 
     pub(crate) fn arn(self, view: &View<'_>, id: &str) -> String {
         let scope = view.scope();
-        format!("arn:aws:ec2:{}:{}:{}/{}", scope.region, scope.account, self.name(), shorten(id))
+        scope.arn("ec2", format_args!("{}/{}", self.name(), shorten(id)))
     }
 
     /// Checks that a resource exists, and returns the ID of its VPC if it has one.

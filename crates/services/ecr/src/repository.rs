@@ -46,7 +46,7 @@ pub(crate) fn content_id(repository_uid: &str, name: &str) -> String {
 }
 
 pub(crate) fn arn(scope: &Scope, name: &str) -> String {
-    format!("arn:aws:ecr:{}:{}:repository/{name}", scope.region, scope.account)
+    scope.arn("ecr", format_args!("repository/{name}"))
 }
 
 /// Returns the permission on a repository, which need not exist, with its policy and tags.

@@ -53,7 +53,7 @@ fn in_use(message: impl Into<String>) -> Error {
 
 /// Returns the ARN of `resource`, such as `cluster/NAME`.
 fn arn(view: &View<'_>, resource: &str) -> String {
-    format!("arn:aws:eks:{}:{}:{resource}", view.scope().region, view.scope().account)
+    view.scope().arn("eks", resource)
 }
 
 fn page(list: &str, token: Option<&String>, size: Option<i32>) -> Result<Page, Error> {
@@ -76,7 +76,7 @@ fn check_name(member: &str, name: &str, length_max: usize) -> Result<(), Error> 
 
 /// Checks that `role` is the ARN of a role that `service` can assume for the resource `source_arn`.
 fn check_role(view: &View<'_>, role: &str, service: &str, source_arn: &str) -> Result<(), Error> {
-    let prefix = format!("arn:aws:iam::{}:role/", view.scope().account);
+    let prefix = view.scope().global_arn("iam", "role/");
     if !role.starts_with(&prefix) || role.len() > ARN_LENGTH_MAX {
         return Err(invalid(format!("'{}' is not the ARN of a role of this account.", shorten(role))));
     }

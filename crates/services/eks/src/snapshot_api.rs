@@ -28,7 +28,7 @@ struct Request {
 fn access(view: &View<'_>, input: &Request) -> Result<Vec<Access>, Error> {
     let scope = view.scope();
     let name = &input.cluster_name;
-    let arn = format!("arn:aws:eks:{}:{}:cluster/{name}", scope.region, scope.account);
+    let arn = scope.arn("eks", format_args!("cluster/{name}"));
     Ok(vec![Access::on(arn).resource_tags(tags::of::<Cluster>(view, name)?)])
 }
 

@@ -17,7 +17,7 @@ pub(crate) const LISTENS_INDEX: &str = "listens";
 
 /// Returns the ARN of a resource in this region and account.
 pub(crate) fn arn(scope: &Scope, service: &str, resource: &str) -> String {
-    format!("arn:aws:{service}:{}:{}:{resource}", scope.region, scope.account)
+    scope.arn(service, resource)
 }
 
 /// Returns the resource part of an ARN of `service` in this region and account.

@@ -1,7 +1,7 @@
 //! What all named IAM resources have in common: names, paths, ARNs, lookup, creation and listing.
 
 use barque_aws_protocol::shape::Empty;
-use barque_model::Scope;
+use barque_model::{Arn, Scope};
 use barque_service_kit::{Access, Error, Page, Resource, StoreError, Stored, Transaction, View};
 
 use crate::shapes::{self, code};
@@ -49,7 +49,7 @@ pub(crate) fn id(name: &str) -> String {
 }
 
 pub(crate) fn arn<E: Entity>(scope: &Scope, path: &str, name: &str) -> String {
-    format!("arn:aws:iam::{}:{}{path}{name}", scope.account, E::TYPE)
+    scope.global_arn("iam", format_args!("{}{path}{name}", E::TYPE))
 }
 
 /// Returns the requested path, or the default.
@@ -125,8 +125,9 @@ pub(crate) fn access<E: Entity>(view: &View<'_>, reference: &str) -> Result<Acce
 
 /// Checks that `text` is the ARN of a resource of this kind, in any account.
 pub(crate) fn parse_arn<E: Entity>(text: &str) -> Result<&str, Error> {
-    let resource = text.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split_once(':'));
-    let name = resource.and_then(|(_, resource)| resource.strip_prefix(E::TYPE)?.strip_prefix('/'));
+    let parsed = Arn::parse(text)
+        .filter(|arn| arn.partition == "aws" && arn.service == "iam" && arn.region.is_empty());
+    let name = parsed.and_then(|arn| arn.resource.strip_prefix(E::TYPE)?.strip_prefix('/'));
     if name.is_none_or(str::is_empty) {
         return Err(Error::new(code::INVALID_INPUT, format!("ARN {text} is not valid.")));
     }

@@ -66,9 +66,8 @@ pub(crate) fn parse_name<'a>(
         .split_once("function:")
         .filter(|(prefix, _)| prefix.ends_with(':'))
         .unwrap_or(("", reference));
-    let region = &view.scope().region;
     let account = &view.scope().account;
-    let own = [String::new(), format!("{account}:"), format!("arn:aws:lambda:{region}:{account}:")];
+    let own = [String::new(), format!("{account}:"), view.scope().arn("lambda", "")];
     if !own.iter().any(|own| own == prefix) {
         return Err(not_found(reference));
     }

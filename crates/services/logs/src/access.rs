@@ -7,7 +7,7 @@ use crate::stored::Group;
 
 /// Returns a group's ARN without the suffix `:*`.
 pub(crate) fn arn(view: &View<'_>, group: &str) -> String {
-    format!("arn:aws:logs:{}:{}:log-group:{group}", view.scope().region, view.scope().account)
+    view.scope().arn("logs", format_args!("log-group:{group}"))
 }
 
 pub(crate) fn stream_arn(view: &View<'_>, group: &str, stream: &str) -> String {

@@ -1,7 +1,6 @@
 //! The stored resources of a command, and the names of their states in the API.
 
 use barque_aws_protocol::protocol::shorten;
-use barque_model::Scope;
 use barque_service_kit::{Access, Error, Reference, Resource, StoreError, Transaction, View};
 
 use crate::shapes::code;
@@ -140,8 +139,7 @@ impl State {
 
 /// Returns the permission of an operation for which AWS defines no resource type.
 pub(crate) fn account_access(view: &View<'_>) -> Vec<Access> {
-    let Scope { region, account } = view.scope();
-    vec![Access::on(format!("arn:aws:ssm:{region}:{account}:*"))]
+    vec![Access::on(view.scope().arn("ssm", "*"))]
 }
 
 /// Returns the first `chars_max` characters of `text`.

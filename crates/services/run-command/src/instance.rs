@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::shape::Timestamp;
-use barque_model::{ContainerInstance, InstanceId, Scope, attribute};
+use barque_model::{ContainerInstance, InstanceId, attribute};
 use barque_service_kit::{Access, Error, Query, View};
 
 use crate::command::account_access;
@@ -54,8 +54,7 @@ pub(crate) fn accepts_commands(instance: &ContainerInstance) -> bool {
 
 /// Returns the ARN by which policies name the instance with this host name.
 pub(crate) fn arn(view: &View<'_>, name: &str) -> String {
-    let Scope { region, account } = view.scope();
-    format!("arn:aws:ec2:{region}:{account}:instance/{name}")
+    view.scope().arn("ec2", format_args!("instance/{name}"))
 }
 
 /// Returns whether `key` is valid in the targets of a command.

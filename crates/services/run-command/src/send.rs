@@ -1,7 +1,6 @@
 //! Sends and cancels commands. Both operations only store the request, on which the worker acts.
 
 use barque_aws_protocol::protocol::shorten;
-use barque_model::Scope;
 use barque_service_kit::{Access, Caller, Code, Error, Mutation, Transaction, View, code as generic};
 
 use crate::command::invocation_id;
@@ -155,8 +154,7 @@ impl Mutation for op::CancelCommand {
     const FIELDS: &'static [&'static str] = &["CommandId", "InstanceIds"];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        let Scope { region, account } = view.scope();
-        Ok(vec![Access::on(format!("arn:aws:ssm:{region}:{account}:command/{}", input.command_id))])
+        Ok(vec![Access::on(view.scope().arn("ssm", format_args!("command/{}", input.command_id)))])
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {

@@ -77,7 +77,7 @@ impl Secret {
 }
 
 fn arn_prefix(view: &View<'_>) -> String {
-    format!("arn:aws:secretsmanager:{}:{}:secret:", view.scope().region, view.scope().account)
+    view.scope().arn("secretsmanager", "secret:")
 }
 
 fn check_name(name: &str) -> Result<(), Error> {

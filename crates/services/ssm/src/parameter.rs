@@ -100,7 +100,7 @@ fn parse_name_or_arn<'t>(view: &View<'_>, text: &'t str) -> Result<&'t str, Erro
 }
 
 fn arn(view: &View<'_>, id: &str) -> String {
-    format!("arn:aws:ssm:{}:{}:parameter/{id}", view.scope().region, view.scope().account)
+    view.scope().arn("ssm", format_args!("parameter/{id}"))
 }
 
 /// Returns the permission on a parameter, with its tags as condition keys.

@@ -62,7 +62,7 @@ pub(crate) fn audited_resources(
     session: &str,
 ) -> Result<Vec<Access>, Error> {
     let session =
-        format!("arn:aws:sts::{}:assumed-role/{}/{session}", view.scope().account, role_name(role_arn)?);
+        view.scope().global_arn("sts", format_args!("assumed-role/{}/{session}", role_name(role_arn)?));
     Ok(vec![Access::on(role_arn.to_owned()), Access::on(session)])
 }
 

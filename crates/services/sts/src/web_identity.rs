@@ -67,10 +67,9 @@ impl Action<op::AssumeRoleWithWebIdentity> for AssumeRoleWithWebIdentity {
             credentials: assumed.credentials,
             source_identity: assumed.source_identity,
             audience: Some(audience),
-            provider: Some(format!(
-                "arn:aws:iam::{}:oidc-provider/{issuer}",
-                context.operations.scope().account
-            )),
+            provider: Some(
+                context.operations.scope().global_arn("iam", format_args!("oidc-provider/{issuer}")),
+            ),
             subject_from_web_identity_token: Some(claims.subject().to_owned()),
             ..Output::default()
         })

@@ -4,6 +4,7 @@ use crate::connection::{Target, host};
 use crate::context::{AwsSettings, Context};
 use crate::error::Error;
 use crate::output::{Output, print};
+use barque_model::Arn;
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{GetStatusRequest, ListClustersRequest};
@@ -58,7 +59,7 @@ pub(super) async fn discover(target: &Target, context: &Context) -> Result<AwsSe
             let request = ListClustersRequest { page_size: 1, stale: true, ..ListClustersRequest::default() };
             let clusters = ClustersClient::new(channel).list_clusters(request).await?.into_inner().clusters;
             let region =
-                clusters.first().and_then(|cluster| cluster.arn.split(':').nth(3)).unwrap_or_default();
+                clusters.first().and_then(|cluster| Arn::parse(&cluster.arn)).map_or("", |arn| arn.region);
             // The identity file contains the CA certificate.
             let ca_bundle = context.identity.as_deref().map(std::path::absolute).transpose()?;
             AwsSettings { region: region.to_owned(), ca_bundle, ..AwsSettings::default() }

@@ -1,6 +1,7 @@
 //! The rules for a routing configuration that do not depend on load balancers or namespaces.
 
 use super::{AdvancedConfiguration, LoadBalancer, Routing, ServiceConnect, ServiceRegistry, TargetGroup};
+use crate::arn::Arn;
 use crate::container_definition::PortMapping;
 use crate::error::Invalid;
 use crate::status::DeploymentStrategy;
@@ -63,10 +64,10 @@ impl Routing {
 
 /// Returns whether `arn` names an Elastic Load Balancing resource that starts with one of `prefixes`.
 fn is_arn_of(arn: &str, prefixes: &[&str]) -> bool {
-    let part = |index| arn.splitn(6, ':').nth(index).unwrap_or_default();
+    let Arn { service, resource, .. } = Arn::parse(arn).unwrap_or_default();
     arn.len() <= TEXT_LENGTH_MAX
-        && (part(0), part(2)) == ("arn", "elasticloadbalancing")
-        && prefixes.iter().any(|prefix| part(5).starts_with(prefix))
+        && service == "elasticloadbalancing"
+        && prefixes.iter().any(|prefix| resource.starts_with(prefix))
 }
 
 fn validate_load_balancer(balancer: &LoadBalancer, spec: Option<&TaskDefinitionSpec>) -> Result<(), Invalid> {

@@ -170,7 +170,7 @@ impl Operations {
 
 /// Returns a policy that allows pulling images from one repository.
 fn pull_policy(scope: &barque_model::Scope, repository: &str) -> String {
-    let arn = format!("arn:aws:ecr:{}:{}:repository/{repository}", scope.region, scope.account);
+    let arn = scope.arn("ecr", format_args!("repository/{repository}"));
     let actions = ["ecr:BatchGetImage", "ecr:GetDownloadUrlForLayer", "ecr:BatchCheckLayerAvailability"];
     let statements = serde_json::json!([
         {"Effect": "Allow", "Action": "ecr:GetAuthorizationToken", "Resource": "*"},

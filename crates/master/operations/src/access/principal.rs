@@ -69,11 +69,10 @@ impl Principal {
     /// Returns the principal's ARN without a user's path, which [`Operations::identify`] adds.
     #[must_use]
     pub fn arn(&self, scope: &Scope) -> String {
-        let account = &scope.account;
         match self {
-            Self::Root => format!("arn:aws:iam::{account}:root"),
-            Self::User(name) => format!("arn:aws:iam::{account}:user/{name}"),
-            Self::Operator(name, _) => format!("arn:aws:iam::{account}:user/{name}"),
+            Self::Root => scope.global_arn("iam", "root"),
+            Self::User(name) => scope.global_arn("iam", format_args!("user/{name}")),
+            Self::Operator(name, _) => scope.global_arn("iam", format_args!("user/{name}")),
             Self::Role(session) => session.arn(scope),
             Self::Service { name, .. } => name.to_string(),
             Self::Anonymous(_) => String::new(),

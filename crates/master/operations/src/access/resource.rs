@@ -231,17 +231,16 @@ impl NameResolver<'_> {
     }
 
     fn ec2(&self, kind: &str, id: &str, exists: bool) -> Resource {
-        let Scope { region, account } = self.scope;
         let tag_set = self.state.store().get(&tag_set_key(id)).filter(|_| exists);
         Resource {
             tags: tag_set.map(|set| set.row.tags.clone()).unwrap_or_default(),
-            keys: vec![("ec2:Region", region.clone())],
-            ..Resource::new(format!("arn:aws:ec2:{region}:{account}:{kind}/{id}"))
+            keys: vec![("ec2:Region", self.scope.region.clone())],
+            ..Resource::new(self.scope.arn("ec2", format_args!("{kind}/{id}")))
         }
     }
 
     fn iam_arn(&self, kind: &str, name: Option<&str>) -> String {
-        format!("arn:aws:iam::{}:{kind}/{}", self.scope.account, name.unwrap_or("*"))
+        self.scope.global_arn("iam", format_args!("{kind}/{}", name.unwrap_or("*")))
     }
 
     /// Returns the wildcard resource for a type, narrowed to the call's cluster and service. Returns `None`
@@ -277,10 +276,6 @@ impl NameResolver<'_> {
                 return None;
             }
         };
-        let Scope { region, account } = self.scope;
-        Some(Resource {
-            cluster: self.cluster.clone(),
-            ..Resource::new(format!("arn:aws:ecs:{region}:{account}:{resource}"))
-        })
+        Some(Resource { cluster: self.cluster.clone(), ..Resource::new(self.scope.arn("ecs", resource)) })
     }
 }

@@ -14,7 +14,7 @@ pub(crate) fn role_name(role: &str) -> &str {
 
 /// Returns the role's ARN in this account.
 pub(super) fn arn(scope: &Scope, role: &str) -> String {
-    format!("arn:aws:iam::{}:role/{}", scope.account, role_name(role))
+    scope.global_arn("iam", format_args!("role/{}", role_name(role)))
 }
 
 /// Returns the roles that `command` assigns to tasks, without normalizing them. The result is stable because

@@ -148,7 +148,7 @@ impl Operations {
     }
 
     fn provider_arn(&self, issuer: &str) -> String {
-        format!("arn:aws:iam::{}:oidc-provider/{issuer}", self.scope().account)
+        self.scope().global_arn("iam", format_args!("oidc-provider/{issuer}"))
     }
 
     fn check_policy_arns(&self, state: &State, request: &SessionRequest) -> Result<(), OperationError> {

@@ -15,7 +15,7 @@ impl Operations {
         instance_id: &str,
     ) -> Result<SessionCredentials, OperationError> {
         let scope = self.scope();
-        let arn = format!("arn:aws:ec2:{}:{}:instance/{instance_id}", scope.region, scope.account);
+        let arn = scope.arn("ec2", format_args!("instance/{instance_id}"));
         let session = self.replica().with_state(|state| {
             let role = self.check_service_trust(state, ServiceRole::InstanceProfile(profile), &arn)?;
             let name = instance_id.to_owned();

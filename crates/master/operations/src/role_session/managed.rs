@@ -7,10 +7,7 @@ use barque_model::{Scope, Task};
 
 /// Returns the service-linked role of EKS. It is not in the directory, and no principal can assume it.
 pub(super) fn role(scope: &Scope) -> Role {
-    let arn = format!(
-        "arn:aws:iam::{}:role/aws-service-role/eks.amazonaws.com/AWSServiceRoleForAmazonEKS",
-        scope.account
-    );
+    let arn = scope.global_arn("iam", "role/aws-service-role/eks.amazonaws.com/AWSServiceRoleForAmazonEKS");
     Role {
         identity: Identity { id: "AROAEKS".to_owned(), arn, ..Identity::default() },
         trust_policy: String::new(),

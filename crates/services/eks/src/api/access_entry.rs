@@ -8,6 +8,7 @@ use crate::shapes::{self, code, op};
 use crate::stored::{AccessEntry, PolicyAssociation};
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::shape::Timestamp;
+use barque_model::Arn;
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Stored, Transaction, View};
 
 /// The only supported type of entry.
@@ -17,7 +18,7 @@ const ENTRIES_MAX: usize = 1000;
 
 /// Returns `.../access-entry/CLUSTER/TYPE/ACCOUNT/NAME/UID`.
 pub(super) fn entry_arn(view: &View<'_>, cluster: &str, principal_arn: &str, uid: &str) -> String {
-    let resource = principal_arn.splitn(6, ':').last().unwrap_or_default();
+    let resource = Arn::parse(principal_arn).map_or(principal_arn, |parsed| parsed.resource);
     let kind = resource.split('/').next().unwrap_or_default();
     let name = principal::name(resource);
     arn(view, &format!("access-entry/{cluster}/{kind}/{}/{name}/{uid}", view.scope().account))

@@ -2,7 +2,7 @@
 
 use crate::stored::AccessEntry;
 use barque_aws_protocol::protocol::shorten;
-use barque_model::Scope;
+use barque_model::{Arn, Scope};
 use barque_operations::access::Principal;
 use barque_service_kit::{Caller, StoreError, View};
 
@@ -47,7 +47,7 @@ pub(crate) fn name(arn: &str) -> &str {
 }
 
 fn is_role(arn: &str) -> bool {
-    arn.splitn(6, ':').last().is_some_and(|resource| resource.starts_with("role/"))
+    Arn::parse(arn).is_some_and(|arn| arn.resource.starts_with("role/"))
 }
 
 fn lookup(view: &View<'_>, is_role: bool, name: &str) -> Result<Option<Identity>, StoreError> {
@@ -85,7 +85,7 @@ pub(crate) fn of_caller(view: &View<'_>, caller: &Caller) -> Result<Option<Ident
 /// Returns the user name of an entry that specifies none.
 pub(crate) fn default_username(scope: &Scope, arn: &str) -> String {
     if is_role(arn) {
-        format!("arn:aws:sts::{}:assumed-role/{}/{SESSION_NAME}", scope.account, name(arn))
+        scope.global_arn("sts", format_args!("assumed-role/{}/{SESSION_NAME}", name(arn)))
     } else {
         arn.to_owned()
     }

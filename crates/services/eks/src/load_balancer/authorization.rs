@@ -17,10 +17,7 @@ pub(super) async fn check(
     let operations = &context.operations;
     let cluster = &context.cluster;
     let scope = operations.scope();
-    let arn = |service: &str, resource: String| {
-        format!("arn:aws:{service}:{}:{}:{resource}", scope.region, scope.account)
-    };
-    let source = arn("eks", format!("cluster/{}", cluster.name));
+    let source = scope.arn("eks", format!("cluster/{}", cluster.name));
     let requester = operations.assume_service_role(SERVICE_PRINCIPAL, &cluster.role_arn, &source)?;
     let authorizer = Authorizer::load(operations, &requester).await?;
 
@@ -35,9 +32,10 @@ pub(super) async fn check(
     ];
     let mut keys = BTreeMap::from(keys.map(|(key, value)| (format!("elasticloadbalancing:{key}"), value)));
 
-    let balancer = arn("elasticloadbalancing", format!("loadbalancer/net/{}/*", owner.name()));
-    let targets = arn("elasticloadbalancing", format!("targetgroup/{}/*", owner.target_group_name("*")));
-    let group = arn("ec2", format!("security-group/{group}"));
+    let balancer = scope.arn("elasticloadbalancing", format!("loadbalancer/net/{}/*", owner.name()));
+    let targets =
+        scope.arn("elasticloadbalancing", format!("targetgroup/{}/*", owner.target_group_name("*")));
+    let group = scope.arn("ec2", format!("security-group/{group}"));
     for (action, resource) in [
         ("elasticloadbalancing:CreateLoadBalancer", &balancer),
         ("elasticloadbalancing:CreateListener", &balancer),

@@ -75,7 +75,7 @@ impl Action<op::PutSubscriptionFilter> for Subscriber {
         let scope = context.operations.scope();
         let name = &input.log_group_name;
         Pattern::parse(&input.filter_pattern)?;
-        let prefix = format!("arn:aws:lambda:{}:{}:function:", scope.region, scope.account);
+        let prefix = scope.arn("lambda", "function:");
         let unsupported =
             || Error::invalid(format!("destinationArn must be a Lambda function: {prefix}NAME."));
         let function = input.destination_arn.strip_prefix(&prefix).ok_or_else(unsupported)?;

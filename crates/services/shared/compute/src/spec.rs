@@ -26,7 +26,7 @@ fn role_of(view: &View<'_>, profile: &str) -> Option<String> {
 }
 
 fn pass_role(view: &View<'_>, profile: &str) -> Option<Access> {
-    let any = format!("arn:aws:iam::{}:role/*", view.scope().account);
+    let any = view.scope().global_arn("iam", "role/*");
     (!profile.is_empty()).then(|| {
         let role = Access::on(role_of(view, profile).unwrap_or_else(|| any.clone())).shown_as(any);
         role.action("iam:PassRole").key("iam:PassedToService", "ec2.amazonaws.com")

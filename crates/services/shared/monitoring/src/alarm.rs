@@ -115,7 +115,7 @@ impl Alarm {
 /// Returns the ARN of an alarm.
 #[must_use]
 pub fn arn(scope: &Scope, name: &str) -> String {
-    format!("arn:aws:cloudwatch:{}:{}:alarm:{name}", scope.region, scope.account)
+    scope.arn("cloudwatch", format_args!("alarm:{name}"))
 }
 
 /// Creates an alarm in the state `INSUFFICIENT_DATA`, or replaces its configuration and keeps its state and tags.

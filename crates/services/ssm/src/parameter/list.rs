@@ -202,7 +202,7 @@ impl Query for op::DescribeParameters {
     const FIELDS: &'static [&'static str] = &["Filters", "ParameterFilters", "MaxResults", "NextToken"];
 
     fn access(view: &View<'_>, _: &DescribeParametersRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![Access::on(format!("arn:aws:ssm:{}:{}:*", view.scope().region, view.scope().account))])
+        Ok(vec![Access::on(view.scope().arn("ssm", "*"))])
     }
 
     fn run(view: &View<'_>, input: &DescribeParametersRequest) -> Result<DescribeParametersResult, Error> {

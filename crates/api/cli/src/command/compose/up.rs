@@ -10,6 +10,7 @@ use crate::invoke::text;
 use crate::output::Output;
 use crate::{DefinitionDecoder, selection};
 use barque_compose::{Condition, Mode, Options, Project, Reference, Resolved};
+use barque_model::Arn;
 use barque_proto::types::v1::ContainerInstance;
 use clap::Args;
 use serde_json::json;
@@ -121,7 +122,7 @@ impl<'a> Deployment<'a> {
         let described =
             session.invoker.call("ecs:DescribeClusters", json!({"clusters": [options.cluster]})).await?;
         let arn = text(&described["clusters"][0]["clusterArn"]);
-        let [region, account] = [3, 4].map(|index| arn.split(':').nth(index).unwrap_or_default());
+        let Arn { region, account, .. } = Arn::parse(&arn).unwrap_or_default();
         let execution_role = arguments.execution_role.clone().unwrap_or_else(|| project.names.role());
         let resolved = Resolved { region: region.to_owned(), execution_role, values: BTreeMap::new() };
         let registry = format!("{account}.dkr.ecr.{region}.amazonaws.com");

@@ -1,5 +1,6 @@
 //! The configuration of an alarm.
 
+use barque_model::Arn;
 use barque_scaling::alarm::{Comparison, Condition, MissingData};
 use barque_service_kit::Error;
 use serde_json::{Value, json};
@@ -113,9 +114,10 @@ pub enum ActionKind {
 /// Returns the kind of the action with this ARN, or `None` if it is not supported.
 #[must_use]
 pub fn action_kind(arn: &str) -> Option<ActionKind> {
-    match arn.splitn(7, ':').collect::<Vec<_>>()[..] {
-        ["arn", "aws", "autoscaling", _, _, "scalingPolicy", _] => Some(ActionKind::ScalingPolicy),
-        ["arn", "aws", "lambda", _, _, "function", name] if !name.is_empty() => Some(ActionKind::Function),
+    let arn = Arn::parse(arn).filter(|arn| arn.partition == "aws")?;
+    match (arn.service, arn.resource.split_once(':')?) {
+        ("autoscaling", ("scalingPolicy", _)) => Some(ActionKind::ScalingPolicy),
+        ("lambda", ("function", name)) if !name.is_empty() => Some(ActionKind::Function),
         _ => None,
     }
 }

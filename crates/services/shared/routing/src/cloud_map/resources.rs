@@ -11,7 +11,7 @@ pub const BY_NAME: &str = "name";
 pub const BY_HTTP_NAME: &str = "http-name";
 
 fn arn(scope: &Scope, kind: &str, id: &str) -> String {
-    format!("arn:aws:servicediscovery:{}:{}:{kind}/{id}", scope.region, scope.account)
+    scope.arn("servicediscovery", format_args!("{kind}/{id}"))
 }
 
 impl Namespace {

@@ -15,7 +15,7 @@ pub trait Arn: Resource {
     /// Returns the ARN of the resource with this ID.
     #[must_use]
     fn arn_of(scope: &Scope, id: &str) -> String {
-        format!("arn:aws:{}:{}:{}:{}/{id}", Self::SERVICE, scope.region, scope.account, Self::TYPE)
+        scope.arn(Self::SERVICE, format_args!("{}/{id}", Self::TYPE))
     }
 
     /// Returns the ID in an ARN, or `None` if the ARN is of another type, region or account.

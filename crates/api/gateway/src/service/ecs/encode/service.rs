@@ -90,13 +90,13 @@ fn given_role(service: &Service, scope: &Scope) -> Option<String> {
     if role.is_empty() || role.starts_with("arn:") {
         return text(&role);
     }
-    Some(format!("arn:aws:iam::{}:role/{}", scope.account, role.trim_start_matches('/')))
+    Some(scope.global_arn("iam", format_args!("role/{}", role.trim_start_matches('/'))))
 }
 
 /// Returns the role that ECS assigns to services with network mode `awsvpc`, routing or an EXTERNAL
 /// controller.
 fn service_linked_role(scope: &Scope) -> String {
-    format!("arn:aws:iam::{}:role/aws-service-role/ecs.amazonaws.com/AWSServiceRoleForECS", scope.account)
+    scope.global_arn("iam", "role/aws-service-role/ecs.amazonaws.com/AWSServiceRoleForECS")
 }
 
 /// Encodes `launchType`, which is omitted if the service has a capacity provider strategy.
