@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 85] = [
+pub const LAYERS: [(&str, u8); 86] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -33,6 +33,7 @@ pub const LAYERS: [(&str, u8); 85] = [
     ("barque-shapegen", 3),
     ("barque-identity", 3),
     ("barque-files", 3),
+    ("barque-outbound", 3),
     ("barque-seal", 3),
     ("barque-policy", 3),
     ("barque-telemetry", 3),

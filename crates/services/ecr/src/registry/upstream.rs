@@ -6,10 +6,10 @@ use axum::http::{StatusCode, header};
 use barque_identity::{is_loopback, root_cause};
 use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
+use barque_outbound::AddressPolicy;
 use barque_service_kit::Services;
 use bytes::Bytes;
 use futures::{Stream, stream};
-use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -28,6 +28,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum size of a token service's response.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
 const REDIRECTS_MAX: usize = 10;
+/// An upstream registry may be on a private network or on loopback.
+const ADDRESSES: AddressPolicy = AddressPolicy::Unrestricted;
 
 /// The content of a rule's secret.
 #[derive(Deserialize)]
@@ -52,14 +54,11 @@ impl Upstream {
         (rule, name): (PullThroughRule, String),
     ) -> Result<Self, Failure> {
         let origin = rule.upstream_origin();
-        // The provider may already be installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let builder = Client::builder().user_agent(concat!("barque/", env!("CARGO_PKG_VERSION")));
+        let builder = ADDRESSES.client_builder().user_agent(concat!("barque/", env!("CARGO_PKG_VERSION")));
         // Neither a redirect nor a challenge may downgrade TLS. Plain HTTP is allowed only on loopback.
         let builder =
             if origin.starts_with("https://") { builder.https_only(true) } else { builder.no_proxy() };
-        let client = builder.redirect(Policy::none()).build();
-        let client = client.map_err(|error| failed(&origin, &root_cause(&error)))?;
+        let client = builder.build().map_err(|error| failed(&origin, &root_cause(&error)))?;
         let credentials = match rule.credential_arn.as_str() {
             "" => None,
             arn => {
@@ -141,6 +140,8 @@ impl Upstream {
             if url.scheme() != "https" && !is_loopback(&format!("{host}:0")) {
                 return Err(io::Error::other(format!("it referred to {host} without TLS")));
             }
+            ADDRESSES.check(url).map_err(io::Error::other)?;
+
             let sent = request.try_clone().ok_or_else(|| io::Error::other("the request has a body"))?;
             let response = self.client.execute(sent).await.map_err(io::Error::other)?;
             let location =

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use barque_operations::{Consistency, Operations};
+use barque_outbound::Forbidden;
 use barque_service_kit::{Access, Error, Guard, read};
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -12,7 +13,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::network::{Forbidden, client, parse_url};
+use super::network::{client, forbidden, parse_url};
 use super::{Call, Failure, Retry};
 use crate::{connection, destination};
 
@@ -211,12 +212,12 @@ fn to_failure(error: reqwest::Error) -> Failure {
     while let Some(source) = cause.source() {
         cause = source;
     }
-    let message = format!("The endpoint cannot be called: {cause}.");
-    if cause.is::<Forbidden>() || error.is_builder() {
-        Failure::permanent(message)
-    } else {
-        Failure::transient(message)
+    if cause.is::<Forbidden>() {
+        return forbidden();
     }
+
+    let message = format!("The endpoint cannot be called: {cause}.");
+    if error.is_builder() { Failure::permanent(message) } else { Failure::transient(message) }
 }
 
 fn check_status(subject: &str, response: &Response) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 //! Anyone can present a token, so the work that a token causes is bounded: a master has at most one fetch in
 //! progress per provider, and pauses between fetches whatever their result.
 
+use barque_outbound::{AddressPolicy, Forbidden, system_roots};
 use barque_service_kit::Error;
 use parking_lot::Mutex;
 use reqwest::Client;
@@ -26,6 +27,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const DOCUMENT_BYTES_MAX: usize = 256 * 1024;
 /// Number of entries at which the cache is cleared. It is twice the quota of providers.
 const ENTRIES_MAX: usize = 200;
+/// A provider may be on a private network or on loopback.
+const ADDRESSES: AddressPolicy = AddressPolicy::Unrestricted;
 
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
@@ -33,6 +36,8 @@ enum FetchError {
     Roots(#[from] tokio::task::JoinError),
     #[error("failed to configure TLS")]
     Tls(#[from] rustls::Error),
+    #[error(transparent)]
+    Forbidden(#[from] Forbidden),
     #[error("the request failed")]
     Request(#[from] reqwest::Error),
     #[error("a document exceeds {DOCUMENT_BYTES_MAX} bytes")]
@@ -115,11 +120,12 @@ impl Entry {
 }
 
 async fn fetch(name: &str, thumbprints: &[String]) -> Result<KeySet, FetchError> {
-    let roots = tokio::task::spawn_blocking(tls::system_roots).await?;
-    let client = Client::builder()
+    let roots = tokio::task::spawn_blocking(system_roots).await?;
+    let client = ADDRESSES
+        .client_builder()
         .tls_backend_preconfigured(tls::config(roots, thumbprints.to_vec())?)
         .https_only(true)
-        .redirect(reqwest::redirect::Policy::limited(3))
+        .redirect(ADDRESSES.redirects(3))
         .user_agent("barque")
         .build()?;
     let issuer = format!("https://{}", name.trim_end_matches('/'));
@@ -132,7 +138,10 @@ async fn fetch(name: &str, thumbprints: &[String]) -> Result<KeySet, FetchError>
 }
 
 async fn document<T: DeserializeOwned>(client: &Client, url: &str) -> Result<T, FetchError> {
-    let mut response = client.get(url).send().await?.error_for_status()?;
+    let request = client.get(url).build()?;
+    ADDRESSES.check(request.url())?;
+
+    let mut response = client.execute(request).await?.error_for_status()?;
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
         if body.len() + chunk.len() > DOCUMENT_BYTES_MAX {

@@ -9,13 +9,6 @@ use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 
-/// Reads the system's CAs from disk. A system without any can still use thumbprints.
-pub(super) fn system_roots() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots
-}
-
 /// Returns a configuration that trusts `roots` and the certificates whose SHA-1 fingerprints are `thumbprints`.
 pub(super) fn config(roots: RootCertStore, thumbprints: Vec<String>) -> Result<ClientConfig, Error> {
     let provider = rustls::crypto::ring::default_provider();
