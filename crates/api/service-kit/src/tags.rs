@@ -1,5 +1,9 @@
 //! Tagging, for resources of any kind. The service's model constrains the length and characters of a tag.
 
+mod operations;
+
+pub use operations::Tagged;
+
 use crate::code::TOO_MANY_TAGS;
 use crate::resource::Resource;
 use crate::transaction::Transaction;
@@ -10,6 +14,12 @@ use std::collections::BTreeMap;
 
 /// Maximum number of tags per resource.
 pub const TAGS_MAX: usize = 50;
+
+/// Converts an optional input member that maps keys to values.
+#[must_use]
+pub fn from_map(map: Option<&BTreeMap<String, String>>) -> Vec<Tag> {
+    map.into_iter().flatten().map(|(key, value)| Tag { key: key.clone(), value: value.clone() }).collect()
+}
 
 /// Returns the tags of a resource, sorted by key. A resource that does not exist has none.
 ///

@@ -14,7 +14,6 @@ use barque_service_kit::{
 use crate::selection::{self, DIMENSION, NAMESPACE};
 use crate::shapes::{self, code, op};
 use crate::stored::{ScalableTarget, ScalingPolicy};
-use crate::tagging;
 
 /// The index of targets by the last part of their ARN.
 pub(crate) const BY_UNIQUE_ID: &str = "unique-id";
@@ -158,7 +157,7 @@ impl Mutation for op::RegisterScalableTarget {
     ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        let tags = tagging::from_map(input.tags.as_ref());
+        let tags = tags::from_map(input.tags.as_ref());
         let own = access(view, &input.resource_id)?.request_tags(&tags);
         let tagging = (!tags.is_empty()).then(|| own.clone().action("application-autoscaling:TagResource"));
         let role = input
@@ -186,7 +185,7 @@ impl Mutation for op::RegisterScalableTarget {
         if service.scheduling_strategy == SchedulingStrategy::Daemon {
             return Err(Error::invalid("A service with the DAEMON scheduling strategy cannot be scaled."));
         }
-        let tags = tagging::from_map(input.tags.as_ref());
+        let tags = tags::from_map(input.tags.as_ref());
         let mut existing = tx.get::<ScalableTarget>(id)?;
         if let Some(obsolete) =
             existing.take_if(|target| target.service_created_at_ms != service.created_at.0)

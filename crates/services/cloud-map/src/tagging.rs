@@ -1,13 +1,10 @@
 //! Tags of namespaces and services.
 
 use barque_routing::cloud_map::{Namespace, Service};
-use barque_service_kit::tags::{self, Tag};
-use barque_service_kit::{Access, Caller, Error, Mutation, Query, Transaction, View};
+use barque_service_kit::tags::{Tag, Tagged};
+use barque_service_kit::{Access, Error, View, tag_operations};
 
-use crate::shapes::{
-    self, ListTagsForResourceRequest, ListTagsForResourceResponse, TagResourceRequest, TagResourceResponse,
-    UntagResourceRequest, UntagResourceResponse, code, op,
-};
+use crate::shapes::{self, code, op};
 
 pub(crate) fn to_tags(tags: Option<&[shapes::Tag]>) -> Vec<Tag> {
     tags.into_iter().flatten().map(|tag| Tag { key: tag.key.clone(), value: tag.value.clone() }).collect()
@@ -20,26 +17,20 @@ pub(crate) fn creation_access(access: Access, tags: Option<&[shapes::Tag]>) -> V
     [access].into_iter().chain(tagging).map(|access| access.request_tags(&tags)).collect()
 }
 
-/// An existing resource, by ID.
-enum Tagged<'a> {
-    Namespace(&'a str),
-    Service(&'a str),
-}
-
 /// Returns the resource with this ARN and its tags.
-fn lookup<'a>(view: &View<'_>, arn: &'a str) -> Result<Option<(Tagged<'a>, Vec<Tag>)>, Error> {
+fn lookup(view: &View<'_>, arn: &str) -> Result<Option<(Tagged, Vec<Tag>)>, Error> {
     Ok(if let Some(id) = Namespace::id_in(view.scope(), arn) {
-        view.get::<Namespace>(id)?.map(|found| (Tagged::Namespace(id), found.tags))
+        view.get::<Namespace>(id)?.map(|found| (Tagged::new::<Namespace>(id), found.tags))
     } else if let Some(id) = Service::id_in(view.scope(), arn) {
-        view.get::<Service>(id)?.map(|found| (Tagged::Service(id), found.tags))
+        view.get::<Service>(id)?.map(|found| (Tagged::new::<Service>(id), found.tags))
     } else {
         None
     })
 }
 
-fn find<'a>(view: &View<'_>, arn: &'a str) -> Result<(Tagged<'a>, Vec<Tag>), Error> {
+fn find(view: &View<'_>, arn: &str) -> Result<Tagged, Error> {
     let not_found = || Error::new(code::RESOURCE_NOT_FOUND, format!("The resource {arn} was not found."));
-    lookup(view, arn)?.ok_or_else(not_found)
+    lookup(view, arn)?.map(|(resource, _)| resource).ok_or_else(not_found)
 }
 
 fn access(view: &View<'_>, arn: &str) -> Result<Access, Error> {
@@ -47,60 +38,12 @@ fn access(view: &View<'_>, arn: &str) -> Result<Access, Error> {
     Ok(Access::on(arn.to_owned()).resource_tags(tags))
 }
 
-impl Mutation for op::TagResource {
-    const FIELDS: &'static [&'static str] = &["ResourceARN", "Tags"];
-
-    fn access(view: &View<'_>, input: &TagResourceRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?.request_tags(&to_tags(Some(&input.tags)))])
-    }
-
-    fn run(
-        tx: &mut Transaction<'_>,
-        _: &Caller,
-        input: &TagResourceRequest,
-    ) -> Result<TagResourceResponse, Error> {
-        let added = to_tags(Some(&input.tags));
-        match find(tx, &input.resource_arn)?.0 {
-            Tagged::Namespace(id) => tags::add::<Namespace>(tx, id, added)?,
-            Tagged::Service(id) => tags::add::<Service>(tx, id, added)?,
-        }
-        Ok(TagResourceResponse {})
-    }
-}
-
-impl Mutation for op::UntagResource {
-    const FIELDS: &'static [&'static str] = &["ResourceARN", "TagKeys"];
-
-    fn access(view: &View<'_>, input: &UntagResourceRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?.tag_keys(input.tag_keys.clone())])
-    }
-
-    fn run(
-        tx: &mut Transaction<'_>,
-        _: &Caller,
-        input: &UntagResourceRequest,
-    ) -> Result<UntagResourceResponse, Error> {
-        match find(tx, &input.resource_arn)?.0 {
-            Tagged::Namespace(id) => tags::remove::<Namespace>(tx, id, &input.tag_keys)?,
-            Tagged::Service(id) => tags::remove::<Service>(tx, id, &input.tag_keys)?,
-        }
-        Ok(UntagResourceResponse {})
-    }
-}
-
-impl Query for op::ListTagsForResource {
-    const FIELDS: &'static [&'static str] = &["ResourceARN"];
-
-    fn access(view: &View<'_>, input: &ListTagsForResourceRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?])
-    }
-
-    fn run(
-        view: &View<'_>,
-        input: &ListTagsForResourceRequest,
-    ) -> Result<ListTagsForResourceResponse, Error> {
-        let tags = find(view, &input.resource_arn)?.1.into_iter();
-        let tags = tags.map(|Tag { key, value }| shapes::Tag { key, value });
-        Ok(ListTagsForResourceResponse { tags: Some(tags.collect()) })
-    }
+tag_operations! {
+    operations: [op::TagResource, op::UntagResource, op::ListTagsForResource],
+    members: ["ResourceARN", "Tags", "TagKeys"],
+    fields: [resource_arn, tag_keys],
+    access: access,
+    find: find,
+    decode: |input| Ok(to_tags(Some(&input.tags))),
+    encode: |tag| shapes::Tag { key: tag.key, value: tag.value },
 }

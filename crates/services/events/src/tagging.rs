@@ -1,7 +1,7 @@
 //! The tags of rules and event buses.
 
-use barque_service_kit::tags::{self, Tag};
-use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Transaction, View};
+use barque_service_kit::tags::{Tag, Tagged};
+use barque_service_kit::{Access, Error, Resource, Transaction, View, tag_operations};
 
 use crate::resource::{DEFAULT, parse_arn};
 use crate::shapes::{self, code, op};
@@ -39,70 +39,29 @@ fn access(view: &View<'_>, arn: &str) -> Result<Access, Error> {
     }
 }
 
-enum Tagged {
-    Rule(String),
-    Bus(EventBus),
-}
-
 fn find(view: &View<'_>, arn: &str) -> Result<Tagged, Error> {
     Ok(match parse(view, arn)? {
-        (bus, Some(name)) => Tagged::Rule(rule::find(view, Some(bus), name)?.id()),
-        (bus, None) => Tagged::Bus(bus::find(view, bus)?),
+        (bus, Some(name)) => Tagged::new::<Rule>(&rule::find(view, Some(bus), name)?.id()),
+        (bus, None) => Tagged::new::<EventBus>(&bus::find(view, bus)?.name),
     })
 }
 
-impl Mutation for op::TagResource {
-    const FIELDS: &'static [&'static str] = &["ResourceARN", "Tags"];
-
-    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?.request_tags(&from_shapes(Some(&input.tags)))])
+/// Stores a bus before its tags change, because the default bus exists without a row.
+fn store_bus(tx: &mut Transaction<'_>, arn: &str) -> Result<(), Error> {
+    if let (name, None) = parse(tx, arn)? {
+        let bus = bus::find(tx, name)?;
+        tx.put(&bus)?;
     }
-
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let added = from_shapes(Some(&input.tags));
-        match find(tx, &input.resource_arn)? {
-            Tagged::Rule(id) => tags::add::<Rule>(tx, &id, added)?,
-            Tagged::Bus(bus) => {
-                tx.put(&bus)?;
-                tags::add::<EventBus>(tx, &bus.name, added)?;
-            }
-        }
-        Ok(shapes::TagResourceResponse {})
-    }
+    Ok(())
 }
 
-impl Mutation for op::UntagResource {
-    const FIELDS: &'static [&'static str] = &["ResourceARN", "TagKeys"];
-
-    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?.tag_keys(input.tag_keys.clone())])
-    }
-
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        match find(tx, &input.resource_arn)? {
-            Tagged::Rule(id) => tags::remove::<Rule>(tx, &id, &input.tag_keys)?,
-            Tagged::Bus(bus) => {
-                tx.put(&bus)?;
-                tags::remove::<EventBus>(tx, &bus.name, &input.tag_keys)?;
-            }
-        }
-        Ok(shapes::UntagResourceResponse {})
-    }
-}
-
-impl Query for op::ListTagsForResource {
-    const FIELDS: &'static [&'static str] = &["ResourceARN"];
-
-    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?])
-    }
-
-    fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let tags = match find(view, &input.resource_arn)? {
-            Tagged::Rule(id) => tags::of::<Rule>(view, &id)?,
-            Tagged::Bus(bus) => tags::of::<EventBus>(view, &bus.name)?,
-        };
-        let tags = tags.into_iter().map(|Tag { key, value }| shapes::Tag { key, value }).collect();
-        Ok(shapes::ListTagsForResourceResponse { tags: Some(tags) })
-    }
+tag_operations! {
+    operations: [op::TagResource, op::UntagResource, op::ListTagsForResource],
+    members: ["ResourceARN", "Tags", "TagKeys"],
+    fields: [resource_arn, tag_keys],
+    access: access,
+    find: find,
+    prepare: store_bus,
+    decode: |input| Ok(from_shapes(Some(&input.tags))),
+    encode: |tag| shapes::Tag { key: tag.key, value: tag.value },
 }

@@ -15,7 +15,7 @@ use crate::shapes::{
     PutRetentionPolicyRequest, code, op,
 };
 use crate::stored::{Group, MetricFilter};
-use crate::{Api, DAY_MS, LOGS, long, policy, tagging};
+use crate::{Api, DAY_MS, LOGS, long, policy};
 
 const UID_INDEX: &str = "uid";
 /// A UID is short, because each chunk's row repeats it.
@@ -99,7 +99,7 @@ impl Mutation for op::CreateLogGroup {
         &["logGroupName", "tags", "logGroupClass=STANDARD", "deletionProtectionEnabled"];
 
     fn access(view: &View<'_>, input: &CreateLogGroupRequest) -> Result<Vec<Access>, Error> {
-        let tags = tagging::from_map(input.tags.iter().flatten());
+        let tags = tags::from_map(input.tags.as_ref());
         let access = on_group(view, &input.log_group_name)?.request_tags(&tags);
         let to_tag = (!tags.is_empty()).then(|| access.clone().action("logs:TagResource"));
         Ok([access.resource_policy(policy::combined(view)?)].into_iter().chain(to_tag).collect())
@@ -111,7 +111,7 @@ impl Mutation for op::CreateLogGroup {
             return Err(Error::new(code::RESOURCE_ALREADY_EXISTS, "The specified log group already exists"));
         }
         Group::create(tx, name, input.deletion_protection_enabled.unwrap_or_default())?;
-        tags::add::<Group>(tx, name, tagging::from_map(input.tags.iter().flatten()))?;
+        tags::add::<Group>(tx, name, tags::from_map(input.tags.as_ref()))?;
         Ok(Empty {})
     }
 }

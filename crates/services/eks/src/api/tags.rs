@@ -4,18 +4,14 @@ use super::access_entry::{entry_arn, with_keys};
 use super::arn;
 use super::nodegroup::nodegroup_arn;
 use crate::rows::child_id;
-use crate::shapes::{ListTagsForResourceResponse, TagResourceResponse, UntagResourceResponse, code, op};
+use crate::shapes::{code, op};
 use crate::stored::{AccessEntry, Cluster, Nodegroup};
 use barque_aws_protocol::protocol::shorten;
-use barque_service_kit::tags::{self, Tag};
-use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Stored, Transaction, View};
+use barque_service_kit::tags::{self, Tag, Tagged};
+use barque_service_kit::{Access, Error, Resource, Stored, Transaction, View, tag_operations};
 use std::collections::BTreeMap;
 
 type TagMap = BTreeMap<String, String>;
-
-fn to_tags(map: Option<&TagMap>) -> Vec<Tag> {
-    map.into_iter().flatten().map(|(key, value)| Tag { key: key.clone(), value: value.clone() }).collect()
-}
 
 pub(super) fn to_map(tags: Vec<Tag>) -> TagMap {
     tags.into_iter().map(|tag| (tag.key, tag.value)).collect()
@@ -26,12 +22,12 @@ pub(super) fn add<R: Resource>(
     id: &str,
     added: Option<&TagMap>,
 ) -> Result<(), Error> {
-    tags::add::<R>(tx, id, to_tags(added))
+    tags::add::<R>(tx, id, tags::from_map(added))
 }
 
 /// Returns the permissions for creating the resource `arn` with tags.
 pub(super) fn on_create(create: Access, arn: String, tags: Option<&TagMap>) -> Vec<Access> {
-    let tags = to_tags(tags);
+    let tags = tags::from_map(tags);
     let tagging = (!tags.is_empty()).then(|| Access::on(arn).action("eks:TagResource"));
     [create].into_iter().chain(tagging).map(|access| access.request_tags(&tags)).collect()
 }
@@ -71,12 +67,6 @@ impl Target {
         })
     }
 
-    fn find(view: &View<'_>, arn: &str) -> Result<Self, Error> {
-        let missing =
-            || Error::new(code::NOT_FOUND, format!("The resource '{}' was not found.", shorten(arn)));
-        Self::get(view, arn)?.ok_or_else(missing)
-    }
-
     fn into_tags(self) -> Vec<Tag> {
         match self {
             Self::Cluster(Stored { tags, .. })
@@ -95,52 +85,21 @@ fn access(view: &View<'_>, arn: &str) -> Result<Access, Error> {
     Ok(access.resource_tags(target.map(Target::into_tags).unwrap_or_default()))
 }
 
-impl Mutation for op::TagResource {
-    const FIELDS: &'static [&'static str] = &["resourceArn", "tags"];
-
-    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?.request_tags(&to_tags(Some(&input.tags)))])
-    }
-
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let added = Some(&input.tags);
-        match Target::find(tx, &input.resource_arn)? {
-            Target::Cluster(cluster) => add::<Cluster>(tx, &cluster.id(), added)?,
-            Target::Nodegroup(group) => add::<Nodegroup>(tx, &group.id(), added)?,
-            Target::AccessEntry(entry) => add::<AccessEntry>(tx, &entry.id(), added)?,
-        }
-        Ok(TagResourceResponse {})
-    }
+fn find(view: &View<'_>, arn: &str) -> Result<Tagged, Error> {
+    let missing = || Error::new(code::NOT_FOUND, format!("The resource '{}' was not found.", shorten(arn)));
+    Ok(match Target::get(view, arn)?.ok_or_else(missing)? {
+        Target::Cluster(cluster) => Tagged::new::<Cluster>(&cluster.id()),
+        Target::Nodegroup(group) => Tagged::new::<Nodegroup>(&group.id()),
+        Target::AccessEntry(entry) => Tagged::new::<AccessEntry>(&entry.id()),
+    })
 }
 
-impl Mutation for op::UntagResource {
-    const FIELDS: &'static [&'static str] = &["resourceArn", "tagKeys"];
-
-    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?.tag_keys(input.tag_keys.clone())])
-    }
-
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        let keys = &input.tag_keys;
-        match Target::find(tx, &input.resource_arn)? {
-            Target::Cluster(cluster) => tags::remove::<Cluster>(tx, &cluster.id(), keys)?,
-            Target::Nodegroup(group) => tags::remove::<Nodegroup>(tx, &group.id(), keys)?,
-            Target::AccessEntry(entry) => tags::remove::<AccessEntry>(tx, &entry.id(), keys)?,
-        }
-        Ok(UntagResourceResponse {})
-    }
-}
-
-impl Query for op::ListTagsForResource {
-    const FIELDS: &'static [&'static str] = &["resourceArn"];
-
-    fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource_arn)?])
-    }
-
-    fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        Ok(ListTagsForResourceResponse {
-            tags: Some(to_map(Target::find(view, &input.resource_arn)?.into_tags())),
-        })
-    }
+tag_operations! {
+    operations: [op::TagResource, op::UntagResource, op::ListTagsForResource],
+    members: ["resourceArn", "tags", "tagKeys"],
+    fields: [resource_arn, tag_keys],
+    access: access,
+    find: find,
+    decode: |input| Ok(tags::from_map(Some(&input.tags))),
+    encode: |tag| (tag.key, tag.value),
 }

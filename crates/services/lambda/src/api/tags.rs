@@ -1,57 +1,26 @@
 //! Tags of functions.
 
-use crate::function::{access, find};
-use crate::shapes::{ListTagsRequest, ListTagsResponse, TagResourceRequest, UntagResourceRequest, op};
+use crate::function::{self, access};
+use crate::shapes::op;
 use crate::stored::Function;
-use barque_aws_protocol::shape::Empty;
-use barque_service_kit::tags::{self, Tag};
-use barque_service_kit::{Access, Caller, Error, Mutation, Query, Transaction, View};
+use barque_service_kit::tags::{self, Tag, Tagged};
+use barque_service_kit::{Error, View, tag_operations};
 use std::collections::BTreeMap;
-
-pub(super) fn to_tags(map: Option<&BTreeMap<String, String>>) -> Vec<Tag> {
-    map.into_iter().flatten().map(|(key, value)| Tag { key: key.clone(), value: value.clone() }).collect()
-}
 
 pub(super) fn to_map(tags: Vec<Tag>) -> BTreeMap<String, String> {
     tags.into_iter().map(|tag| (tag.key, tag.value)).collect()
 }
 
-impl Mutation for op::TagResource {
-    const FIELDS: &'static [&'static str] = &["Resource", "Tags"];
-
-    fn access(view: &View<'_>, input: &TagResourceRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource)?.request_tags(&to_tags(Some(&input.tags)))])
-    }
-
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &TagResourceRequest) -> Result<Empty, Error> {
-        let function = find(tx, &input.resource, None)?;
-        tags::add::<Function>(tx, &function.name, to_tags(Some(&input.tags)))?;
-        Ok(Empty {})
-    }
+fn find(view: &View<'_>, arn: &str) -> Result<Tagged, Error> {
+    Ok(Tagged::new::<Function>(&function::find(view, arn, None)?.name))
 }
 
-impl Mutation for op::UntagResource {
-    const FIELDS: &'static [&'static str] = &["Resource", "TagKeys"];
-
-    fn access(view: &View<'_>, input: &UntagResourceRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource)?.tag_keys(input.tag_keys.clone())])
-    }
-
-    fn run(tx: &mut Transaction<'_>, _: &Caller, input: &UntagResourceRequest) -> Result<Empty, Error> {
-        let function = find(tx, &input.resource, None)?;
-        tags::remove::<Function>(tx, &function.name, &input.tag_keys)?;
-        Ok(Empty {})
-    }
-}
-
-impl Query for op::ListTags {
-    const FIELDS: &'static [&'static str] = &["Resource"];
-
-    fn access(view: &View<'_>, input: &ListTagsRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.resource)?])
-    }
-
-    fn run(view: &View<'_>, input: &ListTagsRequest) -> Result<ListTagsResponse, Error> {
-        Ok(ListTagsResponse { tags: Some(to_map(find(view, &input.resource, None)?.tags)) })
-    }
+tag_operations! {
+    operations: [op::TagResource, op::UntagResource, op::ListTags],
+    members: ["Resource", "Tags", "TagKeys"],
+    fields: [resource, tag_keys],
+    access: access,
+    find: find,
+    decode: |input| Ok(tags::from_map(Some(&input.tags))),
+    encode: |tag| (tag.key, tag.value),
 }

@@ -2,7 +2,6 @@
 
 use super::Api;
 use super::settings::{Settings, save};
-use super::tags::to_tags;
 use crate::function::{access, check_revision, configuration, find, invalid, parse_name};
 use crate::shapes::{
     Architecture, CreateFunctionRequest, DeleteFunctionRequest, DeleteFunctionResponse,
@@ -64,7 +63,7 @@ impl Action<op::CreateFunction> for Api {
         fields!["Code.ZipFile", "Code.ImageUri", "PackageType", "Architectures", "Tags"];
 
     fn access(view: &View<'_>, input: &CreateFunctionRequest) -> Result<Vec<Access>, Error> {
-        let tags = to_tags(input.tags.as_ref());
+        let tags = tags::from_map(input.tags.as_ref());
         let create =
             Access::on(arn(view.scope(), parse_name(view, &input.function_name, None)?)).request_tags(&tags);
         let tag = (!tags.is_empty()).then(|| create.clone().action("lambda:TagResource"));
@@ -96,7 +95,7 @@ impl Action<op::CreateFunction> for Api {
                 ..Function::default()
             };
             settings!(input, Some(&input.role)).save(operations, tx, function)?;
-            tags::add::<Function>(tx, name, to_tags(input.tags.as_ref()))?;
+            tags::add::<Function>(tx, name, tags::from_map(input.tags.as_ref()))?;
             configuration(tx, &find(tx, name, None)?)
         });
         code::discard_if_rejected(operations, &code, created.await).await
