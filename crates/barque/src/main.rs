@@ -9,41 +9,18 @@
 //! - A process that cannot continue (after a failed fsync or a state divergence) prints the reason and exits
 //!   with a non-zero code.
 //!
-//! **Not here**: the logic of the roles. This crate reads configuration, wires the components together, and
-//! starts and stops them.
+//! **Not here**: the subcommands, which are in `crates/program` and `barque-cli`. This crate parses the command line
+//! and dispatches it.
 
-mod agent;
-mod authority;
 mod client;
-mod config;
-mod descriptors;
-mod dev;
-mod doctor;
-mod error;
-mod install;
-mod known_masters;
-mod logging;
-mod metrics;
 mod options;
-mod otlp;
-mod owner;
-mod proxy;
-mod recover;
-mod registration;
 mod remedy;
-mod resources;
-mod restore;
-mod secret;
-mod self_update;
-mod server;
-mod settings;
-mod shutdown;
-mod support_bundle;
-mod systemd;
 mod trust_store;
-mod unlock;
 
-use authority::Authority;
+use barque_daemon::authority::{self, Authority};
+use barque_daemon::{agent, proxy, server, unlock};
+use barque_doctor::support_bundle;
+use barque_install::{recover, restore, settings};
 use options::{Command, Options};
 use std::process::ExitCode;
 
@@ -65,7 +42,7 @@ fn main() -> ExitCode {
     }
 
     let result = match options.command {
-        Command::Install(command) => install::run(command),
+        Command::Install(command) => barque_install::run(command),
         Command::Server(options) => {
             let config = options.config.clone();
             server::run(options).map_err(|error| remedy::append(&error, "server", Some(&config)))
@@ -75,7 +52,7 @@ fn main() -> ExitCode {
             agent::run(options).map_err(|error| remedy::append(&error, "agent", config.as_deref()))
         }
         Command::Proxy(options) => proxy::run(&options),
-        Command::Dev(options) => dev::run(options),
+        Command::Dev(options) => barque_dev::run(options),
         Command::Authority(Authority::Lost(command)) => {
             return client::run(barque_cli::run_revocation(command));
         }
@@ -87,7 +64,7 @@ fn main() -> ExitCode {
         Command::Unlock(options) => unlock::run(&options),
         Command::Completions(options) => options.run(),
         Command::ManualPages(options) => options.run(),
-        Command::Doctor(options) => return doctor::run(options),
+        Command::Doctor(options) => return barque_doctor::run(options),
         Command::Client(command) => {
             let decode: barque_cli::DefinitionDecoder =
                 |text| Ok(barque_gateway::decode_definition_file(text)?);

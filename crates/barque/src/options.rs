@@ -5,16 +5,16 @@ mod help;
 #[cfg(test)]
 mod reference;
 
-use crate::agent::AgentOptions;
-use crate::authority::Authority;
-use crate::dev::DevOptions;
-use crate::doctor::DoctorOptions;
-use crate::proxy::ProxyOptions;
-use crate::recover::RecoverOptions;
-use crate::restore::RestoreOptions;
-use crate::server::ServerOptions;
-use crate::support_bundle::SupportBundleOptions;
-use crate::unlock::UnlockOptions;
+use barque_daemon::agent::AgentOptions;
+use barque_daemon::authority::Authority;
+use barque_daemon::proxy::ProxyOptions;
+use barque_daemon::server::ServerOptions;
+use barque_daemon::unlock::UnlockOptions;
+use barque_dev::DevOptions;
+use barque_doctor::DoctorOptions;
+use barque_doctor::support_bundle::SupportBundleOptions;
+use barque_install::recover::RecoverOptions;
+use barque_install::restore::RestoreOptions;
 use clap::{FromArgMatches, Parser, Subcommand};
 
 /// A self-hosted Amazon ECS.
@@ -38,7 +38,7 @@ impl Options {
 pub(crate) enum Command {
     /// Installation commands.
     #[command(flatten)]
-    Install(crate::install::Install),
+    Install(barque_install::Install),
     /// Run a master, one of the 3, 5 or 7 processes that replicate the state.
     Server(ServerOptions),
     /// Run an agent, which runs the containers on a host.
@@ -54,7 +54,7 @@ pub(crate) enum Command {
     Authority(Authority),
     /// Show or change the installation's settings, on the host of a master
     #[command(subcommand)]
-    Config(crate::settings::Config),
+    Config(barque_install::settings::Config),
     /// Create a single-master cluster from a surviving master after quorum loss
     Recover(RecoverOptions),
     /// Create a single-master cluster from a backup

@@ -3,7 +3,7 @@
 //! The errors of a dozen crates reach `main` as text, so the cause is recognized by the operating system's error number
 //! and by the configured path that the text quotes.
 
-use crate::error::Error;
+use barque_daemon::error::Error;
 use nix::errno::Errno;
 use std::path::Path;
 use toml::{Table, Value};
@@ -78,14 +78,14 @@ fn remedy(message: &str, role: &str, config: Option<&Path>) -> String {
 /// Returns the longest configured path that `message` quotes, with its key. The key of the file itself is `config`.
 fn quoted_path(message: &str, config: &Path) -> Option<(String, String)> {
     let mut paths = vec![("config".to_owned(), config.display().to_string())];
-    let mut tables: Vec<Table> = crate::config::read(config).into_iter().collect();
+    let mut tables: Vec<Table> = barque_daemon::config::read(config).into_iter().collect();
 
     while let Some(table) = tables.pop() {
         for (key, value) in table {
-            match value {
-                Value::Table(inner) => tables.push(inner),
-                Value::String(path) if is_path_key(&key) => paths.push((key, path)),
-                _ => {}
+            if let Value::Table(inner) = value {
+                tables.push(inner);
+            } else if let Some(path) = value.as_str().filter(|_| is_path_key(&key)) {
+                paths.push((key, path.to_owned()));
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Generates shell completions and manual pages from the complete command tree.
 
 use super::help;
-use crate::error::Error;
+use barque_daemon::error::Error;
 use clap::Args;
 use clap_complete::Shell;
 use std::io::Write;

@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 86] = [
+pub const LAYERS: [(&str, u8); 90] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -94,6 +94,10 @@ pub const LAYERS: [(&str, u8); 86] = [
     ("barque-compose", 7),
     ("barque-console", 9),
     ("barque-services", 9),
+    ("barque-daemon", 9),
+    ("barque-doctor", 9),
+    ("barque-install", 9),
+    ("barque-dev", 9),
     ("barque", 9),
     ("barque-bench", 10),
     ("xtask", 10),
@@ -108,7 +112,8 @@ pub const LAYERS: [(&str, u8); 86] = [
 
 /// The directories of `crates/`, in dependency order. A crate imports only from its own group and from
 /// earlier groups.
-const GROUPS: [&str; 9] = ["core", "base", "raft", "master", "instance", "api", "services", "barque", "dev"];
+const GROUPS: [&str; 10] =
+    ["core", "base", "raft", "master", "instance", "api", "services", "program", "barque", "dev"];
 
 /// Pairs of crates in which the first must not depend on the second, directly or transitively, except in
 /// tests.

@@ -4,13 +4,16 @@ use super::source_file::SourceFile;
 use super::words::has_word;
 use crate::Finding;
 
+/// The directories that define the options and keys of masters and agents.
+const SOURCE_DIRS: [&str; 2] = ["crates/barque/src/", "crates/program/daemon/src/"];
+
 /// Checks that each `--option` in a systemd unit and each key in an example configuration appears as a word
 /// in the binary's sources, where options and keys are field names. Reports nothing if `main.rs` is the
 /// binary's only source file.
 #[must_use]
 pub fn check(files: &[SourceFile]) -> Vec<Finding> {
     let sources: Vec<&SourceFile> =
-        files.iter().filter(|file| file.path.starts_with("crates/barque/src/")).collect();
+        files.iter().filter(|file| SOURCE_DIRS.iter().any(|dir| file.path.starts_with(dir))).collect();
     if sources.len() < 2 {
         return Vec::new();
     }

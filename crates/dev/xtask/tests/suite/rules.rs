@@ -410,7 +410,7 @@ fn a_group_imports_only_earlier_groups() {
     "#]]
     .assert_eq(&check_in_groups("master", "instance"));
     expect![[r#"
-        barque-agent: is in the unknown group other: move it to one of core, base, raft, master, instance, api, services, barque, dev
+        barque-agent: is in the unknown group other: move it to one of core, base, raft, master, instance, api, services, program, barque, dev
     "#]]
     .assert_eq(&check_in_groups("other", "master"));
 }
