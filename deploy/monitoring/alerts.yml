@@ -240,6 +240,15 @@ groups:
           summary: "A delivery queue of {{ $labels.installation }} is full."
           runbook: deploy/docs/runbooks/alerts.md#barquequeuefull
 
+      - alert: BarqueControlLoopFailing
+        expr: max by (installation) (barque_alarms{kind="control_loop_failing"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A control loop of {{ $labels.installation }} keeps failing for a resource."
+          runbook: deploy/docs/runbooks/alerts.md#barquecontrolloopfailing
+
       - alert: BarqueServiceLacksTasks
         expr: max by (installation) (barque_alarms{kind="service_lacks_tasks"}) > 0
         for: 1m

@@ -449,6 +449,23 @@ tests:
           - labels: ALERTS{alertname="BarqueQueueFull",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
+  - name: BarqueControlLoopFailing
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="control_loop_failing"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueControlLoopFailing",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueControlLoopFailing",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueControlLoopFailing",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueServiceLacksTasks
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use askama::Template;
 use barque_proto::control::v1::{
-    ClusterView, GetStatusResponse, ListServiceSummariesRequest, Master, ServiceSummary,
+    ClusterView, ControlLoop, GetStatusResponse, ListServiceSummariesRequest, Master, ServiceSummary,
 };
 use serde_json::{Value, json};
 
@@ -40,6 +40,37 @@ pub(crate) async fn page(context: Context) -> Page {
         .push(Html::element("div", "columns", attention))
         .push(Card::new("Clusters", clusters.map(|clusters| cluster_table(&context, &clusters))))
         .push(events)
+        .push(
+            context
+                .site
+                .status
+                .as_ref()
+                .ok()
+                .map(|status| Card::new("Control loops", loop_table(&context, status))),
+        )
+}
+
+fn loop_table(context: &Context, status: &GetStatusResponse) -> Table {
+    let time = |at_ms| Html::from((at_ms > 0).then(|| Html::time(at_ms)));
+    let row = |control_loop: &ControlLoop| {
+        [
+            Html::text(&control_loop.name),
+            Html::text(control_loop.queue_depth),
+            Html::text(control_loop.failing_count),
+            time(control_loop.last_success_at_ms),
+            time(control_loop.last_error_at_ms).and(" ").and(&control_loop.last_error),
+        ]
+    };
+
+    // The first page shows the loops that need attention.
+    let mut loops = Vec::from_iter(&status.control_loops);
+    loops.sort_by_key(|control_loop| std::cmp::Reverse(control_loop.failing_count));
+
+    Table::new(&context.url, &["Loop", "#Queued", "#Failing", "~Last success", "~Last error"])
+        .prefix("loops-")
+        .page_rows(ROWS)
+        .empty("No control loops", "They run while there is a leader.")
+        .rows(loops.into_iter().map(row))
 }
 
 fn health(status: &GetStatusResponse) -> Badge {

@@ -156,6 +156,7 @@ impl Api {
             has_quorum: overview.has_quorum,
             failure_tolerance: overview.failure_tolerance,
             alarms: overview.alarms,
+            control_loops: self.operations.replica().control_loops().of_leader(),
         }
     }
 }

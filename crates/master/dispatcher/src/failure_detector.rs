@@ -69,6 +69,7 @@ pub(crate) fn handle_report(inner: &Inner, request: Bytes) -> LivenessReportResp
     let alarms = inner.replica.alarms().all().into_iter().map(Into::into).collect();
     LivenessReportResponse {
         leader: true,
+        control_loops: inner.replica.control_loops().local(),
         superseded,
         diverged,
         disk_shortages,

@@ -86,6 +86,7 @@ async fn send_report(inner: &Inner) -> bool {
         apply_disk_shortages(inner, &response);
         inner.duplicates.relay(&response.duplicate_agent_alarms, reported_at);
         inner.replica.alarms().record_remote(leader_id, response.alarms);
+        inner.replica.control_loops().record_remote(response.control_loops);
 
         // A master whose disk has stalled can still report, but its agents would never get another assignment.
         if inner.replica.is_applying() {

@@ -67,13 +67,15 @@ pub enum AlarmKind {
     ImportedCertificateExpiring,
     /// An operator has used a certificate that expires soon.
     OperatorCertificateExpiring,
+    /// A control loop keeps failing for a resource, or has panicked on it.
+    ControlLoopFailing,
     /// A kind that a later release has reported.
     Other,
 }
 
 impl AlarmKind {
     /// All kinds.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::NoQuorum,
         Self::MasterUnreachable,
         Self::MasterLagging,
@@ -98,6 +100,7 @@ impl AlarmKind {
         Self::ServiceLacksTasks,
         Self::ImportedCertificateExpiring,
         Self::OperatorCertificateExpiring,
+        Self::ControlLoopFailing,
         Self::Other,
     ];
 
@@ -129,6 +132,7 @@ impl AlarmKind {
             Self::ServiceLacksTasks => "service_lacks_tasks",
             Self::ImportedCertificateExpiring => "imported_certificate_expiring",
             Self::OperatorCertificateExpiring => "operator_certificate_expiring",
+            Self::ControlLoopFailing => "control_loop_failing",
             Self::Other => "other",
         }
     }

@@ -27,6 +27,7 @@
 mod alarms;
 mod archive;
 mod clock;
+mod control_loops;
 mod copy;
 mod digests;
 mod disk;
@@ -50,6 +51,7 @@ pub use archive::{
 };
 pub use barque_consensus::{LeaderToken, MembershipError};
 pub use clock::wall_clock;
+pub use control_loops::ControlLoops;
 pub use copy::{Contents, StateCopy, Survivor};
 pub use digests::Checkpoint;
 pub use disk::{DiskShortage, Disks, free_bytes_min};

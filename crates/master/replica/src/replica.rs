@@ -2,6 +2,7 @@
 
 use crate::alarms::Alarms;
 use crate::archive::{Archive, ArchiveLimits};
+use crate::control_loops::ControlLoops;
 use crate::digests::Checkpoint;
 use crate::disk::{self, Disks};
 use crate::drill::DrillReservation;
@@ -72,6 +73,7 @@ pub struct Replica {
     disks: Arc<Disks>,
     drill: Arc<DrillReservation>,
     alarms: Arc<Alarms>,
+    control_loops: Arc<ControlLoops>,
 }
 
 impl std::fmt::Debug for Replica {
@@ -115,12 +117,13 @@ impl Replica {
         };
         let disks = Arc::new(Disks::new(config.consensus.node_id, config.disk_free_percent_min));
         let alarms = Arc::new(Alarms::new(config.consensus.node.name.clone(), Arc::clone(&disks)));
+        let control_loops = Arc::new(ControlLoops::new(Arc::clone(&alarms)));
         let consensus = Consensus::start_on(disk, config.consensus, machine).await?;
 
         let reported = Arc::clone(&shared);
         consensus.set_clock(move || reported.clock.lock().read());
 
-        Ok(Self { consensus, shared, archive, drill: Arc::default(), disks, alarms })
+        Ok(Self { consensus, shared, archive, drill: Arc::default(), disks, alarms, control_loops })
     }
 
     /// Proposes a command on behalf of `principal` and returns the result of applying it.
@@ -374,6 +377,12 @@ impl Replica {
     #[must_use]
     pub fn alarms(&self) -> &Alarms {
         &self.alarms
+    }
+
+    /// Returns the state of the leader's control loops.
+    #[must_use]
+    pub fn control_loops(&self) -> &ControlLoops {
+        &self.control_loops
     }
 
     /// Returns the Raft node, for leadership, membership and the Raft port.

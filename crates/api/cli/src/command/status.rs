@@ -2,9 +2,9 @@
 
 use crate::connection::Target;
 use crate::error::Error;
-use crate::output::{Output, key_values, table};
+use crate::output::{Output, age, key_values, table};
 use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse, Master};
+use barque_proto::control::v1::{ControlLoop, GetStatusRequest, GetStatusResponse, Master};
 use clap::Args;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -25,6 +25,9 @@ pub struct Status {
     /// Use the master's local state without contacting the leader; this is automatic if there is no leader
     #[arg(long)]
     stale: bool,
+    /// Also list the leader's control loops
+    #[arg(long)]
+    loops: bool,
 }
 
 impl Status {
@@ -37,7 +40,7 @@ impl Status {
                 Ok(Err(_)) | Err(_) => fetch(&mut client, true).await?,
             };
         }
-        self.output.print(&status, render_status)?;
+        self.output.print(&status, if self.loops { render_with_loops } else { render_status })?;
         Ok(if status.degraded { ExitCode::from(DEGRADED) } else { ExitCode::SUCCESS })
     }
 }
@@ -66,6 +69,26 @@ fn render_status(status: &GetStatusResponse) -> String {
     let rows = masters.into_iter().map(|master| row(master, has_leader));
     text.push_str(&table(&["master", "role", "state", "lag", "zone", "grpc", "aws", "raft"], rows));
     text
+}
+
+fn render_with_loops(status: &GetStatusResponse) -> String {
+    let row = |control_loop: &ControlLoop| {
+        let last_error = match control_loop.last_error_at_ms {
+            0 => "-".to_owned(),
+            at_ms => format!("{}: {}", age(at_ms), control_loop.last_error),
+        };
+
+        vec![
+            control_loop.name.clone(),
+            control_loop.queue_depth.to_string(),
+            control_loop.failing_count.to_string(),
+            age(control_loop.last_success_at_ms),
+            last_error,
+        ]
+    };
+
+    let columns = ["loop", "queued", "failing", "last success", "last error"];
+    format!("{}\n{}", render_status(status), table(&columns, status.control_loops.iter().map(row)))
 }
 
 fn health(status: &GetStatusResponse) -> String {

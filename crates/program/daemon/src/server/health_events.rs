@@ -123,6 +123,7 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         AlarmKind::ClockSkew => "clock",
         AlarmKind::LogsEvicted => "log budget",
         AlarmKind::MetricsEvicted => "metric budget",
+        AlarmKind::ControlLoopFailing => "failing control loop",
         AlarmKind::QueueFull => "full queue",
         AlarmKind::MasterResourcesLow => "resource",
         AlarmKind::NoQuorum

@@ -12,6 +12,7 @@ use barque_consensus::{Role, Status};
 use barque_dispatcher::Dispatcher;
 use barque_identity::{Security, ServerCertificate};
 use barque_operations::Operations;
+use barque_proto::control::v1::ControlLoop;
 use barque_replica::{AlarmKind, Health};
 use barque_telemetry::metrics::{Catalog, install_master};
 use std::sync::Arc;
@@ -45,6 +46,7 @@ pub(super) fn start(
             sessions: dispatcher.session_count(),
             backup_interval: operations.settings().backups.as_ref().and_then(Backups::interval),
             blobs: blobs.usage(),
+            control_loops: operations.replica().control_loops().local(),
             logs: super::logs::Sample::of(&operations),
         };
         let mut catalog = Catalog::default();
@@ -71,6 +73,7 @@ pub(crate) struct Sample<'a> {
     sessions: usize,
     backup_interval: Option<Duration>,
     blobs: Usage,
+    control_loops: Vec<ControlLoop>,
     logs: super::logs::Sample,
 }
 
@@ -89,11 +92,30 @@ impl Sample<'_> {
             self.backup_interval.unwrap_or_default().as_secs_f64(),
         );
         self.add_blobs(catalog);
+        self.add_control_loops(catalog);
         self.logs.add_to(catalog);
         self.add_raft(catalog);
         self.add_compaction(catalog);
         self.add_health(catalog);
         self.workload.add_to(catalog);
+    }
+
+    fn add_control_loops(&self, catalog: &mut Catalog) {
+        let mut add = |name, help, read: fn(&ControlLoop) -> u64| {
+            let values = self.control_loops.iter().map(|it| ([it.name.as_str()], read(it) as f64));
+            catalog.gauges(name, help, ["loop"], values);
+        };
+
+        add("barque_control_loop_queue_depth", "Resources that the leader has yet to reconcile", |it| {
+            it.queue_depth
+        });
+        add("barque_control_loop_failing_resources", "Resources whose last pass failed", |it| {
+            it.failing_count
+        });
+        add("barque_control_loop_passes", "Passes since this master became the leader", |it| it.pass_count);
+        add("barque_control_loop_last_success_timestamp_seconds", "When a pass last succeeded, or 0", |it| {
+            it.last_success_at_ms / 1000
+        });
     }
 
     fn add_blobs(&self, catalog: &mut Catalog) {
