@@ -2,21 +2,17 @@
 //! them.
 
 use barque_model::{Alarm, AlarmState, ServiceStatus};
-use barque_replica::Replica;
 use barque_state::command::SetAlarmState;
-use barque_state::{Command, RequestId, State};
+use barque_state::{Command, State};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 
 use crate::error::ProviderError;
-use crate::execute::{PRINCIPAL, PROPOSE_TIMEOUT};
-
-/// Interval between polls. An alarm evaluates at least ten seconds of metrics before it triggers.
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+use crate::execute::PRINCIPAL;
+use crate::periodic::Periodic;
+use crate::reconciler::Leader;
 
 /// A source of alarm states.
 pub trait AlarmSource: Debug + Send + Sync + 'static {
@@ -41,48 +37,38 @@ impl AlarmSource for NoAlarms {
     }
 }
 
-/// Polls the source while this master is the leader, until `stop` is cancelled.
-pub(crate) async fn watch(replica: Replica, source: Arc<dyn AlarmSource>, stop: CancellationToken) {
-    let watching = async {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            poll(&replica, source.as_ref()).await;
-        }
-    };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = watching => {}
-    }
-}
+pub(crate) struct AlarmPoller(pub(crate) Arc<dyn AlarmSource>);
 
-async fn poll(replica: &Replica, source: &dyn AlarmSource) {
-    let Some(token) = replica.consensus().leader_token() else { return };
-    let (names, mut copies) = replica.with_state(|state| (guard_alarms(state), copied_states(state)));
-    if names.is_empty() && copies.is_empty() {
-        return;
+impl Periodic for AlarmPoller {
+    type Memory = ();
+
+    /// An alarm evaluates at least ten seconds of metrics before it triggers.
+    const INTERVAL_MS: u64 = 2000;
+
+    fn name(&self) -> &'static str {
+        "ecs-deployment-alarms"
     }
-    let alarms = match source.fetch(&names).await {
-        Ok(alarms) => alarms,
-        Err(error) => {
-            tracing::warn!(%error, "failed to fetch the states of deployment alarms");
-            return;
+
+    async fn run(&self, leader: &Leader, (): &mut ()) -> Result<(), ProviderError> {
+        let names = leader.replica.with_state(guard_alarms);
+        let mut copies = leader.replica.with_state(copied_states);
+        if names.is_empty() && copies.is_empty() {
+            return Ok(());
         }
-    };
-    let mut changes = Vec::new();
-    for Alarm { name, state, reason, changed_at } in alarms {
-        if copies.remove(&name) != Some(state) {
-            changes.push(SetAlarmState { name, state: Some(state), reason, since: Some(changed_at) });
+
+        let mut changes = Vec::new();
+        for Alarm { name, state, reason, changed_at } in self.0.fetch(&names).await? {
+            if copies.remove(&name) != Some(state) {
+                changes.push(SetAlarmState { name, state: Some(state), reason, since: Some(changed_at) });
+            }
         }
-    }
-    // The other copies belong to alarms that were deleted or that no service monitors any more.
-    let removal = |name| SetAlarmState { name, state: None, reason: String::new(), since: None };
-    for command in copies.into_keys().map(removal).chain(changes) {
-        let request = RequestId(rand::random());
-        let command = Command::SetAlarmState(command);
-        if let Err(error) = replica.propose_under(&token, request, PRINCIPAL, command, PROPOSE_TIMEOUT).await
-        {
-            tracing::warn!(%error, "failed to propose an alarm state");
+
+        // The other copies belong to alarms that were deleted or that no service monitors any more.
+        let removal = |name| SetAlarmState { name, state: None, reason: String::new(), since: None };
+        for command in copies.into_keys().map(removal).chain(changes) {
+            leader.propose(PRINCIPAL, Command::SetAlarmState(command)).await?;
         }
+        Ok(())
     }
 }
 

@@ -3,11 +3,12 @@
 
 use crate::error::ProviderError;
 use crate::launch::Launch;
+use crate::periodic::Periodic;
+use crate::reconciler::Leader;
 use barque_model::fargate::Machine;
 use barque_model::id::InstanceId;
 use barque_model::{InstanceStatus, Timestamp};
 use barque_reconcile::capacity::{has_scaling_group, instances_to_deregister};
-use barque_replica::Replica;
 use barque_state::command::DeregisterInstance;
 use barque_state::{Command, State};
 use futures::future::BoxFuture;
@@ -15,11 +16,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-/// Interval between rounds.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long before a completed order is repeated. Repeating it replaces machines that have died.
 const REPEAT_INTERVAL_MS: u64 = 10_000;
 /// The same interval for groups of size zero. Every `FARGATE` task size that was ever used has such a group.
@@ -61,114 +58,87 @@ pub trait MachineProvisioner: Debug + Send + Sync + 'static {
     }
 }
 
-/// Configuration of fleet management.
+/// Manages the fleets of capacity providers.
 #[derive(Debug, Clone, Default)]
-pub struct FleetConfig {
+pub struct Fleets {
     /// Starts and stops machines. Without it, managed scaling decides sizes but nothing applies them.
     pub machines: Option<Arc<dyn MachineProvisioner>>,
     /// How long an instance may be silent before it is forcibly deregistered; `None` means never.
     pub deregister_after: Option<Duration>,
 }
 
-/// Manages fleets while this master is the leader.
-#[derive(Debug)]
-pub struct Fleets {
-    stop: CancellationToken,
-    tasks: TaskTracker,
+/// The cause is only logged, because it may quote a webhook's URL with its token.
+#[derive(Debug, thiserror::Error)]
+#[error("the machine driver failed to scale the group {0}; see the leader's log")]
+struct OrderFailed(String);
+
+impl Periodic for Fleets {
+    /// The last completed order of each group, and when it completed.
+    type Memory = BTreeMap<String, (FleetOrder, Timestamp)>;
+
+    const INTERVAL_MS: u64 = 1000;
+
+    fn name(&self) -> &'static str {
+        "ecs-fleets"
+    }
+
+    async fn run(&self, leader: &Leader, completed: &mut Self::Memory) -> Result<(), ProviderError> {
+        let mut outcome = Ok(());
+        for (order, leaving) in leader.replica.with_state(orders) {
+            let now = leader.now();
+            let interval_ms = if order.size == 0 { EMPTY_REPEAT_INTERVAL_MS } else { REPEAT_INTERVAL_MS };
+            if completed
+                .get(&order.group)
+                .is_some_and(|(last, at)| *last == order && now.since_ms(*at) < interval_ms)
+            {
+                continue;
+            }
+
+            // One group that fails must not hold up the others.
+            match self.send(leader, &order, leaving).await {
+                Ok(()) => drop(completed.insert(order.group.clone(), (order, now))),
+                Err(error) => outcome = Err(error),
+            }
+        }
+
+        if let Some(after) = self.deregister_after {
+            let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
+            for command in
+                leader.replica.with_state(|state| instances_to_deregister(state, leader.now(), after_ms))
+            {
+                tracing::warn!(instance = %command.instance, "deregistering an instance that has been silent for too long");
+                leader.propose(PRINCIPAL, Command::DeregisterInstance(command)).await?;
+            }
+        }
+        outcome
+    }
 }
 
 impl Fleets {
-    /// Starts fleet management.
-    #[must_use]
-    pub fn start(replica: Replica, config: FleetConfig) -> Self {
-        let fleets = Self { stop: CancellationToken::new(), tasks: TaskTracker::new() };
-        let fleet_manager = FleetManager { replica: replica.clone(), config, completed: BTreeMap::new() };
-        let managing = fleet_manager.run(fleets.stop.clone());
-        fleets.tasks.spawn(async move { replica.supervise("fleet manager", managing).await });
-        fleets
-    }
-
-    /// Stops fleet management, leaving machines as they are.
-    pub async fn shutdown(&self) {
-        self.stop.cancel();
-        self.tasks.close();
-        self.tasks.wait().await;
-    }
-}
-
-struct FleetManager {
-    replica: Replica,
-    config: FleetConfig,
-    /// The last completed order of each group, and when it completed.
-    completed: BTreeMap<String, (FleetOrder, Timestamp)>,
-}
-
-impl FleetManager {
-    async fn run(mut self, stop: CancellationToken) {
-        while !stop.is_cancelled() {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = self.round() => {}
-            }
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = tokio::time::sleep(POLL_INTERVAL) => {}
-            }
-        }
-    }
-
-    async fn round(&mut self) {
-        if self.replica.consensus().leader_token().is_none() {
-            self.completed.clear();
-            return;
-        }
-        for (order, leaving) in self.replica.with_state(orders) {
-            self.reconcile(order, leaving).await;
-        }
-        if let Some(after) = self.config.deregister_after {
-            let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
-            for command in
-                self.replica.with_state(|state| instances_to_deregister(state, self.replica.now(), after_ms))
-            {
-                tracing::warn!(instance = %command.instance, "deregistering an instance that has been silent for too long");
-                self.deregister(command).await;
-            }
-        }
-    }
-
-    async fn reconcile(&mut self, order: FleetOrder, leaving: Vec<DeregisterInstance>) {
-        let now = self.replica.now();
-        let repeat_interval_ms = if order.size == 0 { EMPTY_REPEAT_INTERVAL_MS } else { REPEAT_INTERVAL_MS };
-        let is_done = |(completed, at): &(FleetOrder, Timestamp)| {
-            *completed == order && now.since_ms(*at) < repeat_interval_ms
-        };
-        if self.completed.get(&order.group).is_some_and(is_done) {
-            return;
-        }
-        let Some(machines) = &self.config.machines else {
+    async fn send(
+        &self,
+        leader: &Leader,
+        order: &FleetOrder,
+        leaving: Vec<DeregisterInstance>,
+    ) -> Result<(), ProviderError> {
+        let Some(machines) = &self.machines else {
             tracing::warn!(
                 ?order,
                 "cannot start or stop machines: no provisioner is configured (see `machines` in the \
                  configuration)"
             );
-            self.completed.insert(order.group.clone(), (order, now));
-            return;
+            return Ok(());
         };
-        if let Err(error) = machines.reconcile(&order).await {
-            tracing::warn!(?order, %error, "failed to scale a fleet; retrying");
-            return;
-        }
-        for command in leaving {
-            self.deregister(command).await;
-        }
-        self.completed.insert(order.group.clone(), (order, now));
-    }
 
-    async fn deregister(&self, command: DeregisterInstance) {
-        // A failure is retried in the next round.
-        if let Err(error) = self.replica.propose(PRINCIPAL, Command::DeregisterInstance(command)).await {
-            tracing::debug!(%error, "failed to deregister an instance");
+        if let Err(error) = machines.reconcile(order).await {
+            tracing::warn!(?order, %error, "failed to scale a fleet; retrying");
+            return Err(OrderFailed(order.group.clone()).into());
         }
+
+        for command in leaving {
+            leader.propose(PRINCIPAL, Command::DeregisterInstance(command)).await?;
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{MachinesConfig, ServerConfig};
 use barque_cloudwatch::DeploymentAlarms;
-use barque_controller::{Autopilot, Controller, FleetConfig, Fleets, MachineProvisioner};
+use barque_controller::{Autopilot, Controller, Fleets, MachineProvisioner, repeat};
 use barque_operations::Operations;
 use barque_traffic::Traffic;
 use std::convert::Infallible;
@@ -12,9 +12,7 @@ use tokio::sync::watch;
 
 /// The control loops for services, machines and Raft membership.
 pub(super) struct LeaderTasks {
-    controller: Controller,
-    fleets: Fleets,
-    autopilot: Autopilot,
+    controllers: Vec<Controller>,
     /// The driver that fleets share with Auto Scaling groups.
     machines: Option<Arc<dyn MachineProvisioner>>,
     inputs: Inputs,
@@ -42,21 +40,16 @@ impl LeaderTasks {
         });
 
         let replica = operations.replica();
-        let fleets =
-            FleetConfig { machines, deregister_after: config.deregister_after_s.map(Duration::from_secs) };
-        let traffic = Arc::new(traffic.clone());
-        Self {
-            inputs: inputs(config),
-            machines: fleets.machines.clone(),
-            controller: Controller::start_with(
-                replica.clone(),
-                config.retention(),
-                traffic,
-                Arc::new(DeploymentAlarms(operations.clone())),
-            ),
-            fleets: Fleets::start(replica.clone(), fleets),
-            autopilot: Autopilot::start(replica.clone(), config.replace_masters_after()),
-        }
+        let alarms = Arc::new(DeploymentAlarms(operations.clone()));
+        let ecs =
+            Controller::start_with(replica.clone(), config.retention(), Arc::new(traffic.clone()), alarms);
+
+        let deregister_after = config.deregister_after_s.map(Duration::from_secs);
+        let loops = [
+            repeat(replica, Fleets { machines: machines.clone(), deregister_after }),
+            repeat(replica, Autopilot { replace_after: config.replace_masters_after() }),
+        ];
+        Self { controllers: vec![ecs, Controller::spawn(replica, loops)], machines, inputs: inputs(config) }
     }
 
     /// Runs the loop of the Auto Scaling groups, and restarts all loops whenever their settings change.
@@ -82,9 +75,9 @@ impl LeaderTasks {
         }
     }
 
-    pub(super) async fn shutdown(&self) {
-        self.controller.shutdown().await;
-        self.fleets.shutdown().await;
-        self.autopilot.shutdown().await;
+    pub(super) async fn shutdown(&mut self) {
+        while let Some(controller) = self.controllers.pop() {
+            controller.shutdown().await;
+        }
     }
 }
