@@ -39,6 +39,7 @@
 #![warn(missing_docs)]
 
 pub mod code;
+pub mod control;
 pub mod tags;
 
 mod access;

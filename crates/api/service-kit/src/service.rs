@@ -1,6 +1,7 @@
 //! An AWS service: its model and its implemented operations.
 
 use crate::catalog::Kind;
+use crate::control::{Loop, Periodic, Reconciler, drive, repeat};
 use crate::handler::Handler;
 use crate::operation::{Action, Caller, Mutation, Query, Streaming};
 use barque_aws_protocol::reference::Support;
@@ -12,10 +13,9 @@ use barque_operations::Operations;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::pin::Pin;
 use std::time::Duration;
 
-type Worker = Box<dyn Fn(Operations) -> Pin<Box<dyn Future<Output = Infallible> + Send>> + Send + Sync>;
+type Worker = Box<dyn Fn(Operations) -> Loop + Send + Sync>;
 
 type CompleteInput = fn(&str, &Caller, &mut Value) -> Result<(), Error>;
 
@@ -111,8 +111,19 @@ impl Service {
         self
     }
 
-    /// Adds a background loop, which every master runs until it shuts down. A loop that only the leader should
-    /// run checks leadership itself, and its transactions keep it correct if two masters briefly overlap.
+    /// Adds a control loop, which the leader runs.
+    #[must_use]
+    pub fn reconciler<R: Reconciler>(self, new: impl Fn(Operations) -> R + Send + Sync + 'static) -> Self {
+        self.worker(move |operations| drive(operations.replica(), new(operations.clone())))
+    }
+
+    /// Adds work that the leader repeats.
+    #[must_use]
+    pub fn periodic<P: Periodic>(self, new: impl Fn(Operations) -> P + Send + Sync + 'static) -> Self {
+        self.worker(move |operations| repeat(operations.replica(), new(operations.clone())))
+    }
+
+    /// Adds a background loop that every master runs, such as one that ingests or exports data.
     ///
     /// While the service is unused, the loop must neither arm a timer nor wake for unrelated entries; see
     /// `Replica::wait_for_rows`. A test in `barque-services` checks this.

@@ -1,6 +1,7 @@
 //! The set of services that a master runs, for callers that name an operation at run time.
 
 use crate::catalog::{Catalog, CatalogError};
+use crate::control::Loop;
 use crate::operation::Caller;
 use crate::pipeline::Request;
 use crate::service::Service;
@@ -8,9 +9,7 @@ use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::{Code, Error};
 use barque_operations::Operations;
 use barque_operations::access::Requester;
-use futures::stream::{FuturesUnordered, StreamExt};
 use serde_json::Value;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 /// All services of a master. Cheap to clone.
@@ -62,13 +61,10 @@ impl Services {
         service.call(operations, Request { operation, caller: &caller, requester }, input).await
     }
 
-    /// Runs the background loops of all services until the future is dropped.
-    pub async fn run_workers(&self, operations: &Operations) -> Infallible {
+    /// Returns the control loops and background loops of all services, for the caller to run.
+    #[must_use]
+    pub fn loops(&self, operations: &Operations) -> Vec<Loop> {
         let workers = self.0.iter().flat_map(|service| &service.workers);
-        let mut running: FuturesUnordered<_> = workers.map(|start| start(operations.clone())).collect();
-        match running.next().await {
-            Some(never) => never,
-            None => std::future::pending().await,
-        }
+        workers.map(|start| start(operations.clone())).collect()
     }
 }

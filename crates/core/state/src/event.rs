@@ -146,6 +146,42 @@ impl Event {
         }
     }
 
+    /// Returns the task that the event is about, if any.
+    #[must_use]
+    pub const fn task(&self) -> Option<&TaskRef> {
+        let (Self::TaskQueued(task)
+        | Self::TaskStarted(task)
+        | Self::TaskStopRequested(task)
+        | Self::TaskReachedRunning(task)
+        | Self::TaskUpdated(task)
+        | Self::TaskStopped(task)
+        | Self::TaskPurged(task)) = self
+        else {
+            return None;
+        };
+        Some(task)
+    }
+
+    /// Returns the service that has been created, updated or deleted, if any.
+    #[must_use]
+    pub const fn service(&self) -> Option<&ServiceKey> {
+        let (Self::ServiceCreated(key) | Self::ServiceUpdated(key) | Self::ServiceDeleted(key)) = self else {
+            return None;
+        };
+        Some(key)
+    }
+
+    /// Returns the instance that has been registered, updated or deregistered, if any.
+    #[must_use]
+    pub const fn instance(&self) -> Option<InstanceId> {
+        let (Self::InstanceRegistered(id) | Self::InstanceUpdated(id) | Self::InstanceDeregistered(id)) =
+            self
+        else {
+            return None;
+        };
+        Some(*id)
+    }
+
     /// Returns the cluster named in the event. Instance events name none; look up the instance instead.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterName> {

@@ -22,6 +22,7 @@ mod ports;
 mod registration;
 mod revocations;
 mod security;
+mod service_loops;
 pub mod settings;
 mod shortages;
 
@@ -52,6 +53,7 @@ use blobs::BlobStores;
 use clap::Args;
 use leader_tasks::LeaderTasks;
 use ports::Ports;
+use service_loops::ServiceThreads;
 use settings::Settings;
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -201,6 +203,8 @@ async fn serve(
     let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
     let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
     let traffic = Traffic::new(operations.clone(), security.clone());
+    let threads = ServiceThreads::start()?;
+    let services = threads.spawn(&replica, barque_services::shared().loops(&operations));
     let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &traffic);
     let is_unattended = !is_on_trial && !config.encryption.needs_manual_unlock();
     let has_key = administrator.is_some();
@@ -233,13 +237,13 @@ async fn serve(
         never = security::reload_files(&config, &security, aws_certificate.as_deref(), replica.alarms()) => match never {},
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
         never = monitor_replica(&config, &security, &replica) => match never {},
-        never = barque_services::run_workers(&operations) => match never {},
         never = traffic.run() => match never {},
         never = shortages::run(&config, &operations, &blobs.embedded) => match never {},
         never = blobs.run() => match never {},
         never = settings.run() => match never {},
         never = leading.follow(settings.subscribe(), &operations, &traffic) => match never {},
     };
+    services.shutdown().await;
     background::flush_audit_trail(&operations).await;
     // Give up leadership first, so that the other masters continue while this one shuts down.
     replica.shutdown().await;

@@ -15,7 +15,6 @@ pub use barque_logs::LogServer;
 
 use barque_operations::Operations;
 use barque_service_kit::{Catalog, Service, Services};
-use std::convert::Infallible;
 use std::sync::LazyLock;
 
 /// Returns all services.
@@ -63,11 +62,6 @@ pub fn routes(operations: &Operations) -> axum::Router {
 pub fn install(operations: Operations) -> Operations {
     let operations = barque_eks::install(barque_lambda::install(operations));
     barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
-}
-
-/// Runs the background loops of all services until the future is dropped.
-pub async fn run_workers(operations: &Operations) -> Infallible {
-    shared().run_workers(operations).await
 }
 
 /// Returns the resource kinds of all services.

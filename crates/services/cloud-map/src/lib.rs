@@ -67,7 +67,7 @@ pub fn service() -> Service {
         .mutation::<op::TagResource>()
         .mutation::<op::UntagResource>()
         .query::<op::ListTagsForResource>()
-        .worker(operation::run_purge)
+        .periodic(operation::Purger)
 }
 
 /// The default and maximum number of items in a page.

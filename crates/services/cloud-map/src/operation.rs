@@ -1,11 +1,9 @@
 //! Operations: the records of changes, which clients poll.
 
-use std::convert::Infallible;
-use std::time::Duration;
-
 use barque_aws_protocol::shape::Timestamp;
 use barque_operations::Operations;
 use barque_routing::cloud_map::Operation;
+use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use barque_service_kit::{Access, Error, Page, Query, Resource, Transaction, View, transact};
 
 use crate::filter::Filter;
@@ -17,7 +15,6 @@ use crate::{PAGE_SIZE, non_empty, random_id};
 
 /// The time for which an operation is kept.
 const RETENTION_MS: u64 = 3_600_000;
-const PURGE_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of operations that one transaction deletes.
 const PURGE_BATCH_MAX: usize = 1000;
 
@@ -113,7 +110,7 @@ pub async fn purge_operations(operations: &Operations, now_ms: u64) -> Result<bo
             Ok::<Vec<String>, Error>(expired.map(|operation| operation.value.id).collect())
         })
         .await?;
-    let caller = barque_operations::Caller { principal: "servicediscovery.amazonaws.com".to_owned() };
+    let caller = barque_operations::Caller { principal: "barque:cloud-map".to_owned() };
     transact(operations, &caller, |tx| {
         expired.iter().try_for_each(|id| tx.delete::<Operation>(id).map(drop))?;
         Ok(!expired.is_empty())
@@ -121,20 +118,21 @@ pub async fn purge_operations(operations: &Operations, now_ms: u64) -> Result<bo
     .await
 }
 
-/// Purges old operations while this master is the leader.
-pub(crate) async fn run_purge(operations: Operations) -> Infallible {
-    loop {
-        operations.replica().wait_for_rows(&[Operation::KIND]).await;
-        tokio::time::sleep(PURGE_INTERVAL).await;
-        while operations.replica().consensus().leader_token().is_some() {
-            match purge_operations(&operations, operations.replica().now().0).await {
-                Ok(true) => {}
-                Ok(false) => break,
-                Err(error) => {
-                    tracing::warn!(%error, "failed to purge Cloud Map operations; retrying in a minute");
-                    break;
-                }
-            }
-        }
+/// Purges old operations.
+pub(crate) struct Purger(pub(crate) Operations);
+
+impl Periodic for Purger {
+    type Memory = ();
+
+    const INTERVAL_MS: u64 = 60_000;
+    const KINDS: &'static [&'static str] = &[Operation::KIND];
+
+    fn name(&self) -> &'static str {
+        "cloud-map-operations"
+    }
+
+    async fn run(&self, leader: &Leader, (): &mut ()) -> Result<(), ProviderError> {
+        while purge_operations(&self.0, leader.now().0).await? {}
+        Ok(())
     }
 }

@@ -5,7 +5,8 @@ mod window;
 use barque_monitoring::alarm::{CLASS_INDEX, Class};
 use barque_monitoring::{Alarm, EVALUATION_DELAY_MS, EvaluatorProgress, MINUTE_MS, caller, query};
 use barque_operations::{Consistency, Operations};
-use barque_service_kit::{Error, StoreError, View, read, transact};
+use barque_service_kit::control::contain;
+use barque_service_kit::{Code, Error, StoreError, View, read, transact};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -38,7 +39,7 @@ pub async fn evaluate_metric_alarms(operations: &Operations, now_ms: u64) -> Res
     // Alarms with the same namespace and window share a read.
     let mut groups = BTreeMap::<_, Vec<Window>>::new();
     for alarm in due {
-        match Window::new(alarm, end_ms) {
+        match isolate(|| Window::new(alarm, end_ms)) {
             Ok(window) => groups
                 .entry((window.namespace(), window.range.start, window.periods()))
                 .or_default()
@@ -90,7 +91,9 @@ fn plan(view: &View<'_>, end_ms: u64) -> Result<Option<(EvaluatorProgress, Vec<A
     let is_new_minute = end_ms / MINUTE_MS > last_end_ms / MINUTE_MS;
     let classes = [Class::HighResolution].into_iter().chain(is_new_minute.then_some(Class::Standard));
     let due = classes.flat_map(|class| view.find::<Alarm>(CLASS_INDEX, class.as_str(), None));
-    Ok(Some((progress, due.map(|alarm| alarm.map(|alarm| alarm.value)).collect::<Result<_, _>>()?)))
+
+    // `reconcile_alarm` reports an alarm that cannot be decoded.
+    Ok(Some((progress, due.flatten().map(|alarm| alarm.value).collect())))
 }
 
 /// Evaluates the alarms together. If they exceed a limit, evaluates each alone, so that one alarm that is too large to
@@ -117,7 +120,8 @@ async fn evaluate_group(
     let mut changes = Vec::<(&Window, Cause)>::new();
     for (window, selections) in windows.iter().zip(&selections) {
         tokio::task::coop::consume_budget().await;
-        match window.evaluate(&Vec::from_iter(data.by_ref().take(selections.len())), outage) {
+        let series = Vec::from_iter(data.by_ref().take(selections.len()));
+        match isolate(|| window.evaluate(&series, outage)) {
             Ok(cause) => {
                 changes.extend(cause.filter(|cause| window.needs_commit(cause)).map(|cause| (window, cause)))
             }
@@ -142,6 +146,11 @@ async fn evaluate_group(
     Ok(())
 }
 
+/// Turns a panic on one alarm into an error of that alarm.
+fn isolate<T>(work: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+    contain(work).map_err(|panic| Error::new(Code::Internal, panic.to_string()))?
+}
+
 fn report_failure(alarms: usize, error: &Error) {
     if let Some(metrics) = barque_telemetry::metrics::master() {
         metrics.alarm_evaluation_failures.inc_by(alarms as u64);
@@ -149,30 +158,27 @@ fn report_failure(alarms: usize, error: &Error) {
     tracing::warn!(alarms, %error, "failed to evaluate alarms; they keep their states");
 }
 
-/// Evaluates the composite alarms whose children have changed. Their own parents are left to the next call.
+/// Evaluates a composite alarm if its children have changed, or checks that a metric alarm can be evaluated.
 ///
 /// # Errors
 ///
-/// Returns an error if the masters are unavailable.
-pub async fn evaluate_composite_alarms(operations: &Operations) -> Result<(), Error> {
-    let is_outdated = |view: &View<'_>, alarm: &Alarm| {
-        Ok::<_, Error>(composite::child_states(view, alarm)? != alarm.child_states)
-    };
-    let names = read(operations, Consistency::Stale, |view| {
-        let mut names = Vec::new();
-        for alarm in view.find::<Alarm>(CLASS_INDEX, Class::Composite.as_str(), None) {
-            let alarm = alarm?.value;
-            names.extend(is_outdated(view, &alarm)?.then_some(alarm.name));
+/// Returns an error if the alarm is malformed or the masters are unavailable.
+pub async fn reconcile_alarm(operations: &Operations, name: &str) -> Result<(), Error> {
+    let is_outdated = |view: &View<'_>| match view.get::<Alarm>(name)? {
+        Some(alarm) if alarm.class() == Class::Composite => {
+            Ok(composite::child_states(view, &alarm)? != alarm.child_states)
         }
-        Ok::<_, Error>(names)
-    })
-    .await?;
-    for name in names {
-        transact(operations, &caller(), |tx| match tx.get::<Alarm>(&name)? {
-            Some(alarm) if is_outdated(tx, &alarm)? => composite::evaluate(tx, &name),
-            _ => Ok(()),
-        })
-        .await?;
+        Some(alarm) => Window::new(alarm.value, view.now().0).map(|_| false),
+        None => Ok(false),
+    };
+
+    if !read(operations, Consistency::Stale, is_outdated).await? {
+        return Ok(());
     }
-    Ok(())
+    transact(
+        operations,
+        &caller(),
+        |tx| if is_outdated(tx)? { composite::evaluate(tx, name) } else { Ok(()) },
+    )
+    .await
 }

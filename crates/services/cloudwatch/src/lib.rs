@@ -24,7 +24,7 @@ mod shapes;
 mod worker;
 
 pub use deployment::DeploymentAlarms;
-pub use evaluator::{evaluate_composite_alarms, evaluate_metric_alarms};
+pub use evaluator::{evaluate_metric_alarms, reconcile_alarm};
 pub use export::export;
 
 use barque_monitoring::METRICS;
@@ -54,8 +54,10 @@ pub fn service() -> Service {
         .query::<op::DescribeAlarmsForMetric>()
         .query::<op::DescribeAlarmHistory>()
         .query::<op::ListTagsForResource>()
-        .worker(|operations| METRICS.maintain(operations))
-        .worker(barque_monitoring::ecs::run)
-        .worker(worker::run);
+        .periodic(|operations| METRICS.maintainer("metric-chunks", operations))
+        .periodic(barque_monitoring::ecs::Publisher)
+        .periodic(worker::Evaluator)
+        .periodic(worker::SeriesExpiry)
+        .reconciler(worker::Alarms);
     barque_monitoring::kinds().into_iter().fold(service, Service::kind)
 }

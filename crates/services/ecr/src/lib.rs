@@ -66,7 +66,7 @@ pub fn service(services: fn() -> Services) -> Service {
         .rename(generic::LIMIT_EXCEEDED, code::LIMIT_EXCEEDED)
         .rename(generic::TOO_MANY_TAGS, code::TOO_MANY_TAGS)
         .complete_input(api::check_registry_id)
-        .worker(maintenance::run)
+        .periodic(maintenance::Maintainer)
         .kind(Kind::of::<stored::Repository>(DESCRIPTORS))
         .kind(Kind::of::<stored::Blob>(DESCRIPTORS))
         .kind(Kind::of::<stored::Link>(DESCRIPTORS))

@@ -9,20 +9,15 @@ mod sweep;
 
 use barque_operations::{Caller, Operations};
 use barque_service_kit::Resource;
+use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use futures::StreamExt;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::error::EcrError;
 use crate::object::{self, WRITE_TIMEOUT};
 use crate::stored::{Blob, Repository, Upload};
 
-/// The time between two passes.
-const PASS_INTERVAL: Duration = Duration::from_secs(5 * 60);
-
-/// The steps of a pass, which the service's worker runs on the leader.
+/// The steps of a pass, which the leader runs.
 pub struct Maintenance<'a> {
     operations: &'a Operations,
     caller: Caller,
@@ -36,45 +31,42 @@ impl<'a> Maintenance<'a> {
     pub fn new(operations: &'a Operations) -> Self {
         Self { operations, caller: Caller { principal: "barque:ecr".to_owned() }, unnamed: BTreeSet::new() }
     }
-
-    /// Waits until the registry has rows, or objects that deleted rows have left behind.
-    async fn wait_until_used(&self) {
-        let Ok(blobs) = self.operations.blobs() else { return };
-        if blobs.list(Some(&object::DIRECTORY.into())).next().await.is_none() {
-            // Image and link rows are not listed, because they cannot exist without the blob row that they reference.
-            self.operations.replica().wait_for_rows(&[Repository::KIND, Blob::KIND, Upload::KIND]).await;
-        }
-    }
-
-    async fn run(mut self) -> Infallible {
-        self.wait_until_used().await;
-        let mut sweep_due_at = Instant::now();
-        loop {
-            sleep(PASS_INTERVAL).await;
-            log("apply lifecycle policies", self.expire_images().await);
-            log("collect garbage", self.collect_garbage().await);
-            if sweep_due_at <= Instant::now() {
-                log("delete unused objects", self.sweep_objects().await);
-                sweep_due_at = Instant::now() + WRITE_TIMEOUT;
-            }
-        }
-    }
 }
 
-fn log(step: &str, outcome: Result<(), EcrError>) {
-    if let Err(error) = outcome {
-        tracing::warn!(step, %error, "failed to maintain the image registry; retrying in a later pass");
-    }
-}
+pub(crate) struct Maintainer(pub(crate) Operations);
 
-/// Runs the loop whenever this master is the leader.
-pub(crate) async fn run(operations: Operations) -> Infallible {
-    let mut leadership = operations.replica().consensus().watch_leader();
-    while leadership.wait_for(|leader| leader.is_local).await.is_ok() {
-        tokio::select! {
-            never = Maintenance::new(&operations).run() => return never,
-            _ = leadership.wait_for(|leader| !leader.is_local) => {}
-        }
+impl Periodic for Maintainer {
+    /// The time of the previous sweep, and the objects that no row named then.
+    type Memory = (Option<Instant>, BTreeSet<String>);
+
+    const INTERVAL_MS: u64 = 5 * 60_000;
+    /// Image and link rows cannot exist without the blob row that they reference.
+    const KINDS: &'static [&'static str] = &[Repository::KIND, Blob::KIND, Upload::KIND];
+
+    fn name(&self) -> &'static str {
+        "image-registry"
     }
-    std::future::pending().await
+
+    async fn is_needed(&self, leader: &Leader) -> bool {
+        let has_rows =
+            leader.replica.with_state(|state| Self::KINDS.iter().any(|kind| state.store().count(kind) > 0));
+
+        // Deleted rows leave their objects behind.
+        let Ok(blobs) = self.0.blobs() else { return has_rows };
+        has_rows || blobs.list(Some(&object::DIRECTORY.into())).next().await.is_some()
+    }
+
+    async fn run(&self, _: &Leader, (swept_at, unnamed): &mut Self::Memory) -> Result<(), ProviderError> {
+        let mut steps = Maintenance { unnamed: std::mem::take(unnamed), ..Maintenance::new(&self.0) };
+        let mut outcome = steps.expire_images().await;
+        outcome = outcome.and(steps.collect_garbage().await);
+
+        if swept_at.is_none_or(|at| at.elapsed() >= WRITE_TIMEOUT) {
+            outcome = outcome.and(steps.sweep_objects().await);
+            *swept_at = Some(Instant::now());
+        }
+
+        *unnamed = steps.unnamed;
+        Ok(outcome?)
+    }
 }

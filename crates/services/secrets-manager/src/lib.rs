@@ -54,5 +54,5 @@ pub fn service() -> Service {
         .query::<op::ListSecretVersionIds>()
         .query::<op::GetResourcePolicy>()
         .query::<op::GetRandomPassword>()
-        .worker(secret::delete::run_purge)
+        .reconciler(secret::delete::Purger)
 }

@@ -54,7 +54,9 @@ impl Fixture {
 
     fn start_workers(&mut self) {
         let operations = self.master.operations.clone();
-        self.workers.spawn(async move { match barque_services::run_workers(&operations).await {} });
+        self.workers.spawn(async move {
+            match crate::master::run(barque_services::shared().loops(&operations)).await {}
+        });
     }
 
     async fn ok(&self, action: &str, input: Value) -> Value {

@@ -41,7 +41,7 @@ impl Loops {
         let all = Box::pin(async move {
             let traffic = Traffic::new(operations.clone(), Security::plain());
             tokio::select! {
-                never = barque_services::run_workers(&operations) => never,
+                never = crate::master::run(barque_services::shared().loops(&operations)) => never,
                 never = barque_autoscaling::run(operations.clone(), None) => never,
                 never = traffic.run() => never,
             }

@@ -1,5 +1,6 @@
 //! A real single master, with its log on disk, whose services are called through the request pipeline.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use barque_identity::Sealer;
@@ -8,10 +9,12 @@ use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_replica::Consistency;
+use barque_service_kit::control::Loop;
 use barque_service_kit::{Caller, Error, Request, Service};
 use barque_state::Command;
 use barque_streams::Streams;
 use barque_test_support::master::{NoAgents, start_single};
+use futures::stream::{FuturesUnordered, StreamExt};
 use serde_json::{Value, json};
 
 pub(crate) struct Master {
@@ -116,4 +119,10 @@ impl Master {
         let trail = self.operations.audit_trail(count as u64, 100_000, Consistency::Linearizable).await;
         trail.expect("the archive is readable").0.into_iter().map(|chained| chained.record).collect()
     }
+}
+
+/// Runs loops until the future is dropped.
+pub(crate) async fn run(loops: Vec<Loop>) -> Infallible {
+    let mut running = FuturesUnordered::from_iter(loops);
+    running.next().await.expect("there is a loop")
 }

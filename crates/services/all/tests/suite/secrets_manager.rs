@@ -103,7 +103,7 @@ async fn deleted_secret_is_restorable_until_its_window_ends() {
         let now = Timestamp(replica.now().0 + days * 24 * 60 * 60 * 1000);
         let mut tx =
             Transaction::new(replica.with_state(|state| View::new(state, now, scope, None)), [0; 32]);
-        barque_secrets_manager::purge_expired(&mut tx).unwrap();
+        barque_secrets_manager::purge_expired(&mut tx, "db").unwrap();
         tx.into_command()
     };
     assert!(purge_after(6).is_none());

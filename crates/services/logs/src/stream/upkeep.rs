@@ -2,32 +2,35 @@
 
 use barque_chunks::Block;
 use barque_operations::{Consistency, Operations};
+use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use barque_service_kit::{Error, Resource, StoreError, read, transact};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::time::Duration;
-use tokio::time::sleep;
 
 use crate::status::{Counter, report};
 use crate::stored::{Group, Stream};
 use crate::{DAY_MS, HOUR_MS, LOGS, caller};
 
-const PASS_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// The number of streams beyond which the least recently active automatic ones are removed with their events.
 const STREAMS_KEPT_MAX: usize = Stream::QUOTA as usize / 10 * 9;
 /// The number of streams that are read without yielding.
 const PAGE_SIZE: usize = 2000;
 const DELETES_PER_COMMIT: usize = 200;
 
-pub(crate) async fn run(operations: Operations) -> Infallible {
-    let replica = operations.replica();
-    loop {
-        replica.wait_for_rows(&[Stream::KIND]).await;
-        sleep(PASS_INTERVAL).await;
-        let is_leader = replica.consensus().watch_leader().borrow().is_local;
-        if is_leader && let Err(error) = remove_streams(&operations, replica.now().0).await {
-            tracing::warn!(%error, "failed to remove unused log streams; retrying later");
-        }
+/// Removes unused streams.
+pub(crate) struct Upkeep(pub(crate) Operations);
+
+impl Periodic for Upkeep {
+    type Memory = ();
+
+    const INTERVAL_MS: u64 = 5 * 60_000;
+    const KINDS: &'static [&'static str] = &[Stream::KIND];
+
+    fn name(&self) -> &'static str {
+        "log-streams"
+    }
+
+    async fn run(&self, leader: &Leader, (): &mut ()) -> Result<(), ProviderError> {
+        Ok(remove_streams(&self.0, leader.now().0).await?)
     }
 }
 

@@ -1,12 +1,11 @@
 //! Deletes secrets, at once or after a recovery window.
 
-use std::convert::Infallible;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_operations::Operations;
-use barque_service_kit::{Access, Caller, Error, Mutation, Resource, Transaction, View, transact};
+use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State};
+use barque_service_kit::{Access, Caller, Error, Key, Mutation, Resource, Transaction, View, transact};
 
 use super::{DELETED_INDEX, access, find, find_active, lookup, with_key};
 use crate::shapes::{
@@ -16,7 +15,6 @@ use crate::stored::Secret;
 
 const RECOVERY_DAYS: RangeInclusive<i64> = 7..=30;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-const PURGE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns the recovery window in days, or `None` for a forced deletion.
 fn recovery_days(input: &DeleteSecretRequest) -> Result<Option<i64>, Error> {
@@ -90,34 +88,45 @@ impl Mutation for op::RestoreSecret {
     }
 }
 
-/// Deletes one secret whose recovery window has ended, with its versions. Returns whether there was one.
+/// Deletes a secret with its versions if its recovery window has ended. Returns the end of a window that has not.
 ///
 /// # Errors
 ///
-/// Returns an error if a secret cannot be decoded.
-pub fn purge_expired(tx: &mut Transaction<'_>) -> Result<bool, Error> {
-    let mut deleted = tx.find::<Secret>(DELETED_INDEX, "true", None);
-    let expired =
-        deleted.find(|secret| secret.as_ref().map_or(true, |secret| secret.is_expired(tx))).transpose()?;
-    drop(deleted);
-    Ok(expired.map(|secret| tx.delete::<Secret>(&secret.name)).transpose()?.is_some())
+/// Returns an error if the secret cannot be decoded.
+pub fn purge_expired(tx: &mut Transaction<'_>, name: &str) -> Result<Option<u64>, Error> {
+    let Some(secret) = tx.get::<Secret>(name)?.filter(|secret| secret.is_deleted()) else { return Ok(None) };
+    if !secret.is_expired(tx) {
+        return Ok(Some(secret.expires_at_ms));
+    }
+
+    tx.delete::<Secret>(name)?;
+    Ok(None)
 }
 
-/// Purges expired secrets while this master is the leader.
-pub(crate) async fn run_purge(operations: Operations) -> Infallible {
-    let caller = barque_operations::Caller { principal: "secretsmanager.amazonaws.com".to_owned() };
-    loop {
-        operations.replica().wait_for_rows(&[Secret::KIND]).await;
-        tokio::time::sleep(PURGE_INTERVAL).await;
-        while operations.replica().consensus().leader_token().is_some() {
-            match transact(&operations, &caller, purge_expired).await {
-                Ok(true) => {}
-                Ok(false) => break,
-                Err(error) => {
-                    tracing::warn!(%error, "failed to purge expired secrets; retrying in a minute");
-                    break;
-                }
-            }
-        }
+/// Purges each deleted secret at the end of its recovery window.
+pub(crate) struct Purger(pub(crate) Operations);
+
+impl Reconciler for Purger {
+    type Key = Key;
+    type Memory = ();
+
+    fn name(&self) -> &'static str {
+        "secrets-purge"
+    }
+
+    fn all(&self, state: &State) -> Vec<Key> {
+        control::indexed_keys::<Secret>(state, DELETED_INDEX, "true")
+    }
+
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<Key> {
+        let is_deleted =
+            |key: &&Key| control::index_values(state, key, DELETED_INDEX).any(|value| value == "true");
+        control::changed(events, &[Secret::KIND]).filter(is_deleted).cloned().collect()
+    }
+
+    async fn reconcile(&self, _: &Leader, key: &Key, (): &mut ()) -> PassResult {
+        let caller = barque_operations::Caller { principal: "barque:secrets-manager".to_owned() };
+        let expires_at_ms = transact(&self.0, &caller, |tx| purge_expired(tx, &key.id)).await?;
+        Ok(expires_at_ms.map(control::Timestamp))
     }
 }

@@ -8,19 +8,18 @@ mod evict;
 mod sweep;
 
 use barque_operations::{Consistency, Operations};
+use barque_service_kit::control::{Event, Leader, Periodic, ProviderError, State};
 use barque_service_kit::{Resource, StoreError, read, transact};
 use barque_state::store::Selector;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::index::{Entry, Index};
 use crate::stored::{Chunk, Retired};
 use crate::{ChunkError, DAY_MS, Family, caller};
 
-const PASS_INTERVAL: Duration = Duration::from_secs(5);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time between two sweeps. It far exceeds the time between writing an object and committing its row.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(15 * 60);
@@ -34,7 +33,7 @@ const REWRITES_MAX: usize = 8;
 /// The time before which the records of each partition have expired.
 type Cutoffs = BTreeMap<String, u64>;
 
-/// The steps of a pass, which [`Family::maintain`] runs on the leader. Their `now_ms` is the current time.
+/// The steps of a pass, which [`Family::maintainer`] runs on the leader. Their `now_ms` is the current time.
 pub struct Maintenance<'a> {
     family: &'static Family,
     operations: &'a Operations,
@@ -45,16 +44,78 @@ pub struct Maintenance<'a> {
 }
 
 impl Family {
-    /// Maintains the family whenever this master is the leader.
-    pub async fn maintain(&'static self, operations: Operations) -> Infallible {
-        let mut leadership = operations.replica().consensus().watch_leader();
-        while leadership.wait_for(|leader| leader.is_local).await.is_ok() {
-            tokio::select! {
-                never = Maintenance::new(self, &operations).run() => return never,
-                _ = leadership.wait_for(|leader| !leader.is_local) => {}
-            }
+    /// Returns the control loop that maintains the family, under the given name.
+    #[must_use]
+    pub fn maintainer(&'static self, name: &'static str, operations: Operations) -> impl Periodic {
+        Maintainer { name, family: self, operations }
+    }
+}
+
+struct Maintainer {
+    name: &'static str,
+    family: &'static Family,
+    operations: Operations,
+}
+
+#[derive(Default)]
+struct Progress {
+    has_removed_lost: bool,
+    expired_at: Option<Instant>,
+    swept_at: Option<Instant>,
+    unreadable: BTreeSet<String>,
+    unnamed: BTreeSet<String>,
+}
+
+impl Periodic for Maintainer {
+    type Memory = Progress;
+
+    const INTERVAL_MS: u64 = 5000;
+
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    async fn is_needed(&self, leader: &Leader) -> bool {
+        let prefix = format!("{}/", self.family.name);
+        leader.replica.with_state(|state| {
+            let has_rows = |key| state.store().select(&Selector::Prefix(key), None).next().is_some();
+            has_rows(Chunk::key(&prefix)) || has_rows(Retired::key(&prefix))
+        })
+    }
+
+    fn concerns(&self, _: &State, event: &Event) -> bool {
+        matches!(event, Event::ResourceChanged(key) if key.kind == Chunk::KIND && key.id.starts_with(self.family.name))
+    }
+
+    /// A step that fails does not hold up the others, because eviction must go on.
+    async fn run(&self, leader: &Leader, progress: &mut Progress) -> Result<(), ProviderError> {
+        let now_ms = leader.now().0;
+        let mut steps = Maintenance::new(self.family, &self.operations);
+        steps.unreadable = std::mem::take(&mut progress.unreadable);
+        steps.unnamed = std::mem::take(&mut progress.unnamed);
+
+        let mut outcome = Ok(());
+        if !progress.has_removed_lost {
+            outcome = steps.remove_lost().await;
+            progress.has_removed_lost = outcome.is_ok();
         }
-        std::future::pending().await
+        if progress.expired_at.is_none_or(|at| at.elapsed() >= EXPIRY_INTERVAL) {
+            outcome = outcome.and(steps.expire(now_ms).await);
+            progress.expired_at = Some(Instant::now());
+        }
+
+        outcome = outcome.and(steps.evict(now_ms).await);
+        outcome = outcome.and(steps.delete_retired(now_ms).await);
+        outcome = outcome.and(steps.compact(now_ms).await);
+
+        if progress.swept_at.is_none_or(|at| at.elapsed() >= SWEEP_INTERVAL) {
+            outcome = outcome.and(steps.sweep().await);
+            progress.swept_at = Some(Instant::now());
+        }
+
+        progress.unreadable = steps.unreadable;
+        progress.unnamed = steps.unnamed;
+        Ok(outcome?)
     }
 }
 
@@ -63,55 +124,6 @@ impl<'a> Maintenance<'a> {
     #[must_use]
     pub const fn new(family: &'static Family, operations: &'a Operations) -> Self {
         Self { family, operations, unreadable: BTreeSet::new(), unnamed: BTreeSet::new() }
-    }
-
-    async fn run(mut self) -> Infallible {
-        let mut chunks = self.operations.replica().subscribe_rows(&[Chunk::KIND, Retired::KIND]);
-        let mut expiry_due_at = Instant::now();
-        let mut sweep_due_at = Instant::now();
-        let mut is_checked = false;
-        loop {
-            while self.is_unused() {
-                if chunks.changed().await.is_err() {
-                    return std::future::pending().await;
-                }
-            }
-            if !is_checked {
-                is_checked = self.log("find lost chunks", self.remove_lost().await);
-            }
-            sleep(PASS_INTERVAL).await;
-            let now_ms = self.operations.replica().now().0;
-            if expiry_due_at <= Instant::now() {
-                let outcome = self.expire(now_ms).await;
-                self.log("remove expired records", outcome);
-                expiry_due_at = Instant::now() + EXPIRY_INTERVAL;
-            }
-            self.log("evict chunks", self.evict(now_ms).await);
-            self.log("delete retired chunks", self.delete_retired(now_ms).await);
-            let outcome = self.compact(now_ms).await;
-            self.log("compact chunks", outcome);
-            if sweep_due_at <= Instant::now() {
-                let outcome = self.sweep().await;
-                self.log("delete unused objects", outcome);
-                sweep_due_at = Instant::now() + SWEEP_INTERVAL;
-            }
-        }
-    }
-
-    fn is_unused(&self) -> bool {
-        let prefix = format!("{}/", self.family.name);
-        self.operations.replica().with_state(|state| {
-            let is_empty = |key| state.store().select(&Selector::Prefix(key), None).next().is_none();
-            is_empty(Chunk::key(&prefix)) && is_empty(Retired::key(&prefix))
-        })
-    }
-
-    /// Returns whether the step succeeded.
-    fn log(&self, step: &str, outcome: Result<(), ChunkError>) -> bool {
-        let family = self.family.name;
-        outcome
-            .inspect_err(|error| tracing::warn!(family, %error, "failed to {step}; retrying later"))
-            .is_ok()
     }
 
     /// Returns the chunks, oldest first.

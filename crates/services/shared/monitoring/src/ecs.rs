@@ -8,20 +8,17 @@ mod sample;
 pub use sample::Sampler;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::time::Duration;
 
 use barque_model::InstanceId;
 use barque_operations::Operations;
 use barque_service_kit::Resource;
+use barque_service_kit::control::{Event, Leader, Periodic, ProviderError};
 use barque_state::State;
 
 use crate::{Alarm, MINUTE_MS, Metric, Point, Statistics, put};
 
 /// The time between samples, which is also the interval of the agents' reports.
 const INTERVAL_MS: u64 = 10_000;
-/// The time of a sample within its interval. The last one of a period is stored before alarms evaluate that period.
-const PHASE_MS: u64 = 8000;
 
 /// A metric's value in one sample.
 #[derive(Debug, Clone, Copy)]
@@ -97,33 +94,35 @@ impl Aggregator {
     }
 }
 
-/// Publishes while this master is the leader.
-pub async fn run(operations: Operations) -> Infallible {
-    let replica = operations.replica();
-    let mut aggregator = Aggregator::default();
-    loop {
-        if !replica.with_state(is_needed) {
-            aggregator = Aggregator::default();
-            let mut changes = replica.subscribe(|state, _| is_needed(state));
-            while !replica.with_state(is_needed) {
-                // The sender is a part of the replica.
-                let _ = changes.changed().await;
-            }
+/// The control loop that publishes the metrics.
+#[derive(Debug)]
+pub struct Publisher(pub Operations);
+
+impl Periodic for Publisher {
+    type Memory = Aggregator;
+
+    const INTERVAL_MS: u64 = INTERVAL_MS;
+    /// The last sample of a period is stored before alarms evaluate that period.
+    const PHASE_MS: u64 = 8000;
+
+    fn name(&self) -> &'static str {
+        "ecs-metrics"
+    }
+
+    async fn is_needed(&self, leader: &Leader) -> bool {
+        leader.replica.with_state(is_needed)
+    }
+
+    fn concerns(&self, state: &State, _: &Event) -> bool {
+        is_needed(state)
+    }
+
+    async fn run(&self, leader: &Leader, aggregator: &mut Aggregator) -> Result<(), ProviderError> {
+        let points = aggregator.add(Self::slot(leader.now()).0, sample(&self.0).await);
+        if !points.is_empty() {
+            put(&self.0, points).await?;
         }
-        // The margin keeps a timer that fires early from causing a second sample.
-        let now_ms = replica.now().0;
-        let at_ms = (now_ms + 1000).saturating_sub(PHASE_MS).next_multiple_of(INTERVAL_MS) + PHASE_MS;
-        tokio::time::sleep(Duration::from_millis(at_ms.saturating_sub(now_ms))).await;
-        if replica.consensus().leader_token().is_none() {
-            aggregator = Aggregator::default();
-            continue;
-        }
-        let points = aggregator.add(at_ms, sample(&operations).await);
-        if !points.is_empty()
-            && let Err(error) = put(&operations, points).await
-        {
-            tracing::warn!(%error, "failed to store the metrics of clusters and services");
-        }
+        Ok(())
     }
 }
 

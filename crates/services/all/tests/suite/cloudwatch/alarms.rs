@@ -1,6 +1,6 @@
 //! Alarms. The tests call the evaluator with times of their own, within the last two hours.
 
-use barque_cloudwatch::{evaluate_composite_alarms, evaluate_metric_alarms};
+use barque_cloudwatch::{evaluate_metric_alarms, reconcile_alarm};
 use barque_monitoring::{Alarm, EVALUATION_DELAY_MS, Trigger};
 use barque_operations::Consistency;
 use barque_outbox::stored::{Delivery, PendingEvent, Subscription};
@@ -249,8 +249,8 @@ async fn composite_alarms_follow_their_children() {
     master.ok("cloudwatch:PutCompositeAlarm", composite("inner", by_arn)).await;
     master.ok("cloudwatch:PutCompositeAlarm", composite("outer", "NOT OK(\"inner\")")).await;
     let settle = async || {
-        evaluate_composite_alarms(&master.operations).await.unwrap();
-        evaluate_composite_alarms(&master.operations).await.unwrap();
+        reconcile_alarm(&master.operations, "inner").await.unwrap();
+        reconcile_alarm(&master.operations, "outer").await.unwrap();
         [fixture.state("inner").await, fixture.state("outer").await]
     };
     assert_eq!(fixture.state("outer").await, "OK");

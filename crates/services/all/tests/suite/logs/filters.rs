@@ -18,7 +18,7 @@ async fn work_until<T>(master: &Master, observe: impl AsyncFn() -> Option<T>) ->
         observe().await.ok_or("none")
     });
     tokio::select! {
-        never = services.run_workers(&master.operations) => match never {},
+        never = crate::master::run(services.loops(&master.operations)) => match never {},
         value = observed => value,
     }
 }

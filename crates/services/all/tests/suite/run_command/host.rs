@@ -117,7 +117,7 @@ impl Fleet {
     pub(super) fn start_worker(&mut self) {
         let operations = self.master.operations.clone();
         let services = Services::new(vec![barque_run_command::service()]);
-        self.worker.spawn(async move { match services.run_workers(&operations).await {} });
+        self.worker.spawn(async move { match crate::master::run(services.loops(&operations)).await {} });
     }
 
     pub(super) async fn stop_worker(&mut self) {
