@@ -53,7 +53,6 @@ use blobs::BlobStores;
 use clap::Args;
 use leader_tasks::LeaderTasks;
 use ports::Ports;
-use service_loops::ServiceThreads;
 use settings::Settings;
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -203,9 +202,7 @@ async fn serve(
     let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
     let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
     let traffic = Traffic::new(operations.clone(), security.clone());
-    let threads = ServiceThreads::start()?;
-    let services = threads.spawn(&replica, barque_services::shared().loops(&operations));
-    let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &traffic);
+    let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &traffic)?;
     let is_unattended = !is_on_trial && !config.encryption.needs_manual_unlock();
     let has_key = administrator.is_some();
     let listeners_stop = stop.child_token();
@@ -241,14 +238,14 @@ async fn serve(
         never = shortages::run(&config, &operations, &blobs.embedded) => match never {},
         never = blobs.run() => match never {},
         never = settings.run() => match never {},
-        never = leading.follow(settings.subscribe(), &operations, &traffic) => match never {},
+        never = leading.follow(settings.subscribe()) => match never {},
     };
-    services.shutdown().await;
+    leading.stop_services().await;
     background::flush_audit_trail(&operations).await;
     // Give up leadership first, so that the other masters continue while this one shuts down.
     replica.shutdown().await;
     listeners_stop.cancel();
-    leading.shutdown().await;
+    leading.stop_configured().await;
     dispatcher.shutdown().await;
     drain(aws, grpc).await?;
     exit.map_err(|reason| format!("the master halted: {reason}").into())

@@ -63,5 +63,5 @@ pub fn service() -> Service {
         .query::<op::DescribeScheduledActions>()
         .query::<op::DescribeScalingActivities>()
         .query::<op::ListTagsForResource>()
-        .worker(scaler::run)
+        .reconciler(scaler::Scaler)
 }

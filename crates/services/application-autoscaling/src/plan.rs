@@ -21,6 +21,8 @@ const SAMPLE_DELAY_MS: u64 = 20_000;
 /// The age at which a data point no longer justifies a scale-in by target tracking. The low alarm keeps firing on old
 /// data points for 15 periods after the metric has stopped.
 const LOW_VALUE_AGE_MS_MAX: u64 = 180_000;
+/// Interval between passes while a target waits for its tasks or for a cooldown.
+const POLL_INTERVAL_MS: u64 = 1000;
 
 /// One transaction on a target.
 pub(crate) enum Plan {
@@ -97,6 +99,29 @@ impl Plan {
         }
         Ok(tx.put(&target)?)
     }
+}
+
+/// Returns when a target may need a step although none of its rows has changed.
+pub(crate) fn wake_at_ms(view: &View<'_>, resource_id: &str, now_ms: u64) -> Result<Option<u64>, Error> {
+    let Some(target) = view.get::<ScalableTarget>(resource_id)? else { return Ok(None) };
+    let is_at_minimum =
+        target.service(view)?.is_some_and(|service| service.desired_count <= target.min_capacity);
+
+    let mut is_waiting = target.open_activity != 0;
+    for policy in ScalingPolicy::of(view, resource_id)? {
+        for alarm in alarm::with_action(view, &policy.arn)? {
+            let Some(trigger) = alarm.trigger_for(&policy.arn) else { continue };
+
+            // The low alarm of an idle service fires for as long as the service is idle.
+            let is_futile = is_at_minimum && alarm.name == policy.low_alarm;
+            let is_new = target.consumed_triggers.get(&alarm.name) < Some(&trigger.sequence);
+            is_waiting |= is_new && !is_futile && now_ms < trigger.at_ms + TRIGGER_AGE_MS_MAX;
+        }
+    }
+
+    let actions = view.list::<ScheduledAction>(&crate::selection::prefix(Some(resource_id)), None);
+    let slots = actions.flatten().filter_map(|action| action.next_due_at_ms);
+    Ok(slots.chain(is_waiting.then_some(now_ms + POLL_INTERVAL_MS)).min())
 }
 
 /// Runs the policies on the current triggers of their alarms.

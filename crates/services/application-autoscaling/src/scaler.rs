@@ -1,86 +1,83 @@
 //! The leader's loop. It keeps no state of its own, so a new leader continues where its predecessor stopped.
 
-use std::convert::Infallible;
-use std::time::Duration;
-
+use barque_monitoring::Alarm;
+use barque_monitoring::alarm::ACTION_INDEX;
 use barque_operations::{Caller, Consistency, Operations};
-use barque_service_kit::{Error, Resource, View, read, transact};
-use tokio::time::{Instant, sleep};
+use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
+use barque_service_kit::{Error, Key, Resource, View, read, transact};
 
-use crate::plan::Plan;
-use crate::stored::ScalableTarget;
+use crate::plan::{self, Plan};
+use crate::stored::{ScalableTarget, ScalingPolicy, ScheduledAction};
 
 /// The principal of the loop's proposals.
-const PRINCIPAL: &str = "ecs.application-autoscaling.amazonaws.com";
-/// The shortest time between passes, so that changes are batched.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-/// The time between passes in which nothing changes, and after a failure.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The loop rests this many times as long as a pass took, which bounds its share of a core.
-const REST_FACTOR: u32 = 20;
-/// The longest rest.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const PRINCIPAL: &str = "barque:application-autoscaling";
 /// Maximum number of transactions per target and pass.
 const STEPS_MAX: usize = 4;
 
-/// Runs passes while this master is the leader and has scalable targets.
-pub(crate) async fn run(operations: Operations) -> Infallible {
-    let replica = operations.replica();
-    let mut applied = replica.applied();
-    loop {
-        replica.wait_for_rows(&[ScalableTarget::KIND]).await;
-        applied.mark_unchanged();
-        if replica.consensus().leader_token().is_some() {
-            let started = Instant::now();
-            if let Err(error) = reconcile(&operations, replica.now().0).await {
-                tracing::warn!(%error, "failed to scale a service; retrying");
-                sleep(POLL_INTERVAL).await;
-            }
-            sleep((started.elapsed() * REST_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
-        }
-        tokio::select! {
-            Ok(()) = applied.changed() => {}
-            () = sleep(POLL_INTERVAL) => {}
-        }
+pub(crate) struct Scaler(pub(crate) Operations);
+
+impl Reconciler for Scaler {
+    type Key = Key;
+    type Memory = ();
+
+    fn name(&self) -> &'static str {
+        "service-scaling"
+    }
+
+    fn all(&self, state: &State) -> Vec<Key> {
+        control::keys::<ScalableTarget>(state, "")
+    }
+
+    /// Tasks matter only during an activity or while a trigger waits, and the target polls then.
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<Key> {
+        let rows =
+            control::changed(events, &[ScalableTarget::KIND, ScalingPolicy::KIND, ScheduledAction::KIND]);
+        let of_rows = rows.filter_map(|key| key.id.split('|').next());
+
+        let actions = control::changed(events, &[Alarm::KIND])
+            .flat_map(|key| control::index_values(state, key, ACTION_INDEX));
+        let of_alarms =
+            actions.filter_map(|arn| arn.split(':').find_map(|part| part.strip_prefix("resource/ecs/")));
+
+        let services = events.iter().filter_map(|event| event.service());
+        let of_services = services
+            .map(|key| ScalableTarget::key(&format!("service/{}/{}", key.cluster, key.name)))
+            .filter(|key| state.store().get(key).is_some());
+
+        of_rows.chain(of_alarms).map(ScalableTarget::key).chain(of_services).collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
+        Ok(reconcile(&self.0, &key.id, leader.now().0).await?.map(Timestamp))
     }
 }
 
-/// Applies the alarm triggers and scheduled actions that are due at `now_ms`, ends activities, and deregisters the
-/// targets of deleted services. The leader calls it continually; concurrent calls are safe.
+/// Applies a target's alarm triggers and scheduled actions that are due at `now_ms`, ends its activity, and deregisters
+/// it if its service was deleted. Returns when to call it again, in Unix milliseconds. Concurrent calls are safe.
 ///
 /// # Errors
 ///
-/// Returns the last error, after it has tried every target.
-pub async fn reconcile(operations: &Operations, now_ms: u64) -> Result<(), Error> {
-    let list = |view: &View<'_>| view.list::<ScalableTarget>("", None).map(|row| Ok(row?.value)).collect();
-    let targets: Vec<ScalableTarget> = read::<_, Error>(operations, Consistency::Stale, list).await?;
-    let mut outcome = Ok(());
-    for target in &targets {
-        if let Err(mut error) = advance(operations, target, now_ms).await {
-            error.message = format!("{}: {}", target.resource_id, error.message);
-            outcome = Err(error);
-        }
-        tokio::task::coop::consume_budget().await;
-    }
-    outcome
-}
-
-async fn advance(operations: &Operations, target: &ScalableTarget, now_ms: u64) -> Result<(), Error> {
-    let has_work = |view: &View<'_>| Plan::next(view, target, now_ms).map(|plan| plan.is_some());
-    if !read(operations, Consistency::Stale, has_work).await? {
-        return Ok(());
-    }
+/// Returns an error if a row of the target is malformed or the masters are unavailable.
+pub async fn reconcile(
+    operations: &Operations,
+    resource_id: &str,
+    now_ms: u64,
+) -> Result<Option<u64>, Error> {
     let caller = Caller { principal: PRINCIPAL.to_owned() };
+    let next = |view: &View<'_>| -> Result<_, Error> {
+        let Some(target) = view.get::<ScalableTarget>(resource_id)? else { return Ok(None) };
+        Ok(Plan::next(view, &target, now_ms)?.map(|plan| (plan, target.value)))
+    };
+
     for _ in 0..STEPS_MAX {
-        // The transaction plans again, so its commit is conditional on everything that the plan has read.
-        let has_changed = transact(operations, &caller, |tx| {
-            let Some(target) = tx.get::<ScalableTarget>(&target.resource_id)? else { return Ok(false) };
-            let Some(plan) = Plan::next(tx, &target, now_ms)? else { return Ok(false) };
-            plan.apply(tx, target.value).map(|()| true)
-        });
-        if !has_changed.await? {
+        if read(operations, Consistency::Stale, next).await?.is_none() {
             break;
         }
+
+        // The transaction plans again, so its commit is conditional on everything that the plan has read.
+        transact(operations, &caller, |tx| next(tx)?.map_or(Ok(()), |(plan, target)| plan.apply(tx, target)))
+            .await?;
     }
-    Ok(())
+
+    read(operations, Consistency::Stale, |view| plan::wake_at_ms(view, resource_id, now_ms)).await
 }

@@ -14,140 +14,145 @@ mod snapshot;
 
 pub(crate) use snapshot::Snapshot;
 
+use barque_compute::{BY_GROUP, Instance};
 use barque_controller::MachineProvisioner;
+use barque_monitoring::Alarm;
+use barque_monitoring::alarm::ACTION_INDEX;
 use barque_operations::{Caller, Consistency, Operations};
-use barque_service_kit::{Error, Resource, read, transact};
-use futures::stream::{FuturesUnordered, StreamExt};
-use std::collections::BTreeSet;
-use std::convert::Infallible;
+use barque_service_kit::control::{
+    self, Event, Leader, Loop, PassResult, Reconciler, State, Timestamp, drive,
+};
+use barque_service_kit::{Error, Key, Resource, View, read, transact};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::Notify;
 
-use crate::stored::{self, Group};
+use crate::stored::{self, Activity, Group, Hook, Policy, Refresh, ScheduledAction};
 
-/// Interval between rounds while the state does not change, for timeouts and schedules.
-const IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum interval between rounds.
-const ROUND_INTERVAL: Duration = Duration::from_millis(50);
-/// Time between rounds for each group and each hundred instances, which bounds the loops' share of the CPU.
-const ROUND_INTERVAL_PER_UNIT: Duration = Duration::from_millis(10);
-/// Delay after a failure.
-const RETRY_BACKOFF: Duration = Duration::from_secs(5);
+/// Interval between passes while no change affects a group, for timeouts, schedules and managed scaling.
+const POLL_INTERVAL_MS: u64 = 1000;
+/// Delay after an order has failed.
+const ORDER_BACKOFF_MS: u64 = 5000;
+/// The kinds whose IDs start with the name of their group.
+const GROUP_KINDS: &[&str] =
+    &[Group::KIND, Activity::KIND, Hook::KIND, Policy::KIND, Refresh::KIND, ScheduledAction::KIND];
 
-/// Reconciles Auto Scaling groups whenever this master is the leader, until the future is dropped. Without a
-/// `driver`, launches fail with a message in their activities.
-pub async fn run(operations: Operations, driver: Option<Arc<dyn MachineProvisioner>>) -> Infallible {
-    let mut leadership = operations.replica().consensus().watch_leader();
-    while leadership.wait_for(|leader| leader.is_local).await.is_ok() {
-        let caller = Caller { principal: "autoscaling.amazonaws.com".to_owned() };
-        let since_ms = operations.replica().now().0;
-        let leader = Leader { operations: &operations, caller, driver: driver.as_deref(), since_ms };
-        tokio::select! {
-            () = Box::pin(leader.lead()) => break,
-            _ = leadership.wait_for(|leader| !leader.is_local) => {}
-        }
-    }
-    std::future::pending().await
+/// Returns the control loops of Auto Scaling groups. Without a `driver`, launches fail with a message in their
+/// activities.
+#[must_use]
+pub fn loops(operations: &Operations, driver: Option<Arc<dyn MachineProvisioner>>) -> Vec<Loop> {
+    let caller = Caller { principal: "barque:autoscaling".to_owned() };
+    let groups = Groups { operations: operations.clone(), caller, driver };
+
+    vec![drive(operations.replica(), Machines(groups.clone())), drive(operations.replica(), groups)]
 }
 
-struct Leader<'a> {
-    operations: &'a Operations,
+/// Makes the decisions about groups.
+#[derive(Clone)]
+struct Groups {
+    operations: Operations,
     caller: Caller,
-    driver: Option<&'a dyn MachineProvisioner>,
-    /// When this master became the leader. Agents could not connect while there was none.
-    since_ms: u64,
+    driver: Option<Arc<dyn MachineProvisioner>>,
 }
 
-impl Leader<'_> {
-    /// Runs a loop for each group. Returns when the replica stops.
-    async fn lead(&self) {
-        let mut groups = self.operations.replica().subscribe_rows(&[Group::KIND]);
-        let mut names = BTreeSet::new();
-        let mut loops = FuturesUnordered::new();
-        let all = barque_state::store::Selector::Prefix(Group::key(""));
-        loop {
-            self.operations.replica().with_state(|state| {
-                for name in state.store().select(&all, None).map(|found| &found.row.key.id) {
-                    if !names.contains(name) {
-                        names.insert(name.clone());
-                        loops.push(self.manage(name.clone()));
-                    }
-                }
-            });
-            tokio::select! {
-                changed = groups.changed() => if changed.is_err() { return },
-                Some(name) = loops.next() => drop(names.remove(&name)),
-            }
-        }
+impl Reconciler for Groups {
+    type Key = Key;
+    type Memory = ();
+
+    fn name(&self) -> &'static str {
+        "auto-scaling-groups"
     }
 
-    /// Reconciles a group until it is deleted, and returns its name.
-    async fn manage(&self, name: String) -> String {
-        let changed = Notify::new();
-        let decide = async {
-            let mut applied = self.operations.replica().applied();
-            loop {
-                applied.mark_unchanged();
-                match self.round(&name, &changed).await {
-                    Ok(Some(interval)) => {
-                        tokio::time::sleep(interval).await;
-                        // A timeout starts the next round, like a change.
-                        let _ = tokio::time::timeout(IDLE_INTERVAL, applied.changed()).await;
-                    }
-                    Ok(None) => return,
-                    Err(error) => {
-                        tracing::warn!(group = name, %error, "failed to reconcile an Auto Scaling group; retrying");
-                        tokio::time::sleep(RETRY_BACKOFF).await;
-                    }
-                }
-            }
-        };
-        let order = async {
-            loop {
-                changed.notified().await;
-                if let Err(error) = self.order_machines(&name).await {
-                    tracing::warn!(group = name, %error, "failed to launch or terminate machines; retrying");
-                    tokio::time::sleep(RETRY_BACKOFF).await;
-                }
-            }
-        };
-        tokio::select! {
-            () = decide => {}
-            () = order => {}
-        }
-        name
+    fn all(&self, state: &State) -> Vec<Key> {
+        control::keys::<Group>(state, "")
     }
 
-    /// Makes the next change to a group, and notifies `driver_work` if machines wait for the driver. Returns the time
-    /// until the next round, or `None` if the group does not exist.
-    async fn round(&self, name: &str, driver_work: &Notify) -> Result<Option<Duration>, Error> {
-        // Most rounds find nothing to do, and need no read barrier for that.
-        let found = read(self.operations, Consistency::Stale, |view| {
-            let Some(group) = stored::get::<Group>(view, name)? else { return Ok::<_, Error>(None) };
-            let snapshot = Snapshot::read(view, group)?;
-            let has_change = change::next(view, &snapshot, self.since_ms)?.is_some();
-            let units = view.total::<Group>() + view.total::<barque_compute::Instance>() / 100;
-            Ok(Some((snapshot, has_change, u32::try_from(units).unwrap_or(u32::MAX))))
-        });
-        let Some((snapshot, has_change, units)) = found.await? else { return Ok(None) };
-        if machines::has_work(&snapshot) {
-            driver_work.notify_one();
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<Key> {
+        if state.store().count(Group::KIND) == 0 {
+            return Vec::new();
         }
+
+        let of_rows = control::changed(events, GROUP_KINDS).filter_map(|key| key.id.split(':').next());
+
+        let actions = control::changed(events, &[Alarm::KIND])
+            .flat_map(|key| control::index_values(state, key, ACTION_INDEX));
+        let of_alarms = actions
+            .filter_map(|arn| arn.split(':').find_map(|part| part.strip_prefix("autoScalingGroupName/")));
+
+        let hosts = events.iter().filter_map(|event| event.instance().or_else(|| event.task()?.instance));
+        let of_hosts = hosts.filter_map(|id| Some(state.instance(id)?.group()));
+
+        let named = of_rows.chain(of_alarms).chain(of_hosts).map(Group::key);
+        named
+            .filter(|key| state.store().get(key).is_some())
+            .chain(groups_of_instances(state, events))
+            .collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
+        let next = |view: &View<'_>| -> Result<_, Error> {
+            let Some(snapshot) = read_snapshot(view, &key.id)? else { return Ok(None) };
+            Ok(Some((change::next(view, &snapshot, leader.since.0)?, snapshot)))
+        };
+
+        // Most passes find nothing to do, and need no read barrier for that.
+        let Some((change, snapshot)) = read(&self.operations, Consistency::Stale, next).await? else {
+            return Ok(None);
+        };
         self.update_container_instances(&snapshot).await?;
-        if has_change {
-            transact(self.operations, &self.caller, |tx| {
-                let Some(group) = stored::get::<Group>(tx, name)? else { return Ok(()) };
-                let snapshot = Snapshot::read(tx, group)?;
-                let change = change::next(tx, &snapshot, self.since_ms)?;
-                change.map_or(Ok(()), |change| change::apply(tx, snapshot, change))
+
+        if change.is_some() {
+            transact(&self.operations, &self.caller, |tx| {
+                let Some((Some(change), snapshot)) = next(tx)? else { return Ok(()) };
+                change::apply(tx, snapshot, change)
             })
             .await?;
         }
-        Ok(Some(if has_change {
-            Duration::ZERO
-        } else {
-            ROUND_INTERVAL.max(ROUND_INTERVAL_PER_UNIT * units)
-        }))
+        Ok(Some(leader.now().plus_ms(POLL_INTERVAL_MS)))
     }
+}
+
+/// Sends the orders of groups to the machine driver.
+struct Machines(Groups);
+
+impl Reconciler for Machines {
+    type Key = Key;
+    type Memory = ();
+
+    /// An order can take minutes, so no group may have to wait for a turn.
+    const CONCURRENCY_MAX: usize = Group::QUOTA as usize;
+
+    fn name(&self) -> &'static str {
+        "auto-scaling-machines"
+    }
+
+    fn all(&self, state: &State) -> Vec<Key> {
+        self.0.all(state)
+    }
+
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<Key> {
+        groups_of_instances(state, events)
+    }
+
+    async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
+        // A deposed leader must not launch an instance that its successor has terminated.
+        let snapshot =
+            read(&self.0.operations, Consistency::Linearizable, |view| read_snapshot(view, &key.id)).await?;
+        let Some(snapshot) = snapshot.filter(machines::has_work) else { return Ok(None) };
+
+        // An order covers only one batch.
+        self.0.order_machines(&snapshot).await?;
+        Ok(Some(leader.now().plus_ms(POLL_INTERVAL_MS)))
+    }
+
+    fn retry_at(&self, now: Timestamp, _: u32) -> Timestamp {
+        now.plus_ms(ORDER_BACKOFF_MS)
+    }
+}
+
+fn read_snapshot(view: &View<'_>, name: &str) -> Result<Option<Snapshot>, Error> {
+    stored::get::<Group>(view, name)?.map(|group| Snapshot::read(view, group)).transpose()
+}
+
+fn groups_of_instances(state: &State, events: &[&Event]) -> Vec<Key> {
+    let instances = control::changed(events, &[Instance::KIND]);
+    instances.flat_map(|key| control::index_values(state, key, BY_GROUP)).map(Group::key).collect()
 }

@@ -1,6 +1,6 @@
 //! Amazon EC2 Auto Scaling, API version 2011-01-01: groups of machines that a machine driver launches.
 //!
-//! Operations only change rows. On the leader, [`run`] makes the decisions of `barque_scaling::group` and orders
+//! Operations only change rows. On the leader, [`loops`] makes the decisions of `barque_scaling::group` and orders
 //! machines from the same driver that capacity providers use.
 //!
 //! # Invariants
@@ -32,7 +32,7 @@ mod shapes;
 mod source;
 mod stored;
 
-pub use control::run;
+pub use control::loops;
 
 use barque_service_kit::{Kind, Service, View, code as generic};
 use shapes::{code, op};

@@ -1,8 +1,9 @@
 //! Control loops that run on every master but act only on the leader.
 
+use super::service_loops::ServiceThreads;
 use super::{MachinesConfig, ServerConfig};
 use barque_cloudwatch::DeploymentAlarms;
-use barque_controller::{Autopilot, Controller, Fleets, MachineProvisioner, repeat};
+use barque_controller::{Autopilot, Controller, Fleets, repeat};
 use barque_operations::Operations;
 use barque_traffic::Traffic;
 use std::convert::Infallible;
@@ -10,12 +11,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The control loops for services, machines and Raft membership.
+/// All control loops of a master.
 pub(super) struct LeaderTasks {
-    controllers: Vec<Controller>,
-    /// The driver that fleets share with Auto Scaling groups.
-    machines: Option<Arc<dyn MachineProvisioner>>,
+    operations: Operations,
+    traffic: Traffic,
+    /// The loops of the AWS services.
+    services: Option<Controller>,
+    /// The loops that depend on `inputs`.
+    configured: Vec<Controller>,
     inputs: Inputs,
+    threads: ServiceThreads,
 }
 
 /// The settings that the loops read when they start.
@@ -32,52 +37,75 @@ fn inputs(config: &ServerConfig) -> Inputs {
 }
 
 impl LeaderTasks {
-    pub(super) fn start(config: &ServerConfig, operations: &Operations, traffic: &Traffic) -> Self {
+    pub(super) fn start(
+        config: &ServerConfig,
+        operations: &Operations,
+        traffic: &Traffic,
+    ) -> std::io::Result<Self> {
+        let threads = ServiceThreads::start()?;
+        let loops = barque_services::shared().loops(operations);
+
+        let mut tasks = Self {
+            operations: operations.clone(),
+            traffic: traffic.clone(),
+            services: Some(threads.spawn(operations.replica(), loops)),
+            configured: Vec::new(),
+            inputs: inputs(config),
+            threads,
+        };
+        tasks.start_configured(config);
+        Ok(tasks)
+    }
+
+    fn start_configured(&mut self, config: &ServerConfig) {
         let driver = config.machines.as_ref().map(MachinesConfig::driver).transpose();
         let machines = driver.unwrap_or_else(|error| {
             tracing::error!(%error, "failed to create the machine driver: correct it with `barque config set`");
             None
         });
 
-        let replica = operations.replica();
-        let alarms = Arc::new(DeploymentAlarms(operations.clone()));
-        let ecs =
-            Controller::start_with(replica.clone(), config.retention(), Arc::new(traffic.clone()), alarms);
+        let replica = self.operations.replica();
+        let alarms = Arc::new(DeploymentAlarms(self.operations.clone()));
+        let ecs = Controller::start_with(
+            replica.clone(),
+            config.retention(),
+            Arc::new(self.traffic.clone()),
+            alarms,
+        );
 
-        let deregister_after = config.deregister_after_s.map(Duration::from_secs);
-        let loops = [
-            repeat(replica, Fleets { machines: machines.clone(), deregister_after }),
+        let mut loops = barque_autoscaling::loops(&self.operations, machines.clone());
+        loops.extend([
+            repeat(
+                replica,
+                Fleets { machines, deregister_after: config.deregister_after_s.map(Duration::from_secs) },
+            ),
             repeat(replica, Autopilot { replace_after: config.replace_masters_after() }),
-        ];
-        Self { controllers: vec![ecs, Controller::spawn(replica, loops)], machines, inputs: inputs(config) }
+        ]);
+
+        self.configured = vec![ecs, self.threads.spawn(replica, loops)];
+        self.inputs = inputs(config);
     }
 
-    /// Runs the loop of the Auto Scaling groups, and restarts all loops whenever their settings change.
-    pub(super) async fn follow(
-        &mut self,
-        mut configs: watch::Receiver<ServerConfig>,
-        operations: &Operations,
-        traffic: &Traffic,
-    ) -> Infallible {
-        loop {
-            let groups = Box::pin(barque_autoscaling::run(operations.clone(), self.machines.clone()));
-            let changed = async {
-                configs.wait_for(|config| inputs(config) != self.inputs).await.map(|config| config.clone())
-            };
+    /// Restarts the loops whose settings change.
+    pub(super) async fn follow(&mut self, mut configs: watch::Receiver<ServerConfig>) -> Infallible {
+        while let Ok(config) =
+            configs.wait_for(|config| inputs(config) != self.inputs).await.map(|it| it.clone())
+        {
+            self.stop_configured().await;
+            self.start_configured(&config);
+        }
+        std::future::pending().await
+    }
 
-            let config = tokio::select! {
-                never = groups => return never,
-                Ok(config) = changed => config,
-            };
-
-            self.shutdown().await;
-            *self = Self::start(&config, operations, traffic);
+    pub(super) async fn stop_configured(&mut self) {
+        while let Some(controller) = self.configured.pop() {
+            controller.shutdown().await;
         }
     }
 
-    pub(super) async fn shutdown(&mut self) {
-        while let Some(controller) = self.controllers.pop() {
-            controller.shutdown().await;
+    pub(super) async fn stop_services(&mut self) {
+        if let Some(services) = self.services.take() {
+            services.shutdown().await;
         }
     }
 }

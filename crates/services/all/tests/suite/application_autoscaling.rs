@@ -203,7 +203,7 @@ impl Scaled {
 
     /// Runs a pass of the scaler, and returns the desired count.
     async fn reconcile(&self) -> u32 {
-        reconcile(&self.master.operations, self.now_ms()).await.unwrap();
+        reconcile(&self.master.operations, RESOURCE_ID, self.now_ms()).await.unwrap();
         self.service().desired_count
     }
 

@@ -42,7 +42,7 @@ impl Loops {
             let traffic = Traffic::new(operations.clone(), Security::plain());
             tokio::select! {
                 never = crate::master::run(barque_services::shared().loops(&operations)) => never,
-                never = barque_autoscaling::run(operations.clone(), None) => never,
+                never = crate::master::run(barque_autoscaling::loops(&operations, None)) => never,
                 never = traffic.run() => never,
             }
         });

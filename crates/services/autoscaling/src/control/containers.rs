@@ -7,13 +7,13 @@ use barque_service_kit::code::from_operation;
 use barque_state::command::{SetInstanceStatus, StopTasks};
 use barque_state::{Command, State};
 
-use super::{Leader, Snapshot};
+use super::{Groups, Snapshot};
 use crate::instance::is_live;
 
 /// Maximum number of tasks in one command.
 const STOPS_MAX: usize = 100;
 
-impl Leader<'_> {
+impl Groups {
     pub(super) async fn update_container_instances(&self, snapshot: &Snapshot) -> Result<(), Error> {
         for (instance, container) in snapshot.pairs() {
             let Some(container) = container.map(|container| &container.instance) else { continue };

@@ -10,7 +10,7 @@ use barque_service_kit::{Code, Error, Transaction, View, read, transact};
 use barque_state::Command;
 use barque_state::command::DeregisterInstance;
 
-use super::{Leader, Snapshot};
+use super::{Groups, Snapshot};
 use crate::shapes::ScalingActivityStatusCode as Status;
 use crate::stored::{self, Group};
 use crate::{activity, group, lifecycle};
@@ -38,16 +38,11 @@ fn redact(mut text: String, order: &FleetOrder) -> String {
         .join(" ")
 }
 
-impl Leader<'_> {
+impl Groups {
     /// Sends one order for terminations and one for launches, so that a failure of one does not block the other.
-    pub(super) async fn order_machines(&self, name: &str) -> Result<(), Error> {
-        // An earlier leader may have terminated an instance that is still pending in the local state.
-        let snapshot = read(self.operations, Consistency::Linearizable, |view| {
-            stored::get::<Group>(view, name)?.map(|group| Snapshot::read(view, group)).transpose()
-        });
-        let Some(snapshot) = snapshot.await? else { return Ok(()) };
+    pub(super) async fn order_machines(&self, snapshot: &Snapshot) -> Result<(), Error> {
         let order = FleetOrder {
-            group: name.to_owned(),
+            group: snapshot.group.name.clone(),
             cluster: snapshot
                 .provider
                 .as_ref()
@@ -57,10 +52,10 @@ impl Leader<'_> {
             machine: None,
             launching: Some(Vec::new()),
         };
-        let leaving = FleetOrder { leaving: in_phase(&snapshot, Phase::TerminatingProceed), ..order.clone() };
+        let leaving = FleetOrder { leaving: in_phase(snapshot, Phase::TerminatingProceed), ..order.clone() };
         let terminated = self.terminate(leaving).await;
-        self.accept_registered(&snapshot).await?;
-        self.launch(order, &in_phase(&snapshot, Phase::Pending)).await.and(terminated)
+        self.accept_registered(snapshot).await?;
+        self.launch(order, &in_phase(snapshot, Phase::Pending)).await.and(terminated)
     }
 
     /// Accepts the launches whose agent has registered although their order failed. Otherwise one launch that keeps
@@ -108,7 +103,7 @@ impl Leader<'_> {
         let mut launches = Vec::new();
         let mut outcome = Ok(());
         for id in ids {
-            match read(self.operations, Consistency::Stale, |view| self.describe(view, id)).await {
+            match read(&self.operations, Consistency::Stale, |view| self.describe(view, id)).await {
                 Ok(launch) => launches.extend(launch),
                 Err(error) => {
                     outcome =
@@ -125,7 +120,8 @@ impl Leader<'_> {
         }
         let accepted = self.record(&ids, Phase::Pending, |tx, group, instance| {
             let launch = launches.iter().find(|launch| launch.name == instance.id);
-            let notice = self.driver.zip(launch).and_then(|(driver, launch)| driver.user_data_notice(launch));
+            let notice =
+                self.driver.as_ref().zip(launch).and_then(|(driver, launch)| driver.user_data_notice(launch));
             lifecycle::accept(tx, group, instance, notice.unwrap_or_default())
         });
         accepted.await.and(outcome)
@@ -167,7 +163,7 @@ impl Leader<'_> {
     }
 
     async fn send(&self, order: &FleetOrder) -> Result<(), Error> {
-        let Some(driver) = self.driver else {
+        let Some(driver) = &self.driver else {
             // Without a driver, no machine was launched that would have to be terminated.
             let message =
                 "No machine driver is configured. Add [machines] to the configuration of every master.";
@@ -202,7 +198,7 @@ impl Leader<'_> {
         phase: Phase,
         change: impl Fn(&mut Transaction<'_>, &Group, Instance) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        transact(self.operations, &self.caller, |tx| {
+        transact(&self.operations, &self.caller, |tx| {
             for id in ids {
                 if let Some(instance) = stored::get::<Instance>(tx, id)?.filter(|each| each.phase() == phase)
                 {

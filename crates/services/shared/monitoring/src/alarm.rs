@@ -17,7 +17,8 @@ use history::ItemType;
 pub const CLASS_INDEX: &str = "class";
 /// The index of composite alarms by the names of their children.
 pub const CHILD_INDEX: &str = "child";
-const ACTION_INDEX: &str = "action";
+/// The index of alarms by the ARNs of their actions.
+pub const ACTION_INDEX: &str = "action";
 
 /// When an alarm is evaluated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

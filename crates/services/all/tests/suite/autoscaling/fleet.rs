@@ -122,8 +122,10 @@ impl Fleet {
     /// Discards the memory of the control loop, as a leader change does.
     pub(super) async fn restart_control_loop(&mut self) {
         self.control.shutdown().await;
-        let run =
-            barque_autoscaling::run(self.master.operations.clone(), Some(Arc::<Driver>::clone(&self.driver)));
+        let run = crate::master::run(barque_autoscaling::loops(
+            &self.master.operations,
+            Some(Arc::<Driver>::clone(&self.driver)),
+        ));
         self.control.spawn(async move { match run.await {} });
     }
 
