@@ -49,7 +49,6 @@ pub use ipnet::IpNet;
 pub use pattern::{Pattern, PatternError};
 pub use scheduler::service as scheduler_service;
 pub use transformer::{TransformError, Transformer};
-pub use worker::Changes;
 
 use barque_service_kit::{Code, Kind, Service, Services, code as generic};
 use shapes::{code, op};
@@ -59,8 +58,7 @@ const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors
 /// Returns the `events` service. Its loops call targets through `services`.
 #[must_use]
 pub fn service(services: fn() -> Services) -> Service {
-    let service = Service::new(include_str!("../model/events.json"))
-        .worker(move |operations| async move { worker::run(&operations, &services()).await });
+    let service = worker::add_to(Service::new(include_str!("../model/events.json")), services);
     barque_outbox::KINDS
         .into_iter()
         .fold(service, Service::kind)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use barque_operations::{Consistency, Operations};
 use barque_outbox::{Authority, INLINE_BYTES_MAX, Payload, admit};
+use barque_service_kit::control::{ProviderError, contain};
 use barque_service_kit::{Resource, StoreError, Transaction, read};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -34,6 +35,10 @@ const QUEUE_FULL: &str = "The event was dropped, because the target's queue is f
 struct Patterns(Mutex<HashMap<String, Arc<Pattern>>>);
 
 impl Patterns {
+    fn matches(&self, text: &str, event: &Value) -> Result<bool, ProviderError> {
+        Ok(contain(|| self.get(text)?.matches(event))??)
+    }
+
     fn get(&self, text: &str) -> Result<Arc<Pattern>, PatternError> {
         let mut patterns = self.0.lock();
         if let Some(pattern) = patterns.get(text) {
@@ -94,13 +99,14 @@ impl<'a> Batch<'a> {
         (self.event_start_bytes, self.blobs) = (self.size_bytes, HashMap::new());
         self.event_count += 1;
 
+        // The loop `event-rules` reports the rules and targets that cannot be decoded.
         let rules: Vec<_> = read(self.operations, Consistency::Stale, |view| {
-            view.find::<Rule>(LISTENS_INDEX, bus, None).collect::<Result<_, _>>()
+            Ok::<_, StoreError>(view.find::<Rule>(LISTENS_INDEX, bus, None).flatten().collect())
         })
         .await?;
         let patterns = self.operations.local::<Patterns>();
         for rule in rules {
-            match patterns.get(&rule.event_pattern).and_then(|pattern| pattern.matches(event)) {
+            match patterns.matches(&rule.event_pattern, event) {
                 Ok(true) => self.add_rule(&rule.id(), event).await?,
                 Ok(false) => {}
                 Err(error) => {
@@ -187,7 +193,7 @@ impl<'a> Batch<'a> {
             None => match Payload::store(self.operations, input.as_bytes()).await {
                 Ok(payload) => payload,
                 // An unusable blob store must not hold up the events that follow.
-                Err(error) if self.operations.replica().consensus().leader_token().is_some() => {
+                Err(error) if self.operations.replica().is_applying() => {
                     self.refused.insert(self.event_count);
                     self.drop_event(&target.queue, &format!("The event was dropped. {error}"));
                     return Ok(());
@@ -232,7 +238,10 @@ impl<'a> Batch<'a> {
     }
 
     async fn targets(&self, rule_id: &str) -> Result<Vec<Target>, StoreError> {
-        read(self.operations, Consistency::Stale, |view| target::of_rule(view, rule_id)).await
+        read(self.operations, Consistency::Stale, |view| {
+            Ok(target::of_rule(view, rule_id).unwrap_or_default())
+        })
+        .await
     }
 }
 

@@ -1,6 +1,5 @@
 //! EventBridge and Scheduler, with their loops running.
 
-mod changes;
 mod functions;
 mod patterns;
 mod schedules;

@@ -1,16 +1,17 @@
 //! Makes the deliveries that are due, independently for each queue, and stores the outcomes.
 
-use std::collections::{BTreeSet, HashMap};
-use std::convert::Infallible;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use barque_operations::{Consistency, Operations};
 use barque_outbox::stored::Delivery;
-use barque_service_kit::{Resource, Services, StoreError, View, read};
-use tokio::sync::Notify;
-use tokio::task::JoinSet;
+use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
+use barque_service_kit::{Key, Resource, Services, StoreError, read};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
-use super::{Changes, RETRY_DELAY, commit, sleep_until, sweeper};
+use super::{commit, sweeper};
 use crate::call::{self, Failure};
 use crate::report::{Outcome, Reporter};
 use crate::resource::owner_exists;
@@ -24,118 +25,89 @@ const SHARED_CONCURRENCY_MAX: usize = 512;
 const ATTEMPT_DURATION_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MS_MAX: u64 = 300_000;
 
-#[derive(Default)]
+pub(super) struct Dispatcher {
+    operations: Operations,
+    services: fn() -> Services,
+    /// The queues that have due deliveries, by name.
+    queues: Mutex<HashMap<String, Weak<Queue>>>,
+    shared_slots: Semaphore,
+}
+
 struct Queue {
-    /// The due times and IDs of the deliveries that are not running.
-    waiting: BTreeSet<(u64, String)>,
-    running: BTreeSet<String>,
-    concurrency_max: usize,
+    slots: Semaphore,
+    /// The slot that the queue has even if dead targets occupy all shared ones.
+    own_slot: Semaphore,
 }
 
-/// An index of the stored deliveries.
-#[derive(Default)]
-struct Queues {
-    queues: HashMap<String, Queue>,
-    /// The queue and due time of each waiting delivery.
-    positions: HashMap<String, (String, u64)>,
-}
-
-impl Queues {
-    /// Reads the deliveries `ids` again, or all for `None`. Returns whether one of them has a blob.
-    fn refresh(&mut self, view: &View<'_>, ids: Option<Vec<String>>) -> bool {
-        let all = || view.list::<Delivery>("", None).flatten().map(|delivery| delivery.value.id);
-        let ids = ids.unwrap_or_else(|| self.positions.keys().cloned().chain(all()).collect());
-        let mut has_blob = false;
-        for id in ids {
-            if let Some((queue, due_at_ms)) = self.positions.remove(&id) {
-                self.queues.entry(queue).or_default().waiting.remove(&(due_at_ms, id.clone()));
-            }
-            let Ok(Some(delivery)) = view.get::<Delivery>(&id) else { continue };
-            has_blob |= !delivery.blob.is_empty();
-            let queue = self.queues.entry(delivery.queue.clone()).or_default();
-            let is_cluster = TargetKind::of(view.scope(), &delivery.target_arn) == Some(TargetKind::Cluster);
-            queue.concurrency_max = if is_cluster { 1 } else { QUEUE_CONCURRENCY_MAX };
-            if !queue.running.contains(&id) {
-                queue.waiting.insert((delivery.due_at_ms, id.clone()));
-                self.positions.insert(id, (delivery.value.queue, delivery.value.due_at_ms));
-            }
+impl Dispatcher {
+    pub(super) fn new(operations: Operations, services: fn() -> Services) -> Self {
+        Self {
+            operations,
+            services,
+            queues: Mutex::default(),
+            shared_slots: Semaphore::new(SHARED_CONCURRENCY_MAX),
         }
-        self.queues.retain(|_, queue| !queue.waiting.is_empty() || !queue.running.is_empty());
-        has_blob
     }
 
-    /// Passes the queue and ID of each delivery that can start to `start`, and returns the next due time.
-    fn start_due(
-        &mut self,
-        now_ms: u64,
-        mut running: usize,
-        mut start: impl FnMut(String, String),
-    ) -> Option<u64> {
-        for (name, queue) in &mut self.queues {
-            while queue.running.len()
-                < if running < SHARED_CONCURRENCY_MAX { queue.concurrency_max } else { 1 }
-                && queue.waiting.first().is_some_and(|(due_at_ms, _)| *due_at_ms <= now_ms)
-                && let Some((_, id)) = queue.waiting.pop_first()
-            {
-                self.positions.remove(&id);
-                queue.running.insert(id.clone());
-                running += 1;
-                start(name.clone(), id);
-            }
-        }
-        let due_times = self.queues.values().filter_map(|queue| Some(queue.waiting.first()?.0));
-        due_times.filter(|due_at_ms| *due_at_ms > now_ms).min()
-    }
-}
+    fn queue_of(&self, delivery: &Delivery) -> Arc<Queue> {
+        let mut queues = self.queues.lock();
+        queues.get(&delivery.queue).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let is_cluster =
+                TargetKind::of(self.operations.scope(), &delivery.target_arn) == Some(TargetKind::Cluster);
+            let slots = Semaphore::new(if is_cluster { 1 } else { QUEUE_CONCURRENCY_MAX });
+            let queue = Arc::new(Queue { slots, own_slot: Semaphore::new(1) });
 
-pub(super) async fn run(operations: &Operations, services: &Services, has_blobs: &Notify) -> Infallible {
-    let mut queues = Queues::default();
-    let mut attempts = JoinSet::new();
-    let mut changes = Changes::new(operations.replica());
-    let mut changed = None;
-    loop {
-        match read(operations, Consistency::Stale, |view| {
-            Ok::<_, StoreError>(queues.refresh(view, changed.take()))
+            queues.retain(|_, queue| queue.strong_count() > 0);
+            queues.insert(delivery.queue.clone(), Arc::downgrade(&queue));
+            queue
         })
-        .await
-        {
-            Ok(true) => has_blobs.notify_one(),
-            Ok(false) => {}
-            // This master has halted.
-            Err(_) => return std::future::pending().await,
-        }
-        let next_ms = queues.start_due(operations.replica().now().0, attempts.len(), |queue, id| {
-            let operations = operations.clone();
-            let services = services.clone();
-            attempts.spawn(async move {
-                let (result, ()) = tokio::join!(
-                    attempt(&operations, &services, &id),
-                    tokio::time::sleep(ATTEMPT_DURATION_MIN)
-                );
-                if let Err(error) = result {
-                    tracing::warn!(%error, queue, "failed to store the outcome of a call; retrying");
-                    tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+impl Reconciler for Dispatcher {
+    type Key = Key;
+    type Memory = ();
+
+    /// A delivery waits for a slot of its own queue instead, so that no target waits for another.
+    const CONCURRENCY_MAX: usize = Delivery::QUOTA as usize;
+
+    fn name(&self) -> &'static str {
+        "event-deliveries"
+    }
+
+    fn all(&self, state: &State) -> Vec<Key> {
+        control::keys::<Delivery>(state, "")
+    }
+
+    fn affected(&self, _: &State, events: &[&Event]) -> Vec<Key> {
+        control::changed(events, &[Delivery::KIND]).cloned().collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
+        let queue =
+            match read(&self.operations, Consistency::Stale, |view| view.get::<Delivery>(&key.id)).await? {
+                None => return Ok(None),
+                Some(delivery) if delivery.due_at_ms > leader.now().0 => {
+                    return Ok(Some(Timestamp(delivery.due_at_ms)));
                 }
-                (queue, id)
-            });
-        });
-        let mut joined = tokio::select! {
-            Some(joined) = attempts.join_next() => Some(joined),
-            () = changes.applied() => None,
-            () = sleep_until(operations.replica(), next_ms) => None,
+                Some(delivery) => self.queue_of(&delivery),
+            };
+
+        let _turn = queue.slots.acquire().await?;
+        let _slot = tokio::select! {
+            biased;
+            slot = queue.own_slot.acquire() => slot?,
+            slot = self.shared_slots.acquire() => slot?,
         };
-        changed = changes.take(&[Delivery::KIND]);
-        while let Some(result) = joined.take().or_else(|| attempts.try_join_next()) {
-            match result {
-                Ok((queue, id)) => {
-                    queues.queues.entry(queue).or_default().running.remove(&id);
-                    changed.iter_mut().for_each(|ids| ids.push(id.clone()));
-                }
-                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-                // Attempts are cancelled only when the runtime shuts down.
-                Err(_) => {}
-            }
-        }
+
+        // Thousands of passes may wait above, so the large state of an attempt is allocated only here.
+        let services = (self.services)();
+        let attempt = Box::pin(attempt(&self.operations, &services, &key.id));
+        let (result, ()) = tokio::join!(attempt, tokio::time::sleep(ATTEMPT_DURATION_MIN));
+
+        // A retry changes the delivery, which causes the next pass.
+        result?;
+        Ok(None)
     }
 }
 

@@ -7,9 +7,10 @@ use barque_model::Timestamp;
 use barque_operations::{Consistency, Operations};
 use barque_outbox::stored::PendingEvent;
 use barque_replica::{FeedGap, FeedItem};
+use barque_service_kit::control::{EVERYTHING, Event, Leader, PassResult, Reconciler, State};
 use barque_service_kit::{Resource, StoreError, StoreRejection, read};
 
-use super::{Changes, RETRY_DELAY, commit, sleep_until};
+use super::commit;
 use crate::ecs_events;
 use crate::resource::DEFAULT;
 use crate::route::Batch;
@@ -26,36 +27,52 @@ async fn stored_cursor(operations: &Operations) -> Result<Option<Cursor>, StoreE
 }
 
 /// Releases the changes that the leader has consumed. Every master runs this.
-pub(super) async fn trim_feed(operations: &Operations) -> Infallible {
-    let mut changes = Changes::new(operations.replica());
+pub(super) async fn trim_feed(operations: Operations) -> Infallible {
+    let mut changes = operations.replica().subscribe_rows(&[Cursor::KIND]);
     loop {
-        if let Ok(Some(cursor)) = stored_cursor(operations).await {
+        if let Ok(Some(cursor)) = stored_cursor(&operations).await {
             operations.replica().trim_feed((cursor.index, cursor.ordinal));
         }
-        changes.changed(&[Cursor::KIND]).await;
+
+        // The sender is a part of the replica.
+        let _ = changes.changed().await;
     }
 }
 
-pub(super) async fn run(operations: &Operations) -> Infallible {
-    let mut router = Router::default();
-    let mut applied = operations.replica().applied();
-    loop {
-        applied.mark_unchanged();
-        let pass = async {
-            Ok::<_, StoreError>(route_pending(operations).await? | router.route_changes(operations).await?)
+/// Routes all events under one key, because they share a cursor.
+pub(super) struct Router(pub(super) Operations);
+
+impl Reconciler for Router {
+    type Key = &'static str;
+    type Memory = Position;
+
+    fn name(&self) -> &'static str {
+        "event-routing"
+    }
+
+    fn all(&self, _: &State) -> Vec<Self::Key> {
+        vec![EVERYTHING]
+    }
+
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<Self::Key> {
+        let is_routed = |event: &&Event| {
+            let Event::ResourceChanged(key) = event else {
+                let is_in_feed =
+                    event.task().is_some() || event.service().is_some() || event.instance().is_some();
+                return is_in_feed && state.store().count(Cursor::KIND) > 0;
+            };
+            [PendingEvent::KIND, Cursor::KIND].contains(&key.kind.as_str())
         };
-        match pass.await {
-            Ok(true) => tokio::task::yield_now().await,
-            Ok(false) => tokio::select! {
-                Ok(()) = applied.changed() => {}
-                () = sleep_until(operations.replica(), router.store_at_ms) => {}
-            },
-            Err(error) => {
-                tracing::warn!(%error, "failed to match events against rules; retrying");
-                router = Router::default();
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-        }
+        Vec::from_iter(events.iter().any(is_routed).then_some(EVERYTHING))
+    }
+
+    async fn reconcile(&self, leader: &Leader, _: &Self::Key, memory: &mut Position) -> PassResult {
+        // A failure discards the position, so that the next pass starts again at the stored cursor.
+        let mut position = std::mem::take(memory);
+        let may_have_more = route_pending(&self.0).await? | position.route_changes(&self.0).await?;
+
+        *memory = position;
+        Ok(if may_have_more { Some(leader.now()) } else { memory.store_at_ms.map(Timestamp) })
     }
 }
 
@@ -86,7 +103,7 @@ async fn route_pending(operations: &Operations) -> Result<bool, StoreError> {
 }
 
 #[derive(Default)]
-struct Router {
+pub(super) struct Position {
     /// The cursor in the store.
     stored: Option<Cursor>,
     /// The position reached, which is ahead of `stored` by changes that matched no rule.
@@ -97,7 +114,7 @@ struct Router {
     backlog: VecDeque<(FeedItem, Cursor)>,
 }
 
-impl Router {
+impl Position {
     /// Routes some of ECS's changes. Returns whether there were any.
     async fn route_changes(&mut self, operations: &Operations) -> Result<bool, StoreError> {
         let stored = stored_cursor(operations).await?;

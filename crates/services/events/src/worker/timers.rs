@@ -1,78 +1,60 @@
 //! Fires the timers of rules and schedules.
 
-use std::convert::Infallible;
-
 use barque_model::Timestamp;
 use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
 use barque_outbox::stored::Delivery;
 use barque_outbox::{Event, QUEUE_INDEX};
-use barque_service_kit::{Resource, StoreError, View, read};
-use futures::StreamExt;
+use barque_service_kit::control::{self, Leader, PassResult, Reconciler, State};
+use barque_service_kit::{Key, Resource, StoreError, View, read};
 use serde_json::json;
 
-use super::{Changes, RETRY_DELAY, commit, sleep_until};
+use super::commit;
 use crate::resource::{parse_key, uuid};
 use crate::route::Batch;
 use crate::stored::{Rule, Schedule, Timer};
 use crate::{rule, scheduler, timer};
 
-/// Maximum number of timers that fire concurrently.
-const CONCURRENCY_MAX: usize = 32;
+/// Interval at which a complete schedule checks whether its last delivery has ended.
+const COMPLETION_POLL_INTERVAL_MS: u64 = 1000;
 
-pub(super) async fn run(operations: &Operations) -> Infallible {
-    let mut changes = Changes::new(operations.replica());
-    loop {
-        changes.take(&[]);
-        match pass(operations).await {
-            Ok((next_ms, awaits_deliveries)) => {
-                let kinds: &[_] =
-                    if awaits_deliveries { &[Timer::KIND, Delivery::KIND] } else { &[Timer::KIND] };
-                tokio::select! {
-                    () = changes.changed(kinds) => {}
-                    () = sleep_until(operations.replica(), next_ms) => {}
-                }
-                // A pass reads all timers, so changes are batched.
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            }
-            Err(error) => {
-                tracing::warn!(%error, "failed to run a schedule; retrying");
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-        }
+pub(super) struct Timers(pub(super) Operations);
+
+impl Reconciler for Timers {
+    type Key = Key;
+    type Memory = ();
+
+    fn name(&self) -> &'static str {
+        "schedules"
     }
-}
 
-/// Handles every timer that is due or complete, even if one fails. Returns the next slot, and whether a complete
-/// schedule is waiting for its last delivery.
-async fn pass(operations: &Operations) -> Result<(Option<u64>, bool), StoreError> {
-    let mut next_ms = None::<u64>;
-    let mut awaits_deliveries = false;
-    let mut ready = Vec::new();
-    read(operations, Consistency::Stale, |view| {
-        for timer in view.list::<Timer>("", None) {
-            let timer = timer?.value;
-            if timer.next_run_at_ms > view.now().0 {
-                next_ms = Some(next_ms.unwrap_or(u64::MAX).min(timer.next_run_at_ms));
-            } else if is_complete(&timer) && has_deliveries(view, &timer) {
-                awaits_deliveries = true;
-            } else if timer.next_run_at_ms > 0 || is_complete(&timer) {
-                ready.push(timer);
-            }
-        }
-        Ok::<_, StoreError>(())
-    })
-    .await?;
-    let handle = |timer: Timer| async move {
+    fn all(&self, state: &State) -> Vec<Key> {
+        control::keys::<Timer>(state, "")
+    }
+
+    fn affected(&self, _: &State, events: &[&control::Event]) -> Vec<Key> {
+        control::changed(events, &[Timer::KIND]).cloned().collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
+        let found = read(&self.0, Consistency::Stale, |view| {
+            view.get::<Timer>(&key.id)
+                .map(|timer| timer.map(|timer| (has_deliveries(view, &timer), timer.value)))
+        });
+        let Some((is_delivering, timer)) = found.await? else { return Ok(None) };
+
         if is_complete(&timer) {
-            delete_owner(operations, &timer).await
-        } else {
-            fire(operations, &timer).await
+            if is_delivering {
+                return Ok(Some(leader.now().plus_ms(COMPLETION_POLL_INTERVAL_MS)));
+            }
+            delete_owner(&self.0, &timer).await?;
+        } else if timer.next_run_at_ms > leader.now().0 {
+            return Ok(Some(Timestamp(timer.next_run_at_ms)));
+        } else if timer.next_run_at_ms > 0 {
+            // Firing changes the timer, which causes the next pass.
+            fire(&self.0, &timer).await?;
         }
-    };
-    let results: Vec<_> =
-        futures::stream::iter(ready).map(handle).buffer_unordered(CONCURRENCY_MAX).collect().await;
-    results.into_iter().collect::<Result<(), _>>()?;
-    Ok((next_ms, awaits_deliveries))
+        Ok(None)
+    }
 }
 
 const fn is_complete(timer: &Timer) -> bool {
