@@ -234,7 +234,6 @@ async fn serve(
         never = security::reload_files(&config, &security, aws_certificate.as_deref(), replica.alarms()) => match never {},
         never = background::run_startup(&operations, is_new, is_on_trial) => match never {},
         never = monitor_replica(&config, &security, &replica) => match never {},
-        never = traffic.run() => match never {},
         never = shortages::run(&config, &operations, &blobs.embedded) => match never {},
         never = blobs.run() => match never {},
         never = settings.run() => match never {},

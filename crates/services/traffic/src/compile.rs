@@ -15,7 +15,8 @@ use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_routing::Workloads;
 use barque_routing::elb::{self, LoadBalancer, TargetGroup};
 use barque_routing::service_connect::Proxies;
-use barque_service_kit::{Key, Resource, StoreError, Stored, View};
+use barque_service_kit::control::contain;
+use barque_service_kit::{Key, Resource, StoreError, View};
 use barque_state::{Event, State};
 use tokio::time::Instant;
 
@@ -136,6 +137,7 @@ impl Traffic {
                 });
                 self.hosts.update(&self.model.borrow());
                 self.is_used.send_if_modified(|was_used| is_used && !std::mem::replace(was_used, true));
+                self.compilations.send_replace(());
             }
             cursor = Some(index);
             self.compiled_index.send_replace(Some(index));
@@ -158,10 +160,16 @@ impl Traffic {
     /// Returns a model that reflects at least `index`. The state is locked for one group at a time.
     fn compile(&self, view: &View<'_>, index: u64, invalidated: &Invalidated) -> Model {
         let mut model = Model { index, ..Model::clone(&self.model.borrow()) };
-        let rows: Vec<TargetGroup> = if invalidated.is_everything {
+
+        // A skipped resource is not in the model, so only a full compilation notices its repair.
+        let is_full = invalidated.is_everything || !model.failures.is_empty();
+        let rows: Vec<TargetGroup> = if is_full {
+            model.failures.clear();
             self.compile_balancers(view, &mut model);
             model.groups.clear();
-            decoded::<TargetGroup>(view).map(|row| row.value).collect()
+            view.list::<TargetGroup>("", None)
+                .filter_map(|row| model.attempt("a target group", || Ok(row?.value)))
+                .collect()
         } else {
             model
                 .groups
@@ -171,19 +179,27 @@ impl Traffic {
                 .collect()
         };
         for row in rows {
-            let members = self.operations.replica().with_state(|state| group::members(view, state, &row));
-            let group = members.and_then(|members| group::compile(view, row, members));
-            model.groups.extend(logged(group).map(|group| (group.row.id(), Arc::new(group))));
+            let group = model.attempt(&format!("target group {}", row.name), || {
+                let members =
+                    self.operations.replica().with_state(|state| group::members(view, state, &row))?;
+                group::compile(view, row, members)
+            });
+            model.groups.extend(group.map(|group| (group.row.id(), Arc::new(group))));
         }
-        if invalidated.is_everything || invalidated.is_service_connect {
-            let proxies = Proxies::compile(view, &self.operations.replica().with_state(Workloads::of));
-            model.service_connect = logged(proxies).map_or(model.service_connect, Arc::new);
+
+        if is_full || invalidated.is_service_connect {
+            let workloads = self.operations.replica().with_state(Workloads::of);
+            let proxies = model.attempt("Service Connect", || Proxies::compile(view, &workloads));
+            model.service_connect = proxies.map_or(model.service_connect, Arc::new);
         }
         model
     }
 
     fn compile_balancers(&self, view: &View<'_>, model: &mut Model) {
-        let compiled = decoded::<LoadBalancer>(view).filter_map(|row| logged(balancer::compile(view, row)));
+        let compiled = view.list::<LoadBalancer>("", None).filter_map(|row| {
+            let row = model.attempt("a load balancer", || row)?;
+            model.attempt(&format!("load balancer {}", row.id()), || balancer::compile(view, row))
+        });
         model.balancers = compiled.map(|balancer| (balancer.row.id(), Arc::new(balancer))).collect();
         model.ingress = Arc::new(if model.balancers.is_empty() {
             BTreeMap::new()
@@ -218,13 +234,31 @@ fn is_simulated(instance: &ContainerInstance) -> bool {
     instance.runtime_version == "sim"
 }
 
-fn decoded<'v, R: Resource>(view: &'v View<'_>) -> impl Iterator<Item = Stored<R>> + use<'v, R> {
-    view.list("", None).filter_map(logged)
+/// A resource is missing from the proxies' configuration, or is outdated there.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("failed to compile {resource}: {cause}")]
+pub(crate) struct CompileError {
+    resource: String,
+    cause: String,
 }
 
-/// Skips a resource that cannot be read, so that it does not stop the updates of all others.
-fn logged<T>(result: Result<T, StoreError>) -> Option<T> {
-    result.inspect_err(|error| tracing::error!(%error, "failed to compile a load balancing resource")).ok()
+impl Model {
+    /// Skips a resource whose compilation fails or panics, so that it does not stop the updates of all others.
+    fn attempt<T>(&mut self, resource: &str, compile: impl FnOnce() -> Result<T, StoreError>) -> Option<T> {
+        let cause = match contain(compile) {
+            Ok(Ok(compiled)) => return Some(compiled),
+            Ok(Err(error)) => error.to_string(),
+            Err(panic) => panic.to_string(),
+        };
+
+        self.failures.push(CompileError { resource: resource.to_owned(), cause });
+        None
+    }
+
+    /// Returns the first resource that was skipped as an error.
+    pub(crate) fn check(&self) -> Result<(), CompileError> {
+        self.failures.first().cloned().map_or(Ok(()), Err)
+    }
 }
 
 #[cfg(test)]

@@ -7,15 +7,13 @@ mod health;
 mod nodes;
 mod placement;
 
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
-use barque_operations::{Caller, Consistency, OperationError};
-use barque_replica::LeaderToken;
+use barque_operations::{Caller, OperationError};
+use barque_service_kit::control::{EVERYTHING, Event, Leader, Loop, PassResult, Reconciler, State, drive};
 use barque_service_kit::{StoreError, Transaction, transact};
-use barque_state::{Command, RequestId};
-use tokio::time::Instant;
+use barque_state::Command;
+use tokio::sync::{Mutex, watch};
 
 use crate::Traffic;
 use crate::model::Model;
@@ -23,78 +21,118 @@ use crate::reports::Statuses;
 
 /// The principal of the loops' proposals.
 const PRINCIPAL: &str = "barque:traffic";
-/// Timeout of a proposal.
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest time between passes, which bounds how late a deadline is noticed.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The shortest time between passes.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Retry backoff after a failed pass.
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_MS: u64 = 500;
 /// Maximum number of rows or tasks in one proposal.
 const BATCH_MAX: usize = 500;
 
 /// The inputs of one pass of a loop.
 struct Pass {
     traffic: Traffic,
-    token: LeaderToken,
-    /// When this master began to lead.
-    leader_since: Instant,
+    leader: Leader,
+    /// For how long this master has led.
+    leader_age_ms: u64,
     model: Arc<Model>,
     statuses: Statuses,
 }
 
-impl Traffic {
-    pub(crate) async fn lead(&self) -> Infallible {
-        let failing_since = parking_lot::Mutex::default();
-        tokio::select! {
-            never = self.repeat("release drains", drain::release) => never,
-            never = self.repeat("record target health", health::record) => never,
-            never = self.repeat("record the claims of listeners", claims::record) => never,
-            never = self.repeat("place load balancer nodes", placement::place) => never,
-            never = self.repeat("record the state of nodes", |pass| nodes::record(pass, &failing_since)) => never,
+/// What a loop compares. Each is a loop of its own, so that a slow one does not delay drains.
+#[derive(Clone, Copy)]
+enum Step {
+    Drains,
+    Health,
+    Nodes,
+    Claims,
+    Placement,
+    Compilation,
+}
+
+/// A loop over the whole model, which commits its differences in batches.
+struct ModelLoop {
+    traffic: Traffic,
+    step: Step,
+    compilations: Mutex<watch::Receiver<()>>,
+    reports: Mutex<watch::Receiver<()>>,
+}
+
+impl ModelLoop {
+    /// Returns whether the step depends on the proxies and on the time, and not only on the model.
+    const fn follows_proxies(&self) -> bool {
+        matches!(self.step, Step::Drains | Step::Health | Step::Nodes)
+    }
+}
+
+impl Reconciler for ModelLoop {
+    type Key = &'static str;
+    type Memory = nodes::FailingSince;
+
+    const PAUSE_MS: u64 = 5;
+
+    fn name(&self) -> &'static str {
+        match self.step {
+            Step::Drains => "load-balancer-drains",
+            Step::Health => "load-balancer-health",
+            Step::Nodes => "load-balancer-nodes",
+            Step::Claims => "load-balancer-claims",
+            Step::Placement => "load-balancer-placement",
+            Step::Compilation => "load-balancer-configuration",
         }
     }
 
-    async fn repeat<F: Future<Output = Result<(), StoreError>>>(
-        &self,
-        action: &str,
-        run: impl Fn(Pass) -> F,
-    ) -> Infallible {
-        let mut models = self.model.subscribe();
-        let mut reports = self.reports.changed.subscribe();
-        let replica = self.operations.replica();
-        let mut term = None;
-        loop {
-            if let Some(token) = replica.consensus().leader_token() {
-                // A new leader must first apply the decisions of its predecessor.
-                if term.is_none_or(|(term, _)| term != token.term)
-                    && self.operations.ready(Consistency::Linearizable).await.is_ok()
-                {
-                    term = Some((token.term, Instant::now()));
-                }
-                if let Some((_, leader_since)) = term.filter(|(term, _)| *term == token.term) {
-                    let started = Instant::now();
-                    let applied = *replica.applied().borrow();
-                    self.compiled(applied).await;
-                    let model = Arc::clone(&models.borrow_and_update());
-                    let statuses = self.reports.statuses();
-                    let result =
-                        run(Pass { traffic: self.clone(), token, leader_since, model, statuses }).await;
-                    if let Err(error) = &result {
-                        tracing::warn!(%error, "failed to {action}; retrying");
-                    }
-                    // Resting as long as the pass took keeps a stream of reports from occupying a thread.
-                    let pause = started.elapsed().clamp(PAUSE_MIN, POLL_INTERVAL);
-                    tokio::time::sleep(if result.is_ok() { pause } else { RETRY_BACKOFF }).await;
-                }
-            }
-            tokio::select! {
-                _ = models.changed() => {}
-                _ = reports.changed() => {}
-                () = tokio::time::sleep(POLL_INTERVAL) => {}
-            }
+    fn all(&self, _: &State) -> Vec<Self::Key> {
+        vec![EVERYTHING]
+    }
+
+    /// Changes arrive through the model instead.
+    fn affected(&self, _: &State, _: &[&Event]) -> Vec<Self::Key> {
+        Vec::new()
+    }
+
+    async fn woken(&self) -> Vec<Self::Key> {
+        let mut compilations = self.compilations.lock().await;
+        let mut reports = self.reports.lock().await;
+
+        // The senders are parts of `self`.
+        tokio::select! {
+            _ = compilations.changed() => {}
+            _ = reports.changed(), if self.follows_proxies() => {}
         }
+        vec![EVERYTHING]
+    }
+
+    async fn reconcile(
+        &self,
+        leader: &Leader,
+        _: &Self::Key,
+        failing_since: &mut Self::Memory,
+    ) -> PassResult {
+        let pass = Pass::begin(&self.traffic, leader).await;
+        match self.step {
+            Step::Drains => drain::release(pass).await?,
+            Step::Health => health::record(pass).await?,
+            Step::Nodes => nodes::record(pass, failing_since).await?,
+            Step::Claims => claims::record(pass).await?,
+            Step::Placement => placement::place(pass).await?,
+            Step::Compilation => pass.model.check()?,
+        }
+
+        let polls = self.follows_proxies() && *self.traffic.is_used.borrow();
+        Ok(polls.then(|| leader.now().plus_ms(POLL_INTERVAL_MS)))
+    }
+}
+
+impl Traffic {
+    pub(crate) fn leader_loops(&self) -> Vec<Loop> {
+        let new = |step| ModelLoop {
+            traffic: self.clone(),
+            step,
+            compilations: self.compilations.subscribe().into(),
+            reports: self.reports.changed.subscribe().into(),
+        };
+
+        let steps =
+            [Step::Drains, Step::Health, Step::Nodes, Step::Claims, Step::Placement, Step::Compilation];
+        steps.map(|step| drive(self.operations.replica(), new(step))).into()
     }
 
     pub(crate) async fn transact<T, E: From<StoreError>>(
@@ -106,11 +144,23 @@ impl Traffic {
 }
 
 impl Pass {
-    /// Proposes an idempotent command under this pass's leadership.
+    /// Waits until the model reflects everything that this master has applied.
+    async fn begin(traffic: &Traffic, leader: &Leader) -> Self {
+        let applied = leader.replica.with_state(State::last_applied);
+        traffic.compiled(applied).await;
+
+        let model = Arc::clone(&traffic.model.borrow());
+        Self {
+            traffic: traffic.clone(),
+            leader: leader.clone(),
+            leader_age_ms: leader.now().since_ms(leader.since),
+            model,
+            statuses: traffic.reports.statuses(),
+        }
+    }
+
     async fn propose(&self, command: Command) -> Result<(), StoreError> {
-        let replica = self.traffic.operations.replica();
-        let request = RequestId(rand::random());
-        let applied = replica.propose_under(&self.token, request, PRINCIPAL, command, PROPOSE_TIMEOUT).await;
+        let applied = self.leader.propose(PRINCIPAL, command).await;
         applied.map_err(OperationError::from)?.outcome.map_err(OperationError::from)?;
         Ok(())
     }

@@ -32,7 +32,6 @@ mod validator;
 
 pub use validator::Validator;
 
-use std::convert::Infallible;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -41,6 +40,7 @@ use barque_operations::Operations;
 use barque_proxy_api::MAX_MESSAGE_BYTES;
 use barque_proxy_api::proxy_report_service_server::ProxyReportServiceServer;
 use barque_proxy_api::proxy_service_server::ProxyServiceServer;
+use barque_service_kit::control::{Loop, repeat};
 use model::Model;
 use reports::Reports;
 use tokio::sync::{Notify, watch};
@@ -58,6 +58,8 @@ pub struct Shared {
     model: watch::Sender<Arc<Model>>,
     /// The index up to which the model is current. It also advances with changes that leave the model as it is.
     compiled_index: watch::Sender<Option<u64>>,
+    /// Signals each new model, even one that no agent needs to hear of.
+    compilations: watch::Sender<()>,
     /// Asks for `compiled_index` to catch up with changes that do not affect the model.
     index_requested: Notify,
     /// Whether there has been anything to route. It never becomes false again.
@@ -89,40 +91,43 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Traffic {
-    /// Creates the handle. `security` authenticates this master to the leader. Nothing works until [`Traffic::run`]
-    /// is polled.
+    /// Creates the handle. `security` authenticates this master to the leader. Nothing works until
+    /// [`Traffic::loops`] run.
     #[must_use]
     pub fn new(operations: Operations, security: Security) -> Self {
-        let (model, compiled_index, index_requested, is_used, hosts, reports, stop) = Default::default();
         Self(Arc::new(Shared {
             operations,
             security,
-            model,
-            compiled_index,
-            index_requested,
-            is_used,
-            hosts,
-            reports,
-            stop,
+            model: watch::Sender::default(),
+            compiled_index: watch::Sender::default(),
+            compilations: watch::Sender::default(),
+            index_requested: Notify::new(),
+            is_used: watch::Sender::default(),
+            hosts: subscription::Hosts::default(),
+            reports: Reports::default(),
+            stop: CancellationToken::new(),
         }))
     }
 
-    /// Runs all loops until the future is dropped, which also ends the agents' streams.
-    pub async fn run(&self) -> Infallible {
-        let _stop = self.stop.clone().drop_guard();
-        let control = async {
-            // The sender is a part of `self`.
-            let _ = self.is_used.subscribe().wait_for(|is_used| *is_used).await.map(drop);
-            tokio::select! {
-                never = self.forward_reports() => never,
-                never = self.lead() => never,
-                never = self.publish_metrics() => never,
-            }
-        };
-        tokio::select! {
-            never = self.follow_state() => never,
-            never = control => never,
-        }
+    /// Returns all loops. Dropping them also ends the agents' streams.
+    #[must_use]
+    pub fn loops(&self) -> Vec<Loop> {
+        let mut loops = self.leader_loops();
+        loops.push(repeat(self.operations.replica(), metrics::Publisher(self.clone())));
+
+        let traffic = self.clone();
+        loops.push(Box::pin(async move {
+            let _stop = traffic.stop.clone().drop_guard();
+            traffic.follow_state().await
+        }));
+
+        let traffic = self.clone();
+        loops.push(Box::pin(async move {
+            // The sender is a part of `traffic`.
+            let _ = traffic.is_used.subscribe().wait_for(|is_used| *is_used).await.map(drop);
+            traffic.forward_reports().await
+        }));
+        loops
     }
 
     /// Adds the gRPC services for agents and for other masters.

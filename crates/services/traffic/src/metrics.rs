@@ -8,17 +8,15 @@ mod points;
 pub use points::points;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::time::Duration;
 
 use barque_model::InstanceId;
 use barque_monitoring::MINUTE_MS;
 use barque_proxy_api::{NodeKind, NodeStatus};
+use barque_routing::elb::LoadBalancer;
+use barque_service_kit::Resource;
+use barque_service_kit::control::{Leader, Periodic, ProviderError};
 
 use crate::Traffic;
-
-/// The time of a reading within its minute. It is stored before alarms evaluate that minute.
-const PHASE_MS: u64 = 59_000;
 
 /// The state of a load balancer at the end of a minute.
 #[derive(Debug, Clone, Default)]
@@ -51,33 +49,36 @@ pub struct Hosts {
     pub unhealthy: u32,
 }
 
-impl Traffic {
-    pub(crate) async fn publish_metrics(&self) -> Infallible {
-        let replica = self.operations.replica();
-        let mut models = self.model.subscribe();
-        let mut previous: (u64, BTreeMap<String, Reading>) = Default::default();
-        loop {
-            // The sender is a part of `self`.
-            let _ = models.wait_for(|model| !model.balancers.is_empty()).await.map(drop);
-            // The margin keeps a timer that fires early from causing a second reading.
-            let now_ms = replica.now().0;
-            let minute_ms = (now_ms + 1000).saturating_sub(PHASE_MS).next_multiple_of(MINUTE_MS);
-            tokio::time::sleep(Duration::from_millis((minute_ms + PHASE_MS).saturating_sub(now_ms))).await;
-            if replica.consensus().leader_token().is_none() {
-                continue;
-            }
-            let (previous_ms, before) = std::mem::replace(&mut previous, (minute_ms, self.read_balancers()));
-            let before = |id: &str| before.get(id).filter(|_| previous_ms + MINUTE_MS == minute_ms);
-            let all: Vec<_> =
-                previous.1.iter().flat_map(|(id, now)| points(id, before(id), now, minute_ms)).collect();
-            if !all.is_empty()
-                && let Err(error) = barque_monitoring::put(&self.operations, all).await
-            {
-                tracing::warn!(%error, "failed to store the metrics of load balancers");
-            }
-        }
+pub(crate) struct Publisher(pub(crate) Traffic);
+
+impl Periodic for Publisher {
+    /// The start of the previous minute, and its readings by load balancer.
+    type Memory = (u64, BTreeMap<String, Reading>);
+
+    const INTERVAL_MS: u64 = MINUTE_MS;
+    /// A reading is stored before alarms evaluate its minute.
+    const PHASE_MS: u64 = 59_000;
+    const KINDS: &'static [&'static str] = &[LoadBalancer::KIND];
+
+    fn name(&self) -> &'static str {
+        "load-balancer-metrics"
     }
 
+    async fn run(&self, leader: &Leader, latest: &mut Self::Memory) -> Result<(), ProviderError> {
+        let minute_ms = Self::slot(leader.now()).0.saturating_sub(Self::PHASE_MS);
+        let (previous_ms, before) = std::mem::replace(latest, (minute_ms, self.0.read_balancers()));
+
+        let before = |id: &str| before.get(id).filter(|_| previous_ms + MINUTE_MS == minute_ms);
+        let all: Vec<_> =
+            latest.1.iter().flat_map(|(id, now)| points(id, before(id), now, minute_ms)).collect();
+        if !all.is_empty() {
+            barque_monitoring::put(&self.0.operations, all).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Traffic {
     fn read_balancers(&self) -> BTreeMap<String, Reading> {
         let model = self.model.borrow().clone();
         let statuses = self.reports.statuses();

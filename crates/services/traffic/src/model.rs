@@ -24,6 +24,7 @@ pub(crate) struct Model {
     /// The network interfaces of nodes, by ID.
     pub(crate) interfaces: Arc<BTreeMap<String, ManagedInterface>>,
     pub(crate) service_connect: Arc<service_connect::Proxies>,
+    pub(crate) failures: Vec<crate::compile::CompileError>,
 }
 
 #[derive(Default)]

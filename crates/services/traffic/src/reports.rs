@@ -88,26 +88,15 @@ impl Reports {
 impl Traffic {
     /// Sends every new status to the leader, and all of them to a new leader.
     pub(crate) async fn forward_reports(&self) -> Infallible {
-        let mut leadership = self.operations.replica().consensus().watch_leader();
-        loop {
-            let current = *leadership.borrow_and_update();
-            let members = self.operations.replica().consensus().status().members;
-            let leader = current.leader.filter(|_| !current.is_local).and_then(|id| members.get(&id));
-            let endpoint =
-                leader.and_then(|node| Endpoint::from_shared(format!("http://{}", node.control_addr)).ok());
-            let forward = async {
-                match endpoint {
-                    Some(endpoint) => {
-                        self.forward_to(self.security.connect_lazy(&endpoint.tcp_nodelay(true))).await
-                    }
-                    None => tokio::time::sleep(REPORT_TTL).await,
+        let forward = |address: String| async move {
+            match Endpoint::from_shared(format!("http://{address}")) {
+                Ok(endpoint) => {
+                    self.forward_to(self.security.connect_lazy(&endpoint.tcp_nodelay(true))).await
                 }
-            };
-            tokio::select! {
-                Ok(_) = leadership.wait_for(|next| *next != current) => {}
-                () = forward => {}
+                Err(_) => tokio::time::sleep(REPORT_TTL).await,
             }
-        }
+        };
+        barque_controller::follow_leader(self.operations.replica(), forward).await
     }
 
     /// Returns after a failed call, so that the next one uses a new connection and the leader's current address.

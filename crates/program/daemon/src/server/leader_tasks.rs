@@ -43,7 +43,8 @@ impl LeaderTasks {
         traffic: &Traffic,
     ) -> std::io::Result<Self> {
         let threads = ServiceThreads::start()?;
-        let loops = barque_services::shared().loops(operations);
+        let mut loops = barque_services::shared().loops(operations);
+        loops.extend(traffic.loops());
 
         let mut tasks = Self {
             operations: operations.clone(),

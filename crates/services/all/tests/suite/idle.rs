@@ -43,7 +43,7 @@ impl Loops {
             tokio::select! {
                 never = crate::master::run(barque_services::shared().loops(&operations)) => never,
                 never = crate::master::run(barque_autoscaling::loops(&operations, None)) => never,
-                never = traffic.run() => never,
+                never = crate::master::run(traffic.loops()) => never,
             }
         });
         let clock = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
@@ -75,7 +75,18 @@ fn unused_services_arm_no_timer_and_ignore_other_writes() {
     let runtime = Runtime::new().unwrap();
     let master = runtime.block_on(Master::start());
     let mut loops = Loops::new(master.operations.clone());
-    assert!(loops.run());
+
+    // A new leader checks once whether each loop is needed.
+    let reports = || master.operations.replica().control_loops().local();
+    while loops.run() || reports().iter().any(|report| report.queue_depth > 0) {
+        // polls: the clock is paused, and advances only far enough to end a pause between passes
+        loops.clock.block_on(async { tokio::time::sleep(Duration::from_millis(1)).await });
+        runtime.block_on(master.operations.replica().consensus().ping());
+    }
+
+    // A driver may still be resting after its first round. Any other timer would be armed again.
+    loops.has_timer();
+    loops.run();
     assert!(!loops.has_timer(), "the loop of an unused service has armed a timer");
 
     let create = CreateCluster { name: ClusterName::new("web").unwrap(), tags: Vec::new() };
@@ -87,8 +98,9 @@ fn unused_services_arm_no_timer_and_ignore_other_writes() {
     runtime.block_on(
         master.ok("secretsmanager:CreateSecret", json!({"Name": "a", "ClientRequestToken": token})),
     );
+    runtime.block_on(master.ok("secretsmanager:DeleteSecret", json!({"SecretId": "a"})));
     // Subscribers are notified after the batch, so the next write shows that the notification has been sent.
     runtime.block_on(master.ok("ssm:DeleteParameter", json!({"Name": "a"})));
-    assert!(loops.run(), "the first secret starts the loop of its service");
+    assert!(loops.run(), "the first deleted secret starts the loop of its service");
     assert!(loops.has_timer());
 }

@@ -61,7 +61,7 @@ fn apply(tx: &mut Transaction<'_>, write: &Write<'_>) -> Result<(), StoreError> 
 fn changed_targets(pass: &Pass, group: &Group) -> Vec<TargetHealth> {
     let (Some(balancer), id) = (pass.model.balancer_of(group), group.row.id()) else { return Vec::new() };
     // A new leader may not have heard from a node yet, so it must not decide with a minority.
-    let counts_silent_nodes = pass.leader_since.elapsed() < REPORT_TTL;
+    let counts_silent_nodes = u128::from(pass.leader_age_ms) < REPORT_TTL.as_millis();
     let connected = balancer.nodes.iter().filter(|(instance, _)| pass.model.is_connected(**instance));
     let voters = connected.filter_map(|(instance, node)| {
         let status = pass.statuses.get(instance).and_then(|status| status.nodes.get(&node.load_balancer));

@@ -6,7 +6,6 @@ use std::time::Duration;
 use barque_model::InstanceId;
 use barque_routing::elb::Node;
 use barque_service_kit::{Resource, StoreError};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{BATCH_MAX, Pass};
@@ -21,10 +20,10 @@ const ERRORS_MAX: usize = 10;
 pub(super) const MESSAGE_LENGTH_MAX: usize = 500;
 
 /// When each node that fails as a whole was first seen failing, by ID.
-type FailingSince = BTreeMap<String, Instant>;
+pub(super) type FailingSince = BTreeMap<String, Instant>;
 
-pub(super) async fn record(pass: Pass, failing_since: &Mutex<FailingSince>) -> Result<(), StoreError> {
-    let changed = changed_nodes(&pass, &mut failing_since.lock());
+pub(super) async fn record(pass: Pass, failing_since: &mut FailingSince) -> Result<(), StoreError> {
+    let changed = changed_nodes(&pass, failing_since);
     for batch in changed.chunks(BATCH_MAX) {
         let commit = pass.traffic.transact(|tx| {
             for node in batch {

@@ -119,8 +119,7 @@ impl Elb {
             .await;
         }
         let traffic = Traffic::new(self.operations.clone(), Security::plain());
-        let running = traffic.clone();
-        tokio::spawn(async move { running.run().await });
+        tokio::spawn(crate::master::run(traffic.loops()));
         traffic
     }
 
