@@ -1,4 +1,4 @@
-//! The leader's loop. Each cluster has separate loops for its control plane, snapshots, nodes and load balancers,
+//! The leader's loop. Each cluster has separate keys for its control plane, snapshots, nodes and load balancers,
 //! so a slow call delays nothing else.
 
 mod context;
@@ -9,22 +9,22 @@ pub(crate) use context::{ClusterContext, DriverError};
 pub(crate) use failure::{Failure, explain, task_failure};
 pub(crate) use services::{definition_digest, registered_digest};
 
-use crate::control_plane::{self, Reconciler};
+use crate::control_plane;
 use crate::stored::{Cluster, Status};
 use crate::{load_balancer, nodes};
 use barque_operations::Operations;
-use barque_service_kit::{Resource, Services};
-use barque_state::store::Selector;
+use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
+use barque_service_kit::{Key, Resource, Services};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::stream::{FuturesUnordered, StreamExt};
-use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Weak};
+use tokio::sync::{Mutex, RwLock};
 
-const BUSY_INTERVAL: Duration = Duration::from_millis(500);
-const IDLE_INTERVAL: Duration = Duration::from_secs(2);
-const RETRY_BACKOFF: Duration = Duration::from_secs(3);
+const BUSY_INTERVAL_MS: u64 = 500;
+const IDLE_INTERVAL_MS: u64 = 2000;
+const RETRY_BACKOFF_MS: u64 = 3000;
 
 /// Whether a reconciler has work in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,99 +43,135 @@ const HOOKS: [(&str, Hook); 3] = [
     ("load balancers", |context| load_balancer::reconcile(context).boxed()),
 ];
 
-/// Reconciles all clusters whenever this master is the leader, until the future is dropped.
-pub(crate) async fn run(operations: Operations, services: fn() -> Services) -> Infallible {
-    let mut leadership = operations.replica().consensus().watch_leader();
-    while leadership.wait_for(|leader| leader.is_local).await.is_ok() {
-        tokio::select! {
-            () = lead(&operations, services) => break,
-            _ = leadership.wait_for(|leader| !leader.is_local) => {}
-        }
-    }
-    std::future::pending().await
+/// A part of a cluster.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Part {
+    cluster: String,
+    /// The index in [`HOOKS`], or `None` for the control plane, which also creates and deletes the cluster.
+    hook: Option<usize>,
 }
 
-/// Runs a driver for each cluster. Returns when the replica stops.
-async fn lead(operations: &Operations, services: fn() -> Services) {
-    let mut clusters = operations.replica().subscribe_rows(&[Cluster::KIND]);
-    let mut names = BTreeSet::new();
-    let mut drivers = FuturesUnordered::new();
-    let all = Selector::Prefix(Cluster::key(""));
-    loop {
-        operations.replica().with_state(|state| {
-            for name in state.store().select(&all, None).map(|found| &found.row.key.id) {
-                if !names.contains(name) {
-                    names.insert(name.clone());
-                    drivers.push(Driver { operations, services, name: name.clone() }.run().boxed());
-                }
-            }
-        });
-        tokio::select! {
-            changed = clusters.changed() => if changed.is_err() { return },
-            Some(name) = drivers.next() => drop(names.remove(&name)),
-        }
+impl Part {
+    fn all_of(key: &Key) -> Vec<Self> {
+        let hooks = [None].into_iter().chain((0..HOOKS.len()).map(Some));
+        hooks.map(|hook| Self { cluster: key.id.clone(), hook }).collect()
     }
 }
 
-/// The loops of one cluster.
-struct Driver<'a> {
-    operations: &'a Operations,
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let part = self.hook.map_or("control plane", |hook| HOOKS[hook].0);
+        write!(f, "the {part} of cluster {}", self.cluster)
+    }
+}
+
+pub(crate) struct Clusters {
+    operations: Operations,
     services: fn() -> Services,
-    name: String,
+    /// By cluster, a lock with which the deletion waits for the hooks, so that nothing is created after the deletion has
+    /// looked for it.
+    locks: Mutex<BTreeMap<String, Weak<RwLock<()>>>>,
 }
 
-impl Driver<'_> {
-    /// Reconciles the cluster until its deletion is requested, deletes it, and returns its name.
-    async fn run(self) -> String {
-        let hooks = futures::future::join_all(HOOKS.map(|(part, hook)| self.run_hook(part, hook)));
-        // Each loop finishes its round first, so that nothing is created after the deletion has looked for it.
-        tokio::join!(self.run_control_plane(), hooks);
-        loop {
-            match self.delete().await {
-                Ok(Progress::Idle) => return self.name,
-                outcome => self.pause("deletion", outcome).await,
+impl Reconciler for Clusters {
+    type Key = Part;
+    type Memory = Option<control_plane::Reconciler>;
+
+    /// A call to an unreachable cluster takes long, so no part may have to wait for a turn.
+    const CONCURRENCY_MAX: usize = usize::MAX;
+    /// A round that changes the cluster's row wakes all of its parts.
+    const PAUSE_MS: u64 = BUSY_INTERVAL_MS;
+
+    fn name(&self) -> &'static str {
+        "kubernetes-clusters"
+    }
+
+    fn all(&self, state: &State) -> Vec<Part> {
+        control::keys::<Cluster>(state, "").iter().flat_map(Part::all_of).collect()
+    }
+
+    fn affected(&self, _: &State, events: &[&Event]) -> Vec<Part> {
+        control::changed(events, &[Cluster::KIND]).flat_map(Part::all_of).collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, part: &Part, memory: &mut Self::Memory) -> PassResult {
+        if leader.replica.with_state(|state| state.store().get(&Cluster::key(&part.cluster)).is_none()) {
+            return Ok(None);
+        }
+
+        let progress = match part.hook {
+            Some(hook) => self.run_hook(&part.cluster, HOOKS[hook].1).await?,
+            None => self.run_control_plane(&part.cluster, memory).boxed().await?,
+        };
+
+        // Kubernetes has state of its own, whose changes cause no events.
+        Ok(Some(leader.now().plus_ms(if progress == Progress::Busy {
+            BUSY_INTERVAL_MS
+        } else {
+            IDLE_INTERVAL_MS
+        })))
+    }
+
+    fn retry_at(&self, now: Timestamp, _: u32) -> Timestamp {
+        now.plus_ms(RETRY_BACKOFF_MS)
+    }
+}
+
+impl Clusters {
+    pub(crate) fn new(operations: Operations, services: fn() -> Services) -> Self {
+        Self { operations, services, locks: Mutex::default() }
+    }
+
+    async fn lock_of(&self, name: &str) -> Arc<RwLock<()>> {
+        let mut locks = self.locks.lock().await;
+        locks.retain(|_, lock| lock.strong_count() > 0);
+
+        let lock = locks.get(name).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(name.to_owned(), Arc::downgrade(&lock));
+        lock
+    }
+
+    async fn context(&self, name: &str) -> Result<Option<ClusterContext>, DriverError> {
+        ClusterContext::load(&self.operations, (self.services)(), name).await
+    }
+
+    async fn run_control_plane(
+        &self,
+        name: &str,
+        memory: &mut Option<control_plane::Reconciler>,
+    ) -> Result<Progress, DriverError> {
+        match self.context(name).await? {
+            Some(context) if !context.is_deleting() => {
+                let now = self.operations.replica().now();
+                memory.get_or_insert_with(|| control_plane::Reconciler::new(now)).round(context).await
+            }
+            None if !control_plane::is_abandoned(&self.operations, name).await => {
+                control_plane::create(&self.operations, name).await
+            }
+            Some(_) | None => {
+                // A new cluster with the same name must not inherit what is known about this one.
+                *memory = None;
+
+                let _exclusive = self.lock_of(name).await.write_owned().await;
+                self.delete(name).await
             }
         }
     }
 
-    async fn context(&self) -> Result<Option<ClusterContext>, DriverError> {
-        ClusterContext::load(self.operations, (self.services)(), &self.name).await
-    }
+    async fn run_hook(&self, name: &str, hook: Hook) -> Result<Progress, DriverError> {
+        let _shared = self.lock_of(name).await.read_owned().await;
 
-    async fn run_control_plane(&self) {
-        let mut reconciler = Reconciler::new(self.operations.replica().now());
-        loop {
-            let outcome = match self.context().await {
-                Ok(Some(context)) if !context.is_deleting() => reconciler.round(context).await,
-                Ok(Some(_)) => return,
-                Ok(None) if control_plane::is_abandoned(self.operations, &self.name).await => return,
-                Ok(None) => match control_plane::create(self.operations, &self.name).await {
-                    Ok(Progress::Busy) => continue,
-                    outcome => outcome,
-                },
-                Err(error) => Err(error),
-            };
-            self.pause("control plane", outcome).await;
-        }
-    }
-
-    async fn run_hook(&self, part: &str, hook: Hook) {
-        loop {
-            let outcome = match self.context().await {
-                Ok(Some(context)) if context.is_deleting() => return,
-                Ok(Some(context)) if context.cluster.status() != Status::Creating => hook(&context).await,
-                Ok(Some(_)) => Ok(Progress::Idle),
-                Ok(None) if control_plane::is_abandoned(self.operations, &self.name).await => return,
-                Ok(None) => Ok(Progress::Idle),
-                Err(error) => Err(error),
-            };
-            self.pause(part, outcome).await;
+        match self.context(name).await? {
+            Some(context) if !context.is_deleting() && context.cluster.status() != Status::Creating => {
+                hook(&context).await
+            }
+            Some(_) | None => Ok(Progress::Idle),
         }
     }
 
     /// Makes one round of the deletion. Returns `Idle` once the cluster is gone.
-    async fn delete(&self) -> Result<Progress, DriverError> {
-        if let Some(context) = self.context().await? {
+    async fn delete(&self, name: &str) -> Result<Progress, DriverError> {
+        if let Some(context) = self.context(name).await? {
             // Another leader has finished the deletion, and this is a new cluster with the same name.
             if !context.is_deleting() {
                 return Ok(Progress::Idle);
@@ -156,20 +192,8 @@ impl Driver<'_> {
                 return outcome;
             }
         }
-        control_plane::delete_rows(self.operations, &self.name).await?;
+        control_plane::delete_rows(&self.operations, name).await?;
         Ok(Progress::Idle)
-    }
-
-    async fn pause(&self, part: &str, outcome: Result<Progress, DriverError>) {
-        let interval = match outcome {
-            Ok(Progress::Busy) => BUSY_INTERVAL,
-            Ok(Progress::Idle) => IDLE_INTERVAL,
-            Err(error) => {
-                tracing::warn!(cluster = self.name, part, %error, "failed to reconcile a Kubernetes cluster; retrying");
-                RETRY_BACKOFF
-            }
-        };
-        tokio::time::sleep(interval).await;
     }
 }
 

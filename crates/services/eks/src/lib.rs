@@ -66,7 +66,7 @@ pub fn service(services: fn() -> Services) -> Service {
         .kind(Kind::of::<stored::AccessEntry>(DESCRIPTORS))
         .kind(Kind::of::<stored::ControlPlane>(DESCRIPTORS))
         .kind(Kind::of::<stored::ServiceLoadBalancer>(DESCRIPTORS))
-        .worker(move |operations| driver::run(operations, services))
+        .reconciler(move |operations| driver::Clusters::new(operations, services))
         .mutation::<op::CreateCluster>()
         .mutation::<op::UpdateClusterConfig>()
         .mutation::<op::UpdateClusterVersion>()

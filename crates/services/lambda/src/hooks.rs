@@ -7,77 +7,50 @@ mod call;
 use barque_model::id::ServiceKey;
 use barque_operations::Operations;
 use barque_service_kit::Services;
+use barque_service_kit::control::{Leader, PassResult, Reconciler};
 use barque_state::{Event, State};
 use call::Hook;
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
-use tokio::task::{AbortHandle, JoinSet};
 
-/// Maximum number of log entries that one pass examines.
-const CHANGES_MAX: usize = 4096;
+pub(crate) struct Hooks {
+    pub(crate) operations: Operations,
+    pub(crate) services: fn() -> Services,
+}
 
-/// Runs the loop whenever this master is the leader.
-pub(crate) async fn run(operations: Operations, services: fn() -> Services) -> Infallible {
-    let mut leadership = operations.replica().consensus().watch_leader();
-    while leadership.wait_for(|leader| leader.is_local).await.is_ok() {
+impl Reconciler for Hooks {
+    type Key = ServiceKey;
+    type Memory = ();
+
+    /// A pass lasts as long as its hook, which can be days.
+    const CONCURRENCY_MAX: usize = usize::MAX;
+
+    fn name(&self) -> &'static str {
+        "deployment-hooks"
+    }
+
+    fn all(&self, state: &State) -> Vec<ServiceKey> {
+        let keys = state.services().map(|service| &service.key);
+        keys.filter(|key| open_hook(state, key).is_some()).cloned().collect()
+    }
+
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<ServiceKey> {
+        let keys = events.iter().filter_map(|event| event.service());
+        keys.filter(|key| open_hook(state, key).is_some()).cloned().collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, key: &ServiceKey, (): &mut ()) -> PassResult {
+        let watched = key.clone();
+        let mut changes = leader.replica.subscribe(move |_, event| event.service() == Some(&watched));
+        let current = || leader.replica.with_state(|state| open_hook(state, key));
+        let Some(hook) = current() else { return Ok(None) };
+
+        // The pause also ends by its timeout, and with the deployment.
+        let ended = async { while changes.changed().await.is_ok() && current().as_ref() == Some(&hook) {} };
         tokio::select! {
-            never = lead(&operations, services) => return never,
-            _ = leadership.wait_for(|leader| !leader.is_local) => {}
+            () = hook.clone().decide(self.operations.clone(), (self.services)()) => {}
+            () = ended => {}
         }
+        Ok(None)
     }
-    std::future::pending().await
-}
-
-/// Keeps one call running for each service whose deployment waits for a function.
-async fn lead(operations: &Operations, services: fn() -> Services) -> Infallible {
-    let replica = operations.replica();
-    let mut calls = JoinSet::new();
-    let mut running: BTreeMap<ServiceKey, (Hook, AbortHandle)> = BTreeMap::new();
-    let mut applied = replica.subscribe(|_, event| service_of(event).is_some());
-    let mut cursor = None;
-    loop {
-        let changes = cursor.and_then(|cursor| replica.changes_after(cursor, CHANGES_MAX).ok());
-        let keys: BTreeSet<ServiceKey> = if let Some(changes) = changes {
-            cursor = changes.last().map(|change| change.index).or(cursor);
-            if changes.len() == CHANGES_MAX {
-                applied.mark_changed();
-            }
-            changes.iter().flat_map(|change| change.events.iter()).filter_map(service_of).collect()
-        } else {
-            replica.with_state(|state| {
-                cursor = Some(state.last_applied());
-                state.services().map(|service| &service.key).chain(running.keys()).cloned().collect()
-            })
-        };
-        for key in keys {
-            let open = replica.with_state(|state| open_hook(state, &key));
-            if open.as_ref() == running.get(&key).map(|(hook, _)| hook) {
-                continue;
-            }
-            if let Some((_, call)) = running.remove(&key) {
-                call.abort();
-            }
-            if let Some(hook) = open {
-                let call = calls.spawn(hook.clone().decide(operations.clone(), services()));
-                running.insert(key, (hook, call));
-            }
-        }
-        while let Some(ended) = calls.try_join_next() {
-            if let Some(error) = ended.err().filter(tokio::task::JoinError::is_panic) {
-                tracing::error!(%error, "a lifecycle hook's call failed; the hook will time out");
-            }
-        }
-        if applied.changed().await.is_err() {
-            return std::future::pending().await;
-        }
-    }
-}
-
-fn service_of(event: &Event) -> Option<ServiceKey> {
-    let (Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key)) = event else {
-        return None;
-    };
-    Some(key.clone())
 }
 
 fn open_hook(state: &State, key: &ServiceKey) -> Option<Hook> {

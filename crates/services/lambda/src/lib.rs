@@ -54,7 +54,7 @@ pub fn service(services: fn() -> Services) -> Service {
         .rename(generic::TOO_MANY_TAGS, errors::INVALID_PARAMETER_VALUE)
         .kind(Kind::of::<stored::Function>(DESCRIPTORS))
         .worker(metrics::run)
-        .worker(move |operations| hooks::run(operations, services))
+        .reconciler(move |operations| hooks::Hooks { operations, services })
         .action::<op::CreateFunction>(Api(services))
         .action::<op::UpdateFunctionCode>(Api(services))
         .action::<op::UpdateFunctionConfiguration>(Api(services))

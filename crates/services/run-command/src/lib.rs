@@ -52,5 +52,6 @@ pub fn service() -> Service {
         .query::<op::ListCommandInvocations>()
         .query::<op::GetCommandInvocation>()
         .query::<op::DescribeInstanceInformation>()
-        .worker(worker::run)
+        .reconciler(worker::Commands::new)
+        .reconciler(worker::Retention)
 }

@@ -1,6 +1,9 @@
 //! Deletes finished commands after 30 days, or earlier to stay within the budget.
 
 use barque_operations::{Caller, Consistency, Operations};
+use barque_service_kit::control::{
+    self, EVERYTHING, Event, Leader, PassResult, Reconciler, State, Timestamp,
+};
 use barque_service_kit::{Resource, StoreError, View, read, transact};
 
 use crate::stored::{Command, Usage};
@@ -16,17 +19,44 @@ const LOW_WATER_BYTES: u64 = 48 << 20;
 const RETENTION_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 /// Maximum number of commands and invocations that one transaction deletes, besides its first command.
 const BATCH_ROWS_MAX: i32 = 500;
+const EXPIRY_INTERVAL_MS: u64 = 10 * 60_000;
+
+pub(crate) struct Retention(pub(crate) Operations);
+
+impl Reconciler for Retention {
+    type Key = &'static str;
+    /// When to look for expired commands next.
+    type Memory = Timestamp;
+
+    fn name(&self) -> &'static str {
+        "command-retention"
+    }
+
+    fn all(&self, _: &State) -> Vec<Self::Key> {
+        vec![EVERYTHING]
+    }
+
+    fn affected(&self, _: &State, events: &[&Event]) -> Vec<Self::Key> {
+        control::changed(events, &[Command::KIND, Usage::KIND]).map(|_| EVERYTHING).collect()
+    }
+
+    async fn reconcile(&self, leader: &Leader, _: &Self::Key, due_at: &mut Timestamp) -> PassResult {
+        let is_due = *due_at <= leader.now();
+        clean_up(&self.0, &super::caller(), is_due).await?;
+
+        if is_due {
+            *due_at = leader.now().plus_ms(EXPIRY_INTERVAL_MS);
+        }
+        Ok(leader.replica.with_state(|state| state.store().count(Command::KIND) > 0).then_some(*due_at))
+    }
+}
 
 pub(super) fn used_bytes(view: &View<'_>) -> Result<u64, StoreError> {
     Ok(view.get::<Usage>(&Usage::default().id())?.map_or(0, |usage| usage.size_bytes))
 }
 
 /// Deletes the oldest commands if space is short. With `is_due`, deletes expired commands in any case.
-pub(super) async fn clean_up(
-    operations: &Operations,
-    caller: &Caller,
-    is_due: bool,
-) -> Result<(), StoreError> {
+async fn clean_up(operations: &Operations, caller: &Caller, is_due: bool) -> Result<(), StoreError> {
     let mut obsolete = read(operations, Consistency::Stale, |view| select(view, is_due)).await?;
     while !obsolete.is_empty() {
         let mut rows = 0;
