@@ -35,6 +35,23 @@ pub enum FeedSubject {
     },
 }
 
+impl FeedSubject {
+    /// Returns whether this is the task of a Lambda function. Such a task causes no events, not even of its instance,
+    /// because a function that reacts to them would otherwise be invoked by its own tasks, forever.
+    #[must_use]
+    pub fn is_function_task(&self, state: &State) -> bool {
+        matches!(self, Self::Task(task) if is_function_task(state, task))
+    }
+}
+
+fn is_function_task(state: &State, task: &Task) -> bool {
+    match state.task_definition(&task.definition) {
+        Some(definition) => barque_model::function::is_function_task(task, definition),
+        // The definition of an outdated revision is purged once its tasks have stopped.
+        None => task.started_by == "lambda" && task.group.starts_with("function:"),
+    }
+}
+
 /// One change.
 #[derive(Debug, Clone)]
 pub struct FeedItem {
@@ -73,7 +90,9 @@ impl Feed {
         let mut tasks = BTreeSet::new();
         let mut instances = BTreeSet::new();
         for event in events.iter().filter(|event| !matches!(event, Event::TagsChanged(_))) {
-            if let Event::TaskStarted(task) | Event::TaskStopped(task) = event {
+            if let Event::TaskStarted(task) | Event::TaskStopped(task) = event
+                && !state.task(task.task).is_some_and(|task| is_function_task(state, task))
+            {
                 instances.extend(task.instance);
             }
             let subject = Subject::of(event, state);

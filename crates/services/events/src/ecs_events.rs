@@ -33,17 +33,6 @@ const PLACEMENT_REASONS: [(&str, &str); 7] = [
     ("No Container Instances", "RESOURCE:INSTANCE"),
 ];
 
-/// Returns whether a change is that of a Lambda function's task. Such a task has no events, because a function that
-/// reacts to stopped tasks would otherwise be invoked by its own, forever.
-pub(crate) fn is_function_task(state: &State, subject: &FeedSubject) -> bool {
-    let FeedSubject::Task(task) = subject else { return false };
-    match state.task_definition(&task.definition) {
-        Some(definition) => barque_model::function::is_function_task(task, definition),
-        // The definition of an outdated revision is purged once its tasks have stopped.
-        None => task.started_by == "lambda" && task.group.starts_with("function:"),
-    }
-}
-
 /// Returns the events of a change, in EventBridge's format.
 pub(crate) fn of(ecs: &dyn EcsApi, scope: &Scope, item: &FeedItem) -> Vec<Value> {
     let state_change = |detail_type, arn, cluster, mut detail: Value| {

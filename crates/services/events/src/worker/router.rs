@@ -135,7 +135,7 @@ impl Position {
             && !batch.is_full()
             && let Some((item, reached)) = self.backlog.pop_front()
         {
-            if !operations.replica().with_state(|state| ecs_events::is_function_task(state, &item.subject)) {
+            if !operations.replica().with_state(|state| item.subject.is_function_task(state)) {
                 for event in ecs_events::of(&*ecs, operations.scope(), &item) {
                     batch.add_event(DEFAULT, &event).await?;
                 }
