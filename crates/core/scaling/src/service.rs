@@ -7,7 +7,8 @@
 //! - Scale-in waits for its cooldown, which a scale-out cancels, and for deployments.
 //!
 //! Two more rules prevent oscillation. Target tracking does not apply a value to a task count other than the
-//! one at which it was measured, and nothing scales in while another alarm asks to scale out.
+//! one at which it was measured, and nothing scales in while another alarm asks to scale out. Unlike on AWS, a step
+//! never lowers the desired count by more than its adjustment.
 
 use crate::step::{AdjustmentType, StepPolicy};
 use crate::{Arithmetic, Bounds, Direction, tracking};
@@ -163,7 +164,9 @@ fn propose(target: &Target, policy: &Policy, indices: (usize, usize), now_ms: u6
     };
     let direction = direction(target, &policy.rule, calculate(target.running)?)?;
     let base = match direction {
-        Direction::In => target.running,
+        Direction::In if is_tracking => target.running,
+        // From the running count, a step would also remove the tasks that have just failed or cannot be placed.
+        Direction::In => target.running.max(target.desired),
         Direction::Out => {
             let cooldown_ms = policy.scale_out_cooldown_ms.max(if is_outdated { SETTLING_MS_MAX } else { 0 });
             let counts = |change: &Change| is_cooling(change, cooldown_ms);

@@ -14,13 +14,8 @@ use crate::activity::Outcome;
 use crate::policy::Configuration;
 use crate::stored::{Change, ScalableTarget, ScalingPolicy, ScheduledAction};
 
-/// The age at which a trigger is ignored. The evaluator renews a trigger every minute while it can read the metric.
-const TRIGGER_AGE_MS_MAX: u64 = 150_000;
 /// The longest time from the use of a resource to the data point that includes it.
 const SAMPLE_DELAY_MS: u64 = 20_000;
-/// The age at which a data point no longer justifies a scale-in by target tracking. The low alarm keeps firing on old
-/// data points for 15 periods after the metric has stopped.
-const LOW_VALUE_AGE_MS_MAX: u64 = 180_000;
 /// Interval between passes while a target waits for its tasks or for a cooldown.
 const POLL_INTERVAL_MS: u64 = 1000;
 
@@ -115,7 +110,7 @@ pub(crate) fn wake_at_ms(view: &View<'_>, resource_id: &str, now_ms: u64) -> Res
             // The low alarm of an idle service fires for as long as the service is idle.
             let is_futile = is_at_minimum && alarm.name == policy.low_alarm;
             let is_new = target.consumed_triggers.get(&alarm.name) < Some(&trigger.sequence);
-            is_waiting |= is_new && !is_futile && now_ms < trigger.at_ms + TRIGGER_AGE_MS_MAX;
+            is_waiting |= is_new && !is_futile && !trigger.is_stale(now_ms);
         }
     }
 
@@ -144,10 +139,7 @@ fn resize(
             let Some(trigger) = alarm.trigger_for(&policy.arn) else { continue };
             triggers.insert(alarm.name.clone(), trigger.sequence);
             let is_foreign = is_tracking && alarm.name != policy.high_alarm && alarm.name != policy.low_alarm;
-            let is_stale = now_ms >= trigger.at_ms + TRIGGER_AGE_MS_MAX
-                || (alarm.name == policy.low_alarm
-                    && now_ms >= trigger.newest_period_end_ms + LOW_VALUE_AGE_MS_MAX);
-            let is_usable = !is_blind && !is_foreign && !is_stale;
+            let is_usable = !is_blind && !is_foreign && !trigger.is_stale(now_ms);
             let Some(value) = configuration.value(trigger).filter(|_| is_usable) else { continue };
             let cause = format!(
                 "monitor alarm {} in state {} triggered policy {}",

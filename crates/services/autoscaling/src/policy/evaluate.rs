@@ -86,6 +86,7 @@ impl Inputs<'_> {
         for policy in policies.iter().filter(|policy| policy.is_enabled && policy.tracks_downwards()) {
             let alarm = view.get::<Alarm>(&policy.alarm_name(Direction::In))?;
             let trigger = alarm.as_ref().and_then(|alarm| alarm.trigger_for(&policy.arn(view)));
+            let trigger = trigger.filter(|trigger| !trigger.is_stale(self.now_ms));
             let Some(proposal) = trigger.and_then(|trigger| self.track(policy, Direction::In, trigger))
             else {
                 return Ok(None);
@@ -113,6 +114,7 @@ impl Inputs<'_> {
                 has_new = true;
                 let proposal = match policy.r#type.as_str() {
                     _ if !policy.is_enabled || self.group.is_suspended("AlarmNotification") => None,
+                    _ if trigger.is_stale(self.now_ms) => None,
                     SIMPLE => self.simple(policy).filter(|_| self.now_ms >= self.group.cooldown_until_ms),
                     STEP => self.step(policy, aggregate(policy, trigger), trigger.threshold),
                     _ if alarm.name == policy.alarm_name(Direction::In) => {

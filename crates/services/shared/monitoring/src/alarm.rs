@@ -113,6 +113,22 @@ impl Alarm {
     }
 }
 
+impl Trigger {
+    /// The age at which a trigger is ignored. The evaluator renews a trigger every minute while it can read the metric.
+    const AGE_MS_MAX: u64 = 150_000;
+    /// The age at which a data point no longer justifies scaling. An alarm keeps firing on old data points for several
+    /// periods after its metric has stopped.
+    const VALUE_AGE_MS_MAX: u64 = 180_000;
+
+    /// Returns whether the trigger, or its newest data point, is too old for a scaling policy to act on.
+    #[must_use]
+    pub const fn is_stale(&self, now_ms: u64) -> bool {
+        let has_old_values =
+            !self.values.is_empty() && now_ms >= self.newest_period_end_ms + Self::VALUE_AGE_MS_MAX;
+        has_old_values || now_ms >= self.at_ms + Self::AGE_MS_MAX
+    }
+}
+
 /// Returns the ARN of an alarm.
 #[must_use]
 pub fn arn(scope: &Scope, name: &str) -> String {
