@@ -133,6 +133,14 @@ impl Call<'_> {
             let now = replica.now();
             let view = replica.with_state(|state| View::new(state, now, self.operations.scope(), None));
             let mut tx = Transaction::new(view, rand::random());
+
+            // Reading the rule here makes the task's start conditional on it.
+            if crate::resource::is_withdrawn(&tx, self.delivery)? {
+                return Err(Failure::permanent(
+                    "The rule or schedule was disabled before the task could start.",
+                ));
+            }
+
             let started_count = self.delivery.started_count + 1;
             if tx.get::<Delivery>(&self.delivery.id)?.is_none_or(|stored| stored.value != *self.delivery) {
                 return Ok(());

@@ -1,12 +1,13 @@
 //! The resource kinds and their relations.
 
 use barque_model::Scope;
-use barque_outbox::stored::Subscription;
+use barque_outbox::stored::{Delivery, Subscription};
 use barque_service_kit::{IndexEntry, Key, Reference, Resource, StoreError, View};
 
 use crate::stored::{
     ApiDestination, Connection, Cursor, EventBus, Rule, Schedule, ScheduleGroup, Target, TargetStatus, Timer,
 };
+use crate::target::definition::TargetKind;
 
 /// The name of the event bus and of the schedule group that always exist.
 pub(crate) const DEFAULT: &str = "default";
@@ -38,6 +39,19 @@ pub(crate) fn owner_exists(view: &View<'_>, queue: &str) -> Result<Option<bool>,
         Target::KIND => Some(view.get::<Target>(&key.id)?.is_some()),
         Schedule::KIND => Some(view.get::<Schedule>(&key.id)?.is_some()),
         _ => None,
+    })
+}
+
+/// Returns whether a delivery would start a task for a rule or schedule that has been disabled since.
+pub(crate) fn is_withdrawn(view: &View<'_>, delivery: &Delivery) -> Result<bool, StoreError> {
+    if TargetKind::of(view.scope(), &delivery.target_arn) != Some(TargetKind::Cluster) {
+        return Ok(false);
+    }
+
+    let owner = parse_key(&delivery.queue);
+    Ok(match owner.id.rsplit_once('/').filter(|_| owner.kind == Target::KIND) {
+        Some((rule_id, _)) => view.get::<Rule>(rule_id)?.is_some_and(|rule| !rule.is_enabled),
+        None => view.get::<Timer>(&delivery.queue)?.is_some_and(|timer| !timer.is_enabled),
     })
 }
 

@@ -209,6 +209,15 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
+    /// Lets the runs of tasks wait for at most `age_ms_max`.
+    pub(crate) fn limit_task_runs(&mut self, age_ms_max: u64) {
+        for (target, ..) in &mut self.deliveries {
+            if TargetKind::of(self.operations.scope(), &target.arn) == Some(TargetKind::Cluster) {
+                target.retry.age_ms_max = target.retry.age_ms_max.min(age_ms_max);
+            }
+        }
+    }
+
     /// Writes the deliveries, and returns the queue and the event number of those that found their queue full.
     pub(crate) fn write(&self, tx: &mut Transaction<'_>) -> Result<Vec<(&str, usize)>, StoreError> {
         let mut full = Vec::new();

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use barque_operations::{Consistency, Operations};
+use barque_outbox::QUEUE_INDEX;
 use barque_outbox::stored::Delivery;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
 use barque_service_kit::{Key, Resource, Services, StoreError, read};
@@ -14,7 +15,8 @@ use tokio::sync::Semaphore;
 use super::{commit, sweeper};
 use crate::call::{self, Failure};
 use crate::report::{Outcome, Reporter};
-use crate::resource::owner_exists;
+use crate::resource::{is_withdrawn, owner_exists};
+use crate::stored::{Rule, Schedule, Target};
 use crate::target::definition::TargetKind;
 
 /// Maximum number of concurrent attempts of a queue. That of a cluster is 1.
@@ -79,19 +81,27 @@ impl Reconciler for Dispatcher {
         control::keys::<Delivery>(state, "")
     }
 
-    fn affected(&self, _: &State, events: &[&Event]) -> Vec<Key> {
-        control::changed(events, &[Delivery::KIND]).cloned().collect()
+    fn affected(&self, state: &State, events: &[&Event]) -> Vec<Key> {
+        // Disabling discards the waiting runs at once, so that enabling again does not bring them back.
+        let rules = control::changed(events, &[Rule::KIND]);
+        let targets = rules.flat_map(|rule| control::keys::<Target>(state, &format!("{}/", rule.id)));
+        let owners = targets.chain(control::changed(events, &[Schedule::KIND]).cloned());
+        let waiting = owners
+            .flat_map(|owner| control::indexed_keys::<Delivery>(state, QUEUE_INDEX, &owner.to_string()));
+
+        control::changed(events, &[Delivery::KIND]).cloned().chain(waiting).collect()
     }
 
     async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
-        let queue =
-            match read(&self.operations, Consistency::Stale, |view| view.get::<Delivery>(&key.id)).await? {
-                None => return Ok(None),
-                Some(delivery) if delivery.due_at_ms > leader.now().0 => {
-                    return Ok(Some(Timestamp(delivery.due_at_ms)));
-                }
-                Some(delivery) => self.queue_of(&delivery),
-            };
+        let found = read(&self.operations, Consistency::Stale, |view| {
+            let Some(delivery) = view.get::<Delivery>(&key.id)? else { return Ok::<_, StoreError>(None) };
+            let due_at_ms = if is_withdrawn(view, &delivery)? { 0 } else { delivery.due_at_ms };
+            Ok(Some((Timestamp(due_at_ms), self.queue_of(&delivery))))
+        });
+        let Some((due_at, queue)) = found.await? else { return Ok(None) };
+        if due_at > leader.now() {
+            return Ok(Some(due_at));
+        }
 
         let _turn = queue.slots.acquire().await?;
         let _slot = tokio::select! {

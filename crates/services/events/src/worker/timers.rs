@@ -98,6 +98,12 @@ async fn fire(operations: &Operations, timer: &Timer) -> Result<(), StoreError> 
         let (target, input) = scheduler::invocation(scope, &schedule, due.slot_ms);
         batch.add(target, input).await?;
     }
+
+    // Only the latest slot waits, or a cluster that regains capacity would start a task for each slot that it missed.
+    if let Some(next_ms) = due.next_ms {
+        batch.limit_task_runs(next_ms.saturating_sub(operations.replica().now().0));
+    }
+
     let advanced = Timer {
         next_run_at_ms: due.next_ms.unwrap_or_default(),
         last_run_at_ms: due.slot_ms,

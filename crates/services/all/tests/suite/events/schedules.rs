@@ -61,3 +61,21 @@ async fn only_latest_slot_runs_after_outage_although_workers_overlap() {
     assert_eq!(timer["nextRunAtMs"], (first_ms + 3_600_000).to_string());
     assert_eq!(fixture.task_count(), 1);
 }
+
+#[tokio::test]
+async fn run_waits_only_until_the_next_slot_or_until_its_schedule_is_disabled() {
+    let fixture = Fixture::start().await;
+    let mut input = schedule("rate(1 hour)");
+    fixture.ok("scheduler:CreateSchedule", input.clone()).await;
+    fixture.until_failure("No Container Instances").await;
+
+    let time = |kind, field: &str| fixture.rows(kind)[0][field].as_str().unwrap().parse::<u64>().unwrap();
+    let excess_ms = time("events:delivery", "expiresAtMs").abs_diff(time("events:timer", "nextRunAtMs"));
+    assert!(excess_ms < 3_600_000, "the run outlasts two further slots");
+
+    input["State"] = "DISABLED".into();
+    fixture.ok("scheduler:UpdateSchedule", input).await;
+    fixture.add_instance().await;
+    fixture.until("the run is discarded", || fixture.rows("events:delivery").is_empty()).await;
+    assert_eq!(fixture.task_count(), 0);
+}
