@@ -4,6 +4,7 @@
 use alloc::string::ToString;
 use barque_model::{InstanceId, Port};
 use barque_state::State;
+use barque_state::routes::{self, Claimant};
 use barque_state::store::Selector;
 
 /// The kind of a node's row. Its ID ends with a colon and the ID of the instance.
@@ -11,9 +12,18 @@ pub const NODE_KIND: &str = "elb:node";
 /// The index of nodes by each port on which they listen, such as `80/tcp`.
 pub const NODES_BY_PORT: &str = "port";
 
-/// Returns the instances on which a load balancer listens on a host port.
-pub fn instances(state: &State, port: Port) -> impl Iterator<Item = InstanceId> {
+/// Returns the instances on which a load balancer listens on a host port, or may still send it traffic that is not
+/// meant for `claimant`.
+pub fn instances<'a>(
+    state: &'a State,
+    port: Port,
+    claimant: Claimant<'_>,
+) -> impl Iterator<Item = InstanceId> + use<'a> {
     let selector =
         Selector::Index { kind: NODE_KIND.into(), name: NODES_BY_PORT.into(), value: port.to_string() };
-    state.store().select(&selector, None).filter_map(|node| node.row.key.id.rsplit(':').next()?.parse().ok())
+    let nodes = state.store().select(&selector, None);
+
+    nodes
+        .filter_map(|node| node.row.key.id.rsplit(':').next()?.parse().ok())
+        .chain(routes::instances(state, port, claimant))
 }

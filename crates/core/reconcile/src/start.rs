@@ -177,7 +177,9 @@ pub(crate) fn request(
     let request = request
         .with_zones(state.network().zones(network))
         .with_routing(service.routing_of(deployment.id))
-        .with_listeners(|port| crate::listeners::instances(state, port))
+        .with_listeners(|port| {
+            crate::listeners::instances(state, port, Some((&service.key.cluster, &service.key.name)))
+        })
         .with_vpc(state.network().vpc_of(network))
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(service_strategies(&service.placement_strategy)))

@@ -79,6 +79,7 @@ pub mod health;
 pub mod iam;
 pub mod rejection;
 pub mod request;
+pub mod routes;
 mod routing;
 mod state;
 mod subject;

@@ -224,7 +224,13 @@ impl Operations {
             .with_attributes(&definition.requires_attributes)
             .with_zones(state.network().zones(network))
             .with_routing(service.map(|service| &service.routing))
-            .with_listeners(|port| barque_reconcile::listeners::instances(state, port))
+            .with_listeners(|port| {
+                barque_reconcile::listeners::instances(
+                    state,
+                    port,
+                    service.map(|it| (&it.key.cluster, &it.key.name)),
+                )
+            })
             .with_vpc(state.network().vpc_of(network))
             .with_security_group_filter(state.restricts_traffic(network))
             .with_strategies(strategies);

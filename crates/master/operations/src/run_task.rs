@@ -311,7 +311,8 @@ impl Operations {
         let is_filtered = state.restricts_traffic(launch.network.as_ref());
         let subnets = state.network().allowed_subnets(launch.network.as_ref()).cloned().collect();
         let vpc = state.network().vpc_of(launch.network.as_ref());
-        let nodes = |port| barque_reconcile::listeners::instances(state, port).map(move |id| (port, id));
+        let nodes =
+            |port| barque_reconcile::listeners::instances(state, port, None).map(move |id| (port, id));
         let listener_ports = definition.spec.static_ports().into_iter().flat_map(nodes).collect();
         Ok(ResolvedLaunch {
             cluster,

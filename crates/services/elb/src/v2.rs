@@ -33,6 +33,7 @@ pub(crate) fn service() -> Service {
         .kind(Kind::of::<Rule>(DESCRIPTORS))
         .kind(Kind::of::<TargetGroup>(DESCRIPTORS))
         .kind(Kind::of::<elb::Target>(DESCRIPTORS))
+        .kind(Kind::of::<elb::Route>(DESCRIPTORS))
         .kind(Kind::of::<elb::TargetHealth>(DESCRIPTORS))
         .kind(Kind::of::<elb::Node>(DESCRIPTORS))
         .mutation::<op::CreateLoadBalancer>()

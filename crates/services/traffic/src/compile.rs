@@ -63,7 +63,7 @@ impl Invalidated {
         } else if let Event::ResourceChanged(Key { kind, id }) = event {
             if [elb::Target::KIND, elb::TargetHealth::KIND].contains(&kind.as_str()) {
                 self.rows.insert(id.clone());
-            } else {
+            } else if kind != elb::Route::KIND {
                 self.is_everything |= SERVICES.iter().any(|service| kind.starts_with(service));
             }
         } else if let Event::InstanceRegistered(_)
@@ -230,7 +230,7 @@ fn ingress(instance: &ContainerInstance) -> Option<(InstanceId, Ingress)> {
     (!instance.is_fargate()).then_some((instance.id, ingress))
 }
 
-fn is_simulated(instance: &ContainerInstance) -> bool {
+pub(crate) fn is_simulated(instance: &ContainerInstance) -> bool {
     instance.runtime_version == "sim"
 }
 

@@ -6,6 +6,7 @@ mod drain;
 mod health;
 mod nodes;
 mod placement;
+mod routes;
 
 use std::sync::Arc;
 
@@ -132,7 +133,12 @@ impl Traffic {
 
         let steps =
             [Step::Drains, Step::Health, Step::Nodes, Step::Claims, Step::Placement, Step::Compilation];
-        steps.map(|step| drive(self.operations.replica(), new(step))).into()
+        let replica = self.operations.replica();
+        steps
+            .into_iter()
+            .map(|step| drive(replica, new(step)))
+            .chain([drive(replica, routes::Routes(self.clone()))])
+            .collect()
     }
 
     pub(crate) async fn transact<T, E: From<StoreError>>(

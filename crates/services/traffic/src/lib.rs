@@ -12,6 +12,7 @@
 //! - A target is unhealthy only if a majority of its nodes report that. Silence changes nothing.
 //! - A task that is being stopped is released only when every proxy has applied its deregistration and has nothing
 //!   in flight to it, or when the time to wait for that is over.
+//! - No other service gets a task's address or static host port until every proxy has dropped the task.
 //! - Statuses are kept in memory. Only the decisions that follow from them enter the log, and their counters become
 //!   [`metrics`].
 //!

@@ -70,6 +70,17 @@ fn authorize(caller: &Caller, requested: &str) -> Result<InstanceId, Status> {
     }
 }
 
+impl Traffic {
+    /// Returns the latest log index for which the configuration with `index` is still the current one. Masters compile
+    /// at different indexes, so the leader could otherwise wait for an index that this master never sends.
+    async fn current_until(&self, index: u64) -> u64 {
+        let applied = *self.operations.replica().applied().borrow();
+        let compiled = self.compiled(applied).await;
+
+        if self.model.borrow().index <= index { compiled.max(index) } else { index }
+    }
+}
+
 impl Session {
     /// Records statuses until there is an update. Returns `None` when the stream ends.
     async fn next_update(&mut self) -> Option<ProxyUpdate> {
@@ -77,7 +88,8 @@ impl Session {
             tokio::select! {
                 () = self.traffic.stop.cancelled() => return None,
                 request = self.requests.message() => {
-                    if let Some(status) = request.ok()??.status {
+                    if let Some(mut status) = request.ok()??.status {
+                        status.applied_index = self.traffic.current_until(status.applied_index).await;
                         self.traffic.reports.record_local(self.instance, status);
                     }
                 }

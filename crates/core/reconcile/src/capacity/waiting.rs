@@ -133,7 +133,13 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
     let request = request
         .with_zones(state.network().zones(network))
         .with_routing(first.routing.as_deref())
-        .with_listeners(|port| crate::listeners::instances(state, port))
+        .with_listeners(|port| {
+            crate::listeners::instances(
+                state,
+                port,
+                first.service.as_ref().map(|(name, _)| (&first.cluster, name)),
+            )
+        })
         .with_vpc(state.network().vpc_of(network))
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(first.placement.strategy.clone()))

@@ -6,6 +6,7 @@ use crate::command::SetNetworkRange;
 use crate::entry::Output;
 use crate::event::Event;
 use crate::rejection::{NetworkRejection, Rejection};
+use crate::routes::{self, Claimant};
 use crate::state::State;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -37,6 +38,7 @@ pub(super) fn interface(
     instance: &ContainerInstance,
     spec: &TaskDefinitionSpec,
     configuration: Option<&NetworkConfiguration>,
+    claimant: Claimant<'_>,
 ) -> Result<Option<NetworkInterface>, Rejection> {
     if spec.network_mode != NetworkMode::Awsvpc {
         return Ok(None);
@@ -53,8 +55,9 @@ pub(super) fn interface(
     if interface_count >= instance.interfaces_max() {
         return Err(NetworkRejection::NoInterface(instance.id).into());
     }
-    let free = subnets()
-        .find_map(|subnet| Some((subnet.id, free_addresses(&state.network, Some(state), subnet).next()?)));
+    let free = subnets().find_map(|subnet| {
+        Some((subnet.id, free_addresses(&state.network, Some(state), subnet, claimant).next()?))
+    });
     let (subnet, address) = free.ok_or(NetworkRejection::NoAddress(first.id))?;
     Ok(Some(NetworkInterface { vpc: vpc.id, subnet, address, network: vpc.range, is_released: false }))
 }
@@ -64,18 +67,23 @@ pub(super) fn vpc_support() -> Attribute {
     Attribute { name: capability::VPCS.into(), value: None }
 }
 
-/// Returns the addresses of a subnet that neither an interface of `network` nor a task of `workloads` holds, in
+/// Returns the addresses of a subnet that neither an interface of `network` nor a task or route of `workloads` holds, in
 /// allocation order.
 pub(super) fn free_addresses<'a>(
     network: &Network,
     workloads: Option<&'a State>,
     subnet: &Subnet,
+    claimant: Claimant<'a>,
 ) -> impl Iterator<Item = Ipv4Addr> + use<'a> {
     let managed = network.interfaces().filter(|interface| interface.subnet == subnet.id);
     let managed: BTreeSet<_> = managed.map(|interface| interface.address).collect();
     let vpc = subnet.vpc;
     subnet.addresses().filter(move |address| {
-        !managed.contains(address) && !workloads.is_some_and(|state| state.tasks.holds_address(vpc, *address))
+        !managed.contains(address)
+            && !workloads.is_some_and(|state| {
+                state.tasks.holds_address(vpc, *address)
+                    || routes::holds_address(state, vpc, *address, claimant)
+            })
     })
 }
 

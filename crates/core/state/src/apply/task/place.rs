@@ -70,6 +70,7 @@ fn check_placement(
     check_attributes(instance, definition, &task.overrides)?;
     check_fit(state, instance, &requirements)?;
     let devices = device::assign(state, instance, definition, &task.overrides)?;
-    let interface = network::interface(state, instance, &definition.spec, task.network.as_ref())?;
+    let claimant = task.service.as_ref().map(|(name, _)| (cluster, name));
+    let interface = network::interface(state, instance, &definition.spec, task.network.as_ref(), claimant)?;
     Ok((devices, interface))
 }

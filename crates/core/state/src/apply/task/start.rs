@@ -134,7 +134,8 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
             &TaskRequirements { group, distinct_instance, required: reserved, ports: &ports },
         )?;
         devices = device::assign(state, instance, definition, &new.overrides)?;
-        interface = network::interface(state, instance, &definition.spec, new.network.as_ref())?;
+        let claimant = new.service.as_ref().map(|(name, _)| (cluster, name));
+        interface = network::interface(state, instance, &definition.spec, new.network.as_ref(), claimant)?;
     }
     Ok(Admitted { definition: Arc::clone(definition), reserved, ports, devices, interface })
 }

@@ -38,7 +38,7 @@ impl NetworkTables {
         workloads: Option<&State>,
     ) -> Result<FreeAddress, NetworkError> {
         let subnet = self.network.subnet(id).ok_or_else(|| NetworkError::subnet_not_found(id))?;
-        let mut free = free_addresses(&self.network, workloads, subnet);
+        let mut free = free_addresses(&self.network, workloads, subnet, None);
         let address = match requested {
             Some(requested) => free.find(|address| *address == requested).ok_or_else(|| {
                 Code::AddressInUse.error(format!("The address {requested} is not available in {id}."))

@@ -2,10 +2,11 @@
 
 use barque_reconcile::listeners::{NODE_KIND, NODES_BY_PORT};
 use barque_service_kit::{IndexEntry, Reference, Resource};
+use barque_state::routes;
 
 use super::{
-    Action, Certificate, Listener, LoadBalancer, LoadBalancerType, Node, Protocol, Rule, Target, TargetGroup,
-    TargetHealth, WeightedGroup,
+    Action, Certificate, Listener, LoadBalancer, LoadBalancerType, Node, Protocol, Route, Rule, Target,
+    TargetGroup, TargetHealth, WeightedGroup,
 };
 
 /// The unique index of ELBv2 load balancers and target groups by name.
@@ -199,6 +200,27 @@ impl Resource for TargetHealth {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(TargetGroup::key(&self.target_group))]
+    }
+}
+
+impl Resource for Route {
+    const KIND: &'static str = routes::KIND;
+    const QUOTA: u32 = 1_000_000;
+
+    fn id(&self) -> String {
+        self.task.clone()
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        let owner = [
+            IndexEntry::new(routes::BY_SERVICE, &self.service),
+            IndexEntry::new(routes::BY_INSTANCE, &self.instance),
+        ];
+        self.endpoints
+            .iter()
+            .map(|endpoint| IndexEntry::new(routes::BY_ENDPOINT, endpoint))
+            .chain(owner)
+            .collect()
     }
 }
 

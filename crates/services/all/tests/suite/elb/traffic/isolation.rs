@@ -34,7 +34,9 @@ async fn claims_keep_their_age_and_listeners_reserve_their_ports() {
     let replica = elb.operations.replica();
     let port = Port { protocol: Protocol::Tcp, number: 80 };
     let mut applied = replica.applied();
-    while !replica.with_state(|state| listeners::instances(state, port).any(|instance| instance == HOST)) {
+    while !replica
+        .with_state(|state| listeners::instances(state, port, None).any(|instance| instance == HOST))
+    {
         tokio::time::timeout(TIMEOUT, applied.changed()).await.unwrap().unwrap();
     }
 }

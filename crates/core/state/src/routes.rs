@@ -1,0 +1,72 @@
+//! The addresses and host ports to which a proxy may still send a service's traffic.
+//!
+//! A route is a row of the resource store that outlives its task until every proxy has dropped the task. It declares
+//! its endpoints in indexes, so that allocation needs no knowledge of its body. The same service may reuse them, because
+//! a request that reaches its new task is served correctly, and so a dead proxy never holds up a replacement.
+
+use crate::State;
+use alloc::format;
+use alloc::string::{String, ToString};
+use barque_model::{ClusterName, InstanceId, Port, ServiceName, VpcId};
+use barque_store::{Row, Selector};
+use core::net::Ipv4Addr;
+
+/// The kind of a route's row.
+pub const KIND: &str = "elb:route";
+/// The index of routes by the result of [`address_value`], and by each static host port, such as `80/tcp`.
+pub const BY_ENDPOINT: &str = "endpoint";
+/// The index of routes by the result of [`service_value`].
+pub const BY_SERVICE: &str = "service";
+/// The index of routes by the ID of their task's instance.
+pub const BY_INSTANCE: &str = "instance";
+
+/// The service that asks for an endpoint, or `None` for anything else.
+pub type Claimant<'a> = Option<(&'a ClusterName, &'a ServiceName)>;
+
+/// Returns the value of an address in [`BY_ENDPOINT`].
+#[must_use]
+pub fn address_value(vpc: VpcId, address: Ipv4Addr) -> String {
+    format!("{vpc}/{address}")
+}
+
+/// Returns the value of a service in [`BY_SERVICE`].
+#[must_use]
+pub fn service_value((cluster, name): (&ClusterName, &ServiceName)) -> String {
+    format!("{cluster}/{name}")
+}
+
+/// Returns whether a proxy may send another service's traffic to an address.
+pub(crate) fn holds_address(state: &State, vpc: VpcId, address: Ipv4Addr, claimant: Claimant<'_>) -> bool {
+    state.store().count(KIND) > 0 && of_others(state, address_value(vpc, address), claimant).next().is_some()
+}
+
+/// Returns the instances on which a proxy may send another service's traffic to the port of a task that has ended.
+pub fn instances<'a>(
+    state: &'a State,
+    port: Port,
+    claimant: Claimant<'_>,
+) -> impl Iterator<Item = InstanceId> + use<'a> {
+    // Placement reports the port of a running task as in use, with ECS's message.
+    let has_ended = |row: &&Row| {
+        row.key.id.parse().ok().and_then(|id| state.task(id)).is_none_or(|task| task.is_terminating())
+    };
+
+    let routes = of_others(state, port.to_string(), claimant).filter(has_ended);
+    routes.filter_map(|row| value(row, BY_INSTANCE)?.parse().ok())
+}
+
+fn of_others<'a>(
+    state: &'a State,
+    endpoint: String,
+    claimant: Claimant<'_>,
+) -> impl Iterator<Item = &'a Row> + use<'a> {
+    let own = claimant.map(service_value);
+    let selector = Selector::Index { kind: KIND.into(), name: BY_ENDPOINT.into(), value: endpoint };
+
+    let rows = state.store().select(&selector, None).map(|found| &*found.row);
+    rows.filter(move |row| value(row, BY_SERVICE) != own.as_deref())
+}
+
+fn value<'a>(row: &'a Row, index: &str) -> Option<&'a str> {
+    row.indexes.iter().find(|entry| entry.name == index).map(|entry| entry.value.as_str())
+}
