@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::master::CONTROL_PORT;
 use crate::network::{self, name};
-use crate::system;
 use crate::user::CLUSTER;
+use crate::{Oracle, SharedScenario, system};
 
 /// The state of an instance that outlives its agent process.
 #[derive(Clone)]
@@ -50,13 +50,18 @@ impl Instance {
 }
 
 /// Runs an agent until its machine dies. `masters` are its seed masters.
-pub(crate) async fn run(instance: Instance, masters: Vec<u64>) -> turmoil::Result {
+pub(crate) async fn run(
+    instance: Instance,
+    masters: Vec<u64>,
+    oracle: Oracle,
+    scenario: SharedScenario,
+) -> turmoil::Result {
     let Instance { id, original, seed, checkpoint, containers, exit } = instance;
     system::become_machine(id);
     let zone = ["us-east-1a", "us-east-1b"][usize::from(id % 2 == 0)];
     let masters = masters.into_iter().map(|master| format!("{}:{CONTROL_PORT}", name(master))).collect();
     let state = StateLocation::Memory(checkpoint.lock().clone());
-    let config = AgentConfig {
+    let mut config = AgentConfig {
         security: Security::with_dial(network::connect),
         // Set explicitly, because detection would return the real host's values.
         address: Some(Ipv4Addr::new(10, 0, 0, u8::try_from(original)?)),
@@ -64,6 +69,10 @@ pub(crate) async fn run(instance: Instance, masters: Vec<u64>) -> turmoil::Resul
         resources: Some(Resources { cpu_units: 4096, memory_mib: 8192 }),
         ..AgentConfig::new(CLUSTER, name(original), zone, masters, state)
     };
+    if let Some(scenario) = scenario {
+        scenario.start_agent(&mut config, oracle);
+    }
+
     let machine = SimConfig { seed, instance: name(id), ..SimConfig::default() };
     let runtime = Arc::new(SimRuntime::in_world(machine, &containers));
     let result = Agent::run(config, runtime, CancellationToken::new()).await;

@@ -23,12 +23,13 @@
 //!   clock drift.
 //! - `master` and `instance` run on the machines.
 //! - `disk`, `snapshots`, `damage`, `network`, `workers` and `system` simulate the environment.
-//! - `user` and `operator` generate requests.
+//! - `user` and `operator` generate requests, and a `scenario` can add its own.
 //! - `observer` samples the masters; `oracle` and `rules` check the invariants.
 //!
 //! The seeded defects that the simulation must find are in `chaos-tests/mutants`. `barque-buggify` makes rare
 //! code paths frequent.
 
+mod command_line;
 mod damage;
 mod disk;
 mod fault;
@@ -40,6 +41,7 @@ mod operator;
 mod oracle;
 mod reads;
 mod rules;
+mod scenario;
 mod snapshots;
 mod system;
 mod user;
@@ -54,7 +56,10 @@ use std::time::{Duration, Instant};
 
 use barque_seed_runner::{Outcome, Violation};
 
+pub use command_line::main;
+pub use oracle::Oracle;
 pub use reads::Reads;
+pub use scenario::{MasterParts, Scenario, SharedScenario};
 use world::World;
 
 /// Stack size of the simulation thread, which all machines share.
@@ -69,13 +74,20 @@ const STALL_WALL_TIME_MAX: Duration = Duration::from_secs(900);
 /// Runs the simulation for `seed`, with its files in the empty directory `dir`. May be called only once per
 /// process. If `is_verbose` is set, prints events to standard output.
 #[must_use]
-pub fn simulate(seed: u64, span: Duration, reads: Reads, dir: &Path, is_verbose: bool) -> Outcome {
+pub fn simulate(
+    seed: u64,
+    span: Duration,
+    reads: Reads,
+    scenario: SharedScenario,
+    dir: &Path,
+    is_verbose: bool,
+) -> Outcome {
     let files = dir.to_owned();
     // Use a fresh thread, because each thread seeds its hash map order once from the RNG.
     let world = Builder::new().stack_size(STACK_BYTES).spawn(move || {
         system::seed(seed);
         system::enter();
-        outcome(seed, World::new(seed, reads, &files, is_verbose), span)
+        outcome(seed, World::new(seed, reads, scenario, &files, is_verbose), span)
     });
     let world = world.expect("the simulation thread should start");
     let mut virtual_time = system::time();
@@ -124,6 +136,7 @@ fn outcome(seed: u64, mut world: World, span: Duration) -> Outcome {
     let healed_after = catch_unwind(AssertUnwindSafe(|| world.run(span))).unwrap_or_default();
     let rare = system::buggify().counts().map(|(kind, count)| (kind.to_owned(), count));
     let rare = rare.chain([("read confirmed by a lease".to_owned(), world.oracle.lease_confirmations())]);
+    let rare = rare.chain(world.scenario.iter().flat_map(|scenario| scenario.counts()));
     Outcome {
         seed,
         digest: world.digest(),

@@ -16,6 +16,7 @@ use barque_replica::{Replica, ReplicaConfig};
 use barque_storage::Space;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tonic::service::Routes;
 use tonic::transport::Server;
 
 use crate::disk::Disk;
@@ -23,7 +24,7 @@ use crate::network::{self, name};
 use crate::operator::{self, Operator};
 use crate::oracle::Oracle;
 use crate::workers::Lockstep;
-use crate::{observer, system, user};
+use crate::{MasterParts, SharedScenario, observer, system, user};
 
 const RAFT_PORT: u16 = 7020;
 /// Port that agents and other masters call.
@@ -31,6 +32,8 @@ pub(crate) const CONTROL_PORT: u16 = 7010;
 const CLUSTER_ID: &str = "world";
 /// HTTP/2 keepalive interval, as in production.
 const KEEPALIVE: Duration = Duration::from_secs(10);
+/// Maximum pause between the probes of durability beside a scenario, which should get most of the CPU time.
+const SCENARIO_PAUSE_MS_MAX: u64 = 10_000;
 
 /// The state of a master that outlives its process.
 #[derive(Debug, Clone)]
@@ -72,9 +75,14 @@ pub(crate) fn node(id: u64) -> Node {
 }
 
 /// Runs a master until its machine dies.
-pub(crate) async fn run(master: Master, operator: Operator, oracle: Oracle) -> turmoil::Result {
+pub(crate) async fn run(
+    master: Master,
+    operator: Operator,
+    oracle: Oracle,
+    scenario: SharedScenario,
+) -> turmoil::Result {
     system::become_machine(master.id);
-    let Err(error) = serve(&master, operator, &oracle).await;
+    let Err(error) = serve(&master, operator, &oracle, scenario).await;
     if master.disk.has_power() {
         let is_startup_failure = matches!(error.downcast_ref(), Some(StartError::Storage(_)));
         *master.exit.lock() = Some(Exit { is_startup_failure, reason: error.to_string() });
@@ -83,7 +91,12 @@ pub(crate) async fn run(master: Master, operator: Operator, oracle: Oracle) -> t
     std::future::pending().await
 }
 
-async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<Infallible, Box<dyn Error>> {
+async fn serve(
+    master: &Master,
+    operator: Operator,
+    oracle: &Oracle,
+    scenario: SharedScenario,
+) -> Result<Infallible, Box<dyn Error>> {
     remove_locks(&master.dir);
     let security = Security::with_dial(network::connect);
     let consensus = ConsensusConfig {
@@ -101,18 +114,38 @@ async fn serve(master: &Master, operator: Operator, oracle: &Oracle) -> Result<I
         replica.consensus().initialize(initial_members).await?;
     }
     let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-    let dispatcher_config =
-        DispatcherConfig { security, ..DispatcherConfig::new(master.id, CLUSTER_ID.to_owned(), scope) };
+    let dispatcher_config = DispatcherConfig {
+        security: security.clone(),
+        ..DispatcherConfig::new(master.id, CLUSTER_ID.to_owned(), scope.clone())
+    };
     let dispatcher = Dispatcher::start(dispatcher_config, replica.clone());
     let _controller = Controller::start(replica.clone(), Retention::default());
+
+    let routes = if let Some(scenario) = scenario {
+        user::spawn_probes(&replica, oracle, SCENARIO_PAUSE_MS_MAX, SCENARIO_PAUSE_MS_MAX);
+
+        let replica = replica.clone();
+        scenario.start_master(MasterParts {
+            replica,
+            dispatcher: dispatcher.clone(),
+            security,
+            scope,
+            oracle: oracle.clone(),
+        })
+    } else {
+        user::spawn_probes(&replica, oracle, master.write_pause_ms_max, master.read_pause_ms_max);
+        user::spawn_workload(&replica, oracle);
+        Routes::default()
+    };
+
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
+        .add_routes(routes)
         .add_service(dispatcher.agent_service())
         .add_service(dispatcher.name_service())
         .add_service(dispatcher.peer_service());
     let serving = server.serve_with_incoming(network::listen(CONTROL_PORT).await?);
     observer::spawn(&replica, oracle);
-    user::spawn(&replica, oracle, master.write_pause_ms_max, master.read_pause_ms_max);
     tokio::spawn(transfer_on_request(replica.clone(), Arc::clone(&master.transfer)));
     tokio::spawn(report_low_space(replica.clone(), Arc::clone(&master.low_space)));
     tokio::spawn(operator::serve(replica.clone(), operator));

@@ -24,6 +24,8 @@ pub(crate) enum NotConverged {
     Replicas(Vec<u64>),
     #[error("a service is not in its desired state: {0}")]
     Service(String),
+    #[error("{0}")]
+    Scenario(String),
     #[error(
         "tasks reported as running but not running: {missing:?}; running but not reported: {unreported:?}"
     )]
@@ -54,7 +56,10 @@ impl Position {
     /// Like `of`, but also computes the convergence data, which is expensive.
     pub(crate) fn with_convergence(state: &State) -> Self {
         let running = |task: &&Arc<Task>| task.last_status == TaskStatus::Running;
-        let services = state.services().filter(|service| service.status == ServiceStatus::Active);
+        // Other clusters have no instances.
+        let services = state.services().filter(|service| {
+            service.status == ServiceStatus::Active && service.key.cluster.as_str() == crate::user::CLUSTER
+        });
         let mut unmet = services.filter_map(|service| {
             let tasks = state.tasks_of_service(&service.key).filter(running);
             let count = tasks.filter(|task| task.desired_status == DesiredStatus::Running).count() as u64;
@@ -108,7 +113,7 @@ const AHEAD_MS_MAX: u64 = 120_000;
 
 /// Observer of all machines. Clones share the same observations.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Oracle(Arc<Mutex<Observations>>);
+pub struct Oracle(Arc<Mutex<Observations>>);
 
 #[derive(Debug, Default)]
 struct Observations {
@@ -175,7 +180,8 @@ impl Oracle {
         self.0.lock().now = now;
     }
 
-    pub(crate) fn violate(&self, invariant: &str, found: String) {
+    /// Ends the run with a violation, unless it has one already.
+    pub fn violate(&self, invariant: &str, found: String) {
         self.0.lock().violate(invariant, found);
     }
 
@@ -425,7 +431,8 @@ impl Oracle {
         self.0.lock().repaired = Some(BTreeSet::new());
     }
 
-    pub(crate) fn is_repaired(&self) -> bool {
+    /// Returns whether all faults have been repaired.
+    pub fn is_repaired(&self) -> bool {
         self.0.lock().repaired.is_some()
     }
 

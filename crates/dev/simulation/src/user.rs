@@ -36,13 +36,22 @@ const WRITERS: u64 = 3;
 /// Number of recent revisions checked for a call that was applied twice.
 const RECENT_REVISIONS: usize = 10;
 
-/// Spawns the users of a master, which run until it dies. Writers and the reader pause for up to the given
+/// Spawns the writers and the reader of a master, which run until it dies. They pause for up to the given
 /// times.
-pub(crate) fn spawn(replica: &Replica, oracle: &Oracle, write_pause_ms_max: u64, read_pause_ms_max: u64) {
+pub(crate) fn spawn_probes(
+    replica: &Replica,
+    oracle: &Oracle,
+    write_pause_ms_max: u64,
+    read_pause_ms_max: u64,
+) {
     for writer in 0..WRITERS {
         tokio::spawn(write(replica.clone(), oracle.clone(), writer, write_pause_ms_max));
     }
     tokio::spawn(read(replica.clone(), oracle.clone(), read_pause_ms_max));
+}
+
+/// Spawns the users that change services and rows.
+pub(crate) fn spawn_workload(replica: &Replica, oracle: &Oracle) {
     tokio::spawn(change_services(replica.clone(), oracle.clone()));
     tokio::spawn(commit(replica.clone(), oracle.clone()));
 }

@@ -24,6 +24,7 @@ use crate::network::name;
 use crate::operator::Operator;
 use crate::oracle::{NotConverged, Oracle};
 use crate::reads::Reads;
+use crate::scenario::SharedScenario;
 use crate::system;
 use crate::workers::Lockstep;
 use barque_rng::{Random, mix};
@@ -96,6 +97,7 @@ pub(crate) struct World {
     pub(crate) faults: Faults,
     timing: Timing,
     reads: Reads,
+    pub(crate) scenario: SharedScenario,
     pub(crate) random: Random,
     pub(crate) oracle: Oracle,
     /// Scheduled events, keyed by time and sequence number.
@@ -111,9 +113,15 @@ pub(crate) struct World {
 
 impl World {
     /// Creates the world for `seed`, with its files in `dir`.
-    pub(crate) fn new(seed: u64, reads: Reads, dir: &Path, is_verbose: bool) -> Self {
+    pub(crate) fn new(
+        seed: u64,
+        reads: Reads,
+        scenario: SharedScenario,
+        dir: &Path,
+        is_verbose: bool,
+    ) -> Self {
         let mut random = Random::new(seed);
-        let (timing, faults) = match degraded::drill_timing(seed) {
+        let (timing, faults) = match degraded::drill_timing(seed).filter(|_| scenario.is_none()) {
             // This profile leaves the least time between the end of a lease and the next election.
             _ if reads.lease_drills => (Timing::Lan, Faults::for_lease_drills()),
             Some(timing) => (timing, Faults::none()),
@@ -145,6 +153,7 @@ impl World {
             faults,
             timing,
             reads,
+            scenario,
             random,
             oracle: Oracle::default(),
             events: BTreeMap::new(),
@@ -165,10 +174,13 @@ impl World {
 
     /// Injects faults for `span`, repairs them and waits for convergence. Returns the time to converge.
     pub(crate) fn run(&mut self, span: Duration) -> Duration {
+        self.prepare_scenario();
+        let span = span + self.sim.elapsed();
+
         self.schedule_incidents();
         if self.reads.lease_drills {
             self.run_lease_drills(span);
-        } else if degraded::drill_timing(self.seed).is_some() {
+        } else if degraded::drill_timing(self.seed).is_some() && self.scenario.is_none() {
             self.run_drills(span);
             self.run_host_drill();
         }
@@ -191,12 +203,30 @@ impl World {
         self.sim.elapsed() - repaired_at
     }
 
+    fn prepare_scenario(&mut self) {
+        while self.scenario.as_ref().is_some_and(|it| !it.is_prepared()) && self.oracle.violation().is_none()
+        {
+            if self.sim.elapsed() > CONVERGENCE_TIMEOUT {
+                self.oracle.violate(
+                    "the system works without faults",
+                    "the scenario's setup has stalled".to_owned(),
+                );
+            }
+            self.step();
+        }
+    }
+
     fn check_converged(&self) -> Result<(), NotConverged> {
         if !self.can_change_masters() {
             return Err(NotConverged::Membership);
         }
         let masters: Vec<u64> = self.masters.keys().copied().collect();
-        self.oracle.check_converged(&masters, &self.running_tasks())
+        self.oracle.check_converged(&masters, &self.running_tasks())?;
+
+        self.scenario
+            .as_ref()
+            .and_then(|it| it.unsettled())
+            .map_or(Ok(()), |it| Err(NotConverged::Scenario(it)))
     }
 
     /// Returns the elapsed virtual time.

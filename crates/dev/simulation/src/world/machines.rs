@@ -55,7 +55,10 @@ impl World {
         self.operator.set_masters(self.masters.keys().copied().collect());
         let operator = self.operator.clone();
         let oracle = self.oracle.clone();
-        self.sim.host(name(id), move || master::run(master.clone(), operator.clone(), oracle.clone()));
+        let scenario = self.scenario.clone();
+        self.sim.host(name(id), move || {
+            master::run(master.clone(), operator.clone(), oracle.clone(), scenario.clone())
+        });
         id
     }
 
@@ -73,7 +76,13 @@ impl World {
         };
         self.instances.insert(id, instance.clone());
         let operator = self.operator.clone();
-        self.sim.host(name(id), move || instance::run(instance.clone(), operator.masters()));
+        let oracle = self.oracle.clone();
+
+        // The masters cannot distinguish a clone's additional components from those of its original.
+        let scenario = self.scenario.clone().filter(|_| original.is_none());
+        self.sim.host(name(id), move || {
+            instance::run(instance.clone(), operator.masters(), oracle.clone(), scenario.clone())
+        });
         id
     }
 

@@ -161,6 +161,10 @@ impl Family {
         if index.index_bytes() / 2 > INDEX_BYTES_MAX {
             return Err(ChunkError::Throttled);
         }
+
+        // Without a store, compressing the records would be wasted.
+        operations.blobs()?;
+
         let master = operations.clone();
         let builder = blocking(move || {
             let mut builder = Builder::default();
