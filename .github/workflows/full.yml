@@ -32,6 +32,7 @@ jobs:
           - jemalloc
           - logic
           - full-stack
+          - service-loops
           - mutants-1
           - mutants-2
           - mutants-3

@@ -27,7 +27,6 @@
 //! - `log`, `master` and `driver` are the control plane; `agent` and `machine` are the instances.
 //! - `user` and `watch` generate requests, and `balancer` is the load balancer.
 //! - `ledger`, `oracle` and `guarantees` check the invariants of the log, machines and services.
-//! - `scaling` is a separate loop for each seed: alarms, scaling policies and schedules under changes of leader.
 //!
 //! The seeded defects that the simulation must find are in `chaos-tests/mutants`. `barque-buggify` makes rare
 //! code paths frequent.
@@ -42,7 +41,6 @@ mod log;
 mod machine;
 mod master;
 mod oracle;
-mod scaling;
 mod user;
 mod watch;
 mod world;
@@ -63,10 +61,5 @@ pub fn run(seed: u64, span: Option<Duration>, trace: bool) -> Outcome {
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
         world.violate("nothing panics", text.to_owned());
     }
-    let mut outcome = world.outcome(seed);
-    match scaling::run(seed, trace) {
-        Ok(digest) => outcome.digest ^= digest,
-        Err(violation) => outcome.violation = outcome.violation.or(Some(violation)),
-    }
-    outcome
+    world.outcome(seed)
 }

@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 90] = [
+pub const LAYERS: [(&str, u8); 91] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -104,6 +104,7 @@ pub const LAYERS: [(&str, u8); 90] = [
     ("barque-seed-runner", 10),
     ("barque-testkit", 10),
     ("barque-simulation", 10),
+    ("barque-service-simulation", 10),
     ("chaos-tests", 10),
     ("barque-fuzz", 10),
     ("barque-runtime-conformance", 10),

@@ -8,13 +8,15 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Parser;
 
-/// One of the two simulators.
+/// A simulator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum World {
     /// `barque-testkit`, which simulates the pure decision logic.
     Logic,
     /// `barque-simulation`, which simulates complete masters and agents.
     Whole,
+    /// `barque-service-simulation`, which adds the control loops of the AWS services.
+    Services,
 }
 
 /// Run both simulators with new seeds until the first invariant violation.
@@ -31,6 +33,7 @@ pub(crate) const fn package(world: World) -> &'static str {
     match world {
         World::Logic => "barque-testkit",
         World::Whole => "barque-simulation",
+        World::Services => "barque-service-simulation",
     }
 }
 
@@ -49,9 +52,14 @@ pub(crate) fn build(worlds: &[World]) -> Option<PathBuf> {
 /// Runs a simulator with `arguments`. Returns whether it succeeded.
 #[must_use]
 pub fn run(arguments: &[String]) -> bool {
-    let (full_stack_flags, rest): (Vec<&String>, Vec<&String>) =
-        arguments.iter().partition(|argument| *argument == "--full-stack");
-    let world = if full_stack_flags.is_empty() { World::Logic } else { World::Whole };
+    let selects = |argument: &String| match argument.as_str() {
+        "--full-stack" => Some(World::Whole),
+        "--services" => Some(World::Services),
+        _ => None,
+    };
+    let world = arguments.iter().filter_map(selects).max().unwrap_or(World::Logic);
+    let rest = arguments.iter().filter(|argument| selects(argument).is_none());
+
     let Some(binary_dir) = build(&[world]) else { return false };
     let exit_status = Command::new(binary_dir.join(package(world))).args(rest).status();
     exit_status.is_ok_and(|status| status.success())
@@ -90,7 +98,11 @@ pub fn soak(options: &Soak) -> bool {
 }
 
 fn replay_command<S: AsRef<OsStr>>(world: World, seed: &str, extra_args: &[S]) -> String {
-    let kind = if world == World::Whole { "--full-stack " } else { "" };
+    let kind = match world {
+        World::Logic => "",
+        World::Whole => "--full-stack ",
+        World::Services => "--services ",
+    };
     let extra_args: Vec<_> = extra_args.iter().map(|word| word.as_ref().to_string_lossy()).collect();
     format!("cargo xtask chaos replay {kind}{seed} {}", extra_args.join(" ")).trim_end().to_owned()
 }

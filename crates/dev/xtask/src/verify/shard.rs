@@ -72,6 +72,10 @@ pub const ALL: &[Shard] = &[
     ),
     commands("logic", &[("logic", "cargo xtask chaos run --seeds 2000"), ("counts", "cargo xtask counts")]),
     commands("full-stack", &[("full-stack", "cargo xtask chaos run --full-stack --seeds 200 --seconds 60")]),
+    commands(
+        "service-loops",
+        &[("service-loops", "cargo xtask chaos run --services --seeds 200 --seconds 60")],
+    ),
     commands("mutants-1", &[("mutants-1", "cargo xtask chaos mutants --part 1 --parts 4")]),
     commands("mutants-2", &[("mutants-2", "cargo xtask chaos mutants --part 2 --parts 4")]),
     commands("mutants-3", &[("mutants-3", "cargo xtask chaos mutants --part 3 --parts 4")]),

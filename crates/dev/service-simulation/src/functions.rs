@@ -1,0 +1,87 @@
+//! A function that fails to start, as the target of the events of container instances.
+
+use std::collections::BTreeSet;
+
+use barque_agent::AgentConfig;
+use barque_model::Attribute;
+use barque_service_kit::Error;
+use barque_simulation::Oracle;
+use barque_state::{Event, State};
+use parking_lot::Mutex;
+use serde_json::json;
+
+use crate::client::{Client, ROLE};
+use crate::workload::Workload;
+
+/// A function gets three attempts for each event, and an election can repeat those in progress.
+const TASKS_PER_EVENT_MAX: usize = 6;
+
+/// What a function needs, and what an agent reports only if it has a directory and an endpoint for tasks.
+const CAPABILITIES: [&str; 4] = [
+    barque_model::function::CAPABILITY,
+    "com.amazonaws.ecs.capability.task-iam-role",
+    "com.amazonaws.ecs.capability.logging-driver.awslogs",
+    "ecs.capability.execution-role-awslogs",
+];
+
+#[derive(Default)]
+pub(crate) struct Functions {
+    /// The changes of instances that the function has not caused, by log index and subject.
+    outside_events: Mutex<BTreeSet<(u64, String)>>,
+}
+
+impl Workload for Functions {
+    const PAUSE_MS_MAX: u64 = 10_000;
+
+    fn start_agent(&self, config: &mut AgentConfig, _: Oracle) {
+        config.attributes.extend(CAPABILITIES.map(|name| Attribute { name: name.to_owned(), value: None }));
+    }
+
+    async fn prepare(&self, client: &Client) {
+        let function = json!({"FunctionName": "broken", "Role": ROLE, "PackageType": "Image",
+            "Code": {"ImageUri": "registry.invalid/broken:1"}});
+        let arn = client.ok("lambda:CreateFunction", function).await["FunctionArn"].take();
+
+        let pattern = json!({"detail-type": ["ECS Container Instance State Change"]}).to_string();
+        client.ok("events:PutRule", json!({"Name": "instances", "EventPattern": pattern})).await;
+        client
+            .ok(
+                "events:PutTargets",
+                json!({"Rule": "instances", "Targets": [{"Id": "1", "Arn": arn, "RoleArn": ROLE}]}),
+            )
+            .await;
+
+        client.ok("ecs:RunTask", json!({"taskDefinition": "job"})).await;
+        client.wait_until(|state| state.tasks().count() > 1).await;
+    }
+
+    async fn act(&self, client: &Client) -> Result<(), Error> {
+        if rand::random_ratio(1, 10) {
+            client.call("ecs:RunTask", json!({"taskDefinition": "job"})).await?;
+        }
+        Ok(())
+    }
+
+    fn check(&self, client: &Client, state: &State, events: &[(u64, &Event)]) {
+        let mut outside_events = self.outside_events.lock();
+        for (index, event) in events {
+            let task = event.task().and_then(|it| state.task(it.task));
+
+            if let Some(task) = task.filter(|task| task.started_by == "lambda") {
+                let count = client.count("task of a function", task.id);
+                if count > TASKS_PER_EVENT_MAX * outside_events.len() {
+                    let found = format!("{} events have started {count} tasks", outside_events.len());
+                    client.oracle.violate("an outside event causes a bounded amount of work", found);
+                }
+            } else if event.instance().is_some()
+                || matches!(event, Event::TaskStarted(_) | Event::TaskStopped(_))
+            {
+                outside_events.insert((*index, event.id()));
+            }
+        }
+    }
+
+    async fn settle(&self, _: &Client) -> Result<Option<String>, Error> {
+        Ok(None)
+    }
+}
