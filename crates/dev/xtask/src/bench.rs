@@ -7,9 +7,10 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 /// The Python benchmarks, each with its path in `crates/dev/bench`.
-const SCRIPTS: [(&str, &str); 9] = [
+const SCRIPTS: [(&str, &str); 10] = [
     ("compare", "compare.py"),
     ("console", "console.py"),
+    ("control-loops", "control_loops.py"),
     ("instructions", "instructions"),
     ("logs", "logs.py"),
     ("proxy", "proxy.py"),
