@@ -294,6 +294,11 @@ def layer_sizes():
     return sizes
 
 
+# The files from before the masters were killed. One whose write or deletion was interrupted stays for 15 minutes, or
+# until the next snapshot.
+POSSIBLY_INTERRUPTED = set()
+
+
 def blobs():
     """Returns the snapshots in a master's blob store. Its files are encrypted, so only their sizes identify them."""
     layers = layer_sizes()
@@ -303,18 +308,22 @@ def blobs():
         with contextlib.suppress(OSError):
             size = os.path.getsize(path)
             is_layer = any(math.isclose(size, layer, rel_tol=0.001) for layer in layers)
-            if size > SNAPSHOT_BYTES_MIN and not is_layer:
+            if size > SNAPSHOT_BYTES_MIN and not is_layer and path not in POSSIBLY_INTERRUPTED:
                 found.append(path)
     return found
 
 
 def take_snapshots():
     configure(snapshot_interval_s=3, snapshot_count=2)
+    POSSIBLY_INTERRUPTED.update(blobs())
+
     seen = set()
     periodic = lambda: [snapshot["id"] for snapshot in snapshots() if snapshot["reason"] == "PERIODIC"]
     until("old snapshots are dropped", periodic, lambda ids: seen.update(ids) or len(seen) >= 5 and len(ids) == 2)
+    until("their files are deleted", blobs, lambda files: len(files) == 2)
+
     configure()
-    until("their files are deleted", lambda: (len(blobs()), len(snapshots())), lambda counts: counts[0] == counts[1])
+    POSSIBLY_INTERRUPTED.update(blobs())
 
 
 def restore():
