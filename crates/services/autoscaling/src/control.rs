@@ -101,8 +101,13 @@ impl Reconciler for Groups {
 
         if change.is_some() {
             transact(&self.operations, &self.caller, |tx| {
-                let Some((Some(change), snapshot)) = next(tx)? else { return Ok(()) };
-                change::apply(tx, snapshot, change)
+                let Some((Some(change), current)) = next(tx)? else { return Ok(()) };
+
+                // A container instance that has registered since has no profile yet. Its event causes another pass.
+                if !current.container_ids().eq(snapshot.container_ids()) {
+                    return Ok(());
+                }
+                change::apply(tx, current, change)
             })
             .await?;
         }

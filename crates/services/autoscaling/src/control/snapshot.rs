@@ -62,6 +62,10 @@ impl Snapshot {
         self.instances.iter().zip(self.containers.iter().map(Option::as_ref))
     }
 
+    pub(super) fn container_ids(&self) -> impl Iterator<Item = barque_model::InstanceId> {
+        self.containers.iter().flatten().map(|container| container.instance.id)
+    }
+
     /// Returns the instances for a plan. A disconnected agent counts as such only from `leader_since_ms`.
     pub(crate) fn members(&self, leader_since_ms: u64) -> Vec<Member> {
         let is_managed = self.provider.as_ref().is_some_and(|each| each.provider.settings.scaling.enabled);
