@@ -2,8 +2,8 @@
 
 use crate::{Caller, Consistency, OperationError, Operations, Page, Paged};
 use barque_model::{AccountSetting, AccountSettingName, Invalid, limits};
+use barque_state::Command;
 use barque_state::command::SetAccountSetting;
-use barque_state::{Command, State};
 
 /// Filter for listing account settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -19,12 +19,6 @@ pub struct AccountSettingFilter {
 }
 
 impl Operations {
-    /// Returns the ARN of the root user, whose settings are the account defaults.
-    #[must_use]
-    pub fn root_principal(&self) -> String {
-        self.scope().global_arn("iam", "root")
-    }
-
     /// Lists account settings, ordered by name.
     ///
     /// # Errors
@@ -85,19 +79,6 @@ impl Operations {
         self.propose(caller, Command::SetAccountSetting(command)).await?;
         let value = self.replica().with_state(|state| self.effective_setting(state, name, &principal));
         Ok(AccountSetting { name, principal, value })
-    }
-
-    /// Returns the principal's own setting, falling back to the account default and then to ECS's default.
-    pub(crate) fn effective_setting(
-        &self,
-        state: &State,
-        name: AccountSettingName,
-        principal: &str,
-    ) -> String {
-        let set = state
-            .account_setting(name, principal)
-            .or_else(|| state.account_setting(name, &self.root_principal()));
-        set.unwrap_or(name.default_value()).to_owned()
     }
 
     fn principal(&self, caller: &Caller, named: Option<&str>) -> Result<String, OperationError> {

@@ -2,7 +2,7 @@
 
 use crate::Operations;
 use crate::error::{ErrorKind, OperationError};
-use barque_backup::{BackupError, Backups, StoredBackup};
+use barque_backup::{Backups, StoredBackup};
 
 impl Operations {
     /// Creates a backup immediately.
@@ -31,18 +31,5 @@ impl Operations {
                 "Backups are not configured on this master. Set backup.to and backup.key_file with `barque config set`.",
             )
         })
-    }
-}
-
-impl From<BackupError> for OperationError {
-    fn from(error: BackupError) -> Self {
-        let kind = match &error {
-            BackupError::Store { .. } | BackupError::NotReady(_) => ErrorKind::Unavailable,
-            BackupError::WrongSecret
-            | BackupError::Incomplete { .. }
-            | BackupError::Damaged(_)
-            | BackupError::DroppedFormat(_) => ErrorKind::Server,
-        };
-        Self::new(kind, error.to_string())
     }
 }

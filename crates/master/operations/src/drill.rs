@@ -7,7 +7,7 @@ use barque_consensus::Status;
 use barque_identity::FAULT_DURATION_MAX;
 use barque_model::attribute::AVAILABILITY_ZONE;
 use barque_model::{ContainerInstance, InstanceStatus};
-use barque_streams::{DrillError, DrillFault, RunningDrill};
+use barque_streams::{DrillFault, RunningDrill};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -182,10 +182,4 @@ fn fault(drill: &Drill, plan: &DrillPlan) -> DrillFault {
 
 fn no_leader() -> OperationError {
     OperationError::new(ErrorKind::Unavailable, "The masters have no leader.")
-}
-
-impl From<DrillError> for OperationError {
-    fn from(error: DrillError) -> Self {
-        Self::client(error.to_string())
-    }
 }

@@ -1,10 +1,12 @@
 //! The error type of all operations, and the single mapping from rejections to ECS error types.
 
+use barque_backup::BackupError;
+use barque_consensus::MembershipError;
 use barque_model::Invalid;
 use barque_replica::{ArchiveError, ProposeError, ReadError};
 use barque_state::store::StoreRejection;
 use barque_state::{CapacityRejection, Rejection};
-use barque_streams::NotConnected;
+use barque_streams::{DrillError, NotConnected};
 use thiserror::Error;
 
 /// ECS error types, without the `Exception` suffix.
@@ -205,5 +207,35 @@ impl From<ReadError> for OperationError {
             ReadError::Stopped(_) => ErrorKind::Server,
         };
         Self::new(kind, error.to_string())
+    }
+}
+
+impl From<MembershipError> for OperationError {
+    fn from(error: MembershipError) -> Self {
+        let kind = match &error {
+            MembershipError::NoLeader => ErrorKind::Unavailable,
+            MembershipError::Rejected(_) => ErrorKind::InvalidParameter,
+            MembershipError::Halted(_) => ErrorKind::Server,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl From<BackupError> for OperationError {
+    fn from(error: BackupError) -> Self {
+        let kind = match &error {
+            BackupError::Store { .. } | BackupError::NotReady(_) => ErrorKind::Unavailable,
+            BackupError::WrongSecret
+            | BackupError::Incomplete { .. }
+            | BackupError::Damaged(_)
+            | BackupError::DroppedFormat(_) => ErrorKind::Server,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl From<DrillError> for OperationError {
+    fn from(error: DrillError) -> Self {
+        Self::client(error.to_string())
     }
 }

@@ -1,11 +1,9 @@
-//! The tasks of Lambda functions: their settings, how they start, and what distinguishes them from other tasks.
+//! The tasks of Lambda functions: their settings, their packages, and what distinguishes them from other tasks.
 
-use crate::capacity_provider::Capacity;
 use crate::role_session::ServiceRole;
-use crate::run_task::{Launch, RunTask, Started};
 use crate::{Caller, ErrorKind, OperationError, Operations};
 use barque_model::function::{self, NAME_LABEL};
-use barque_model::{LaunchType, PropagateTags, Scope, Task, TaskDefinition, TaskOverride};
+use barque_model::{Scope, Task, TaskDefinition};
 use barque_state::State;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -59,14 +57,6 @@ pub trait PackageSource: Send + Sync {
     ) -> Result<Package, OperationError>;
 }
 
-/// The part of [`Operations`] that concerns functions.
-#[derive(Clone, Default)]
-pub(crate) struct Functions {
-    source: Option<Arc<dyn PackageSource>>,
-    /// Set only while [`Operations::start_function_task`] runs.
-    pub(crate) is_starting: bool,
-}
-
 /// Returns the ARN of a function.
 #[must_use]
 pub fn arn(scope: &Scope, name: &str) -> String {
@@ -96,7 +86,7 @@ impl Operations {
     /// Sets the source of the packages of functions.
     #[must_use]
     pub fn with_package_source(mut self, source: Arc<dyn PackageSource>) -> Self {
-        self.functions.source = Some(source);
+        self.package_source = Some(source);
         self
     }
 
@@ -107,41 +97,10 @@ impl Operations {
     /// Returns `ResourceNotFoundException` for any other task, or the error of [`PackageSource::package`].
     pub async fn function_package(&self, task: &Task) -> Result<Package, OperationError> {
         let definition = self.replica().with_state(|state| definition_of(state, task).cloned());
-        let (Some(definition), Some(source)) = (definition, &self.functions.source) else {
+        let (Some(definition), Some(source)) = (definition, &self.package_source) else {
             return Err(OperationError::new(ErrorKind::ResourceNotFound, "The task runs no function."));
         };
         source.package(self, &definition).await
-    }
-
-    /// Starts one task of a function's definition in the cluster for functions.
-    ///
-    /// # Errors
-    ///
-    /// Same as [`Operations::run_task`].
-    pub async fn start_function_task(&self, definition: &TaskDefinition) -> Result<Started, OperationError> {
-        let name = function::label(definition, NAME_LABEL).unwrap_or_default();
-        let launch = Launch {
-            overrides: TaskOverride::default(),
-            group: Some(format!("function:{name}")),
-            started_by: Some("lambda".to_owned()),
-            launch_type: LaunchType::Ec2,
-            network: None,
-            tags: Vec::new(),
-            propagate_tags: PropagateTags::None,
-            enable_managed_tags: false,
-            enable_execute_command: false,
-        };
-        let request = RunTask {
-            task_definition: definition.id.to_string(),
-            count: 1,
-            placement_constraints: Vec::new(),
-            placement_strategy: Vec::new(),
-            capacity: Capacity::AnyInstance,
-            launch,
-        };
-        let mut operations = self.clone();
-        operations.functions.is_starting = true;
-        operations.run_task(&caller(), Some(&self.settings().functions.cluster), request, None).await
     }
 
     /// Returns the ARN of the function that a task runs, if it runs one.

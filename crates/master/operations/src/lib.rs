@@ -18,6 +18,7 @@
 //! and service reconciliation (`barque-reconcile`).
 
 pub mod access;
+pub mod access_key;
 pub mod account_setting;
 pub mod alarm;
 pub mod attribute;
@@ -47,9 +48,11 @@ pub mod past_event;
 pub mod placement;
 pub mod policy;
 pub mod rate;
+pub mod resource_usage;
 pub mod revocation;
 pub mod role_session;
 pub mod routing;
+pub mod routing_validator;
 pub mod run_task;
 pub mod security_group;
 pub mod service;
@@ -69,7 +72,10 @@ pub mod volume;
 pub mod watch;
 pub mod webhook;
 
+mod attach;
+mod described;
 mod failure;
+mod function_task;
 mod launch_type;
 mod resolve;
 mod store;
@@ -121,13 +127,15 @@ pub struct Operations {
     registry_address: Arc<str>,
     removal_guard: Option<Arc<dyn blobs::RemovalGuard>>,
     user_store: Option<Arc<dyn user_store::UserStore>>,
-    routing_validator: Option<Arc<dyn routing::RoutingValidator>>,
+    routing_validator: Option<Arc<dyn routing_validator::RoutingValidator>>,
     ecs_api: Option<ecs_api::EcsApiFactory>,
     /// This master's binary, if the master runs as a standalone executable.
     binary: Option<Arc<dyn upgrade::MasterBinary>>,
     /// Serializes binary updates.
     update_permit: Arc<Semaphore>,
-    functions: function::Functions,
+    /// Set only while [`Operations::start_function_task`] runs.
+    is_starting_function: bool,
+    package_source: Option<Arc<dyn function::PackageSource>>,
     secret_source: Option<Arc<dyn managed::SecretSource>>,
     locals: Arc<local::Locals>,
 }
@@ -160,7 +168,8 @@ impl Operations {
             routing_validator: None,
             ecs_api: None,
             binary: None,
-            functions: function::Functions::default(),
+            is_starting_function: false,
+            package_source: None,
             secret_source: None,
             update_permit: Arc::new(Semaphore::new(1)),
             locals: Arc::default(),

@@ -2,7 +2,7 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Consistency, Operations};
-use barque_consensus::{MembershipError, Status};
+use barque_consensus::Status;
 use barque_model::{ServiceStatus, limits};
 use barque_replica::{AlarmKind, Health, HealthAlarm};
 use barque_storage::Node;
@@ -272,17 +272,6 @@ fn overview(status: &Status, health: Health, counts: Counts, feature_level: u32)
 
 fn count<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
-}
-
-impl From<MembershipError> for OperationError {
-    fn from(error: MembershipError) -> Self {
-        let kind = match &error {
-            MembershipError::NoLeader => ErrorKind::Unavailable,
-            MembershipError::Rejected(_) => ErrorKind::InvalidParameter,
-            MembershipError::Halted(_) => ErrorKind::Server,
-        };
-        Self::new(kind, error.to_string())
-    }
 }
 
 /// Derives a master's Raft node ID from its name. Names are never reused, so neither are IDs. A collision in

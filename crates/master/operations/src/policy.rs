@@ -88,12 +88,11 @@ impl Operations {
 
     /// Returns the sorted names of all policies.
     pub(crate) fn policy_names(&self, state: &State) -> Vec<PolicyName> {
-        self.user_store.as_ref().map(|store| store.policy_names(state)).unwrap_or_default()
+        self.user_store().map(|store| store.policy_names(state)).unwrap_or_default()
     }
 
     fn find_policy(&self, state: &State, name: &PolicyName) -> Result<Arc<Policy>, OperationError> {
-        let policy =
-            self.user_store.as_ref().map(|store| store.policy(state, self.scope(), name)).transpose()?;
+        let policy = self.user_store().map(|store| store.policy(state, self.scope(), name)).transpose()?;
         policy.flatten().map(Arc::new).ok_or_else(|| not_found("policy", name.as_str()))
     }
 }

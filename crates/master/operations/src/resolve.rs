@@ -1,40 +1,12 @@
 //! Resolves caller input (names, IDs, ARNs and unique ID prefixes) to resources.
 
-use crate::Described;
 use crate::error::{ErrorKind, OperationError};
 use barque_model::id::{ClusterName, InstanceId, ServiceKey, TaskId};
-use barque_model::{Cluster, ContainerInstance, Failure, Invalid, Scope, Service, Task, TaskDefinition};
+use barque_model::{Cluster, ContainerInstance, Scope, SecurityGroupId, Service, Task, TaskDefinition};
+use barque_state::store::Key;
 use barque_state::{Rejection, State};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-
-/// The lengths of the task and instance IDs that ECS has issued: hexadecimal numbers and, formerly, UUIDs.
-const ID_LENGTHS: [usize; 2] = [32, 36];
-
-impl<T> Described<T> {
-    /// Returns the parsed name of one member of a batch. No resource has a malformed short name, so such a
-    /// member is recorded as `MISSING`. A malformed or foreign ARN fails the whole call, as in ECS.
-    pub(crate) fn name_or_missing<N>(
-        &mut self,
-        text: &str,
-        parsed: Result<N, Invalid>,
-    ) -> Result<Option<N>, Invalid> {
-        if parsed.is_err() && !text.is_empty() && !text.contains([':', '/']) {
-            self.failures.push(Failure::missing(text.to_owned()));
-            return Ok(None);
-        }
-        parsed.map(Some)
-    }
-
-    /// Like [`Self::name_or_missing`], for a task or instance ID. ECS validates only the length of an ID.
-    pub(crate) fn id_or_missing<N>(
-        &mut self,
-        text: &str,
-        parsed: Result<N, Invalid>,
-    ) -> Result<Option<N>, Invalid> {
-        if ID_LENGTHS.contains(&text.len()) { self.name_or_missing(text, parsed) } else { parsed.map(Some) }
-    }
-}
 
 /// Resolves an active cluster.
 pub(crate) fn cluster<'s>(
@@ -146,4 +118,21 @@ fn at_most_one<T>(
 pub(crate) fn ambiguous(text: &str, noun: &str) -> OperationError {
     let message = format!("'{text}' matches more than one {noun}. Specify more characters of the ID.");
     OperationError::new(ErrorKind::InvalidParameter, message)
+}
+
+/// Parses a security group ID, or derives the ID from a name in the default VPC or from `VPC_ID/NAME`.
+///
+/// # Errors
+///
+/// Returns `InvalidParameterException` for a malformed ID.
+pub fn security_group_id(text: &str) -> Result<SecurityGroupId, OperationError> {
+    if text.starts_with("sg-") { Ok(text.parse()?) } else { Ok(SecurityGroupId::of(text)) }
+}
+
+/// The kind of the rows that hold the tags of EC2 resources. The ID of a row is that of its resource.
+const TAG_SET_KIND: &str = "ec2:tag-set";
+
+/// Returns the key of the row that holds the tags of an EC2 resource.
+pub(crate) fn tag_set_key(resource: &str) -> Key {
+    Key::new(TAG_SET_KIND, resource)
 }

@@ -1,69 +1,16 @@
 //! Validates the load balancers, registries and Service Connect configurations of services and task sets.
 
 use crate::error::{ErrorKind, OperationError};
+use crate::routing_validator::RoutingRequest;
 use crate::service::ServiceUpdate;
 use crate::{Consistency, Operations, Page, Paged};
-use barque_model::id::ServiceKey;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
-    DeploymentController, DeploymentStrategy, NetworkConfiguration, Routing, RoutingChange, Scope,
-    SecurityGroupId, Service, ServiceStatus,
+    DeploymentController, DeploymentStrategy, Routing, RoutingChange, Service, ServiceStatus,
 };
 use barque_state::State;
-use std::sync::Arc;
-
-/// What a routing configuration is validated against.
-#[derive(Debug, Clone, Copy)]
-pub struct RoutingRequest<'a> {
-    /// The replicated state.
-    pub state: &'a State,
-    /// The region and account for ARNs.
-    pub scope: &'a Scope,
-    /// The service, which may not exist yet.
-    pub service: &'a ServiceKey,
-    /// The task definition of the tasks.
-    pub definition: Option<&'a TaskDefinitionSpec>,
-    /// The network configuration of the tasks.
-    pub network: Option<&'a NetworkConfiguration>,
-}
-
-/// Checks a routing configuration against the resources of Elastic Load Balancing and Cloud Map.
-pub trait RoutingValidator: Send + Sync + 'static {
-    /// Checks the target groups, rules, registries and namespace of a configuration that has passed
-    /// [`Routing::validate`]. Sets its `active_alternates` and the `namespace_arn` of Service Connect.
-    ///
-    /// # Errors
-    ///
-    /// Returns ECS's error for a resource that is missing or does not suit the tasks.
-    fn validate(&self, request: &RoutingRequest<'_>, routing: &mut Routing) -> Result<(), OperationError>;
-
-    /// Checks that no load balancer uses a security group. The state machine sees only those with interfaces.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error that names a load balancer in the group.
-    fn check_unused(
-        &self,
-        _state: &State,
-        _scope: &Scope,
-        _group: SecurityGroupId,
-    ) -> Result<(), OperationError> {
-        Ok(())
-    }
-
-    /// Returns the ARN of the Cloud Map namespace with this name or ARN, if it exists.
-    fn namespace_arn(&self, _state: &State, _scope: &Scope, _namespace: &str) -> Option<String> {
-        None
-    }
-}
 
 impl Operations {
-    /// Sets the validator. Without one, load balancers, registries and Service Connect are rejected.
-    #[must_use]
-    pub fn with_routing_validator(self, validator: Arc<dyn RoutingValidator>) -> Self {
-        Self { routing_validator: Some(validator), ..self }
-    }
-
     /// Lists the ARNs of the active services of all clusters that use Service Connect in a namespace.
     ///
     /// # Errors
@@ -77,7 +24,7 @@ impl Operations {
     ) -> Result<Paged<String>, OperationError> {
         let after = page.after(|arn| Some(arn.to_owned()))?.unwrap_or_default();
         self.read(consistency, |state| {
-            let validator = self.routing_validator.as_ref();
+            let validator = self.routing_validator();
             let arn = validator.and_then(|validator| validator.namespace_arn(state, self.scope(), namespace));
             let members = state.services().filter(|service| {
                 let connect = service.routing.enabled_service_connect();
@@ -110,7 +57,7 @@ impl Operations {
             let message =
                 "This master does not support load balancers, service registries or Service Connect.";
             let unsupported = || OperationError::new(ErrorKind::UnsupportedFeature, message);
-            self.routing_validator.as_ref().ok_or_else(unsupported)?.validate(request, &mut routing)?;
+            self.routing_validator().ok_or_else(unsupported)?.validate(request, &mut routing)?;
         }
         Ok(routing)
     }

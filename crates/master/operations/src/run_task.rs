@@ -299,7 +299,7 @@ impl Operations {
         let task_arn = self.scope().task(&cluster, TaskId(0));
         if !barque_model::function::is_function_definition(&definition) {
             self.check_task_roles(state, &definition.spec, &launch.overrides, &task_arn)?;
-        } else if !self.functions.is_starting {
+        } else if !self.is_starting_function {
             let message = "The task definition belongs to a Lambda function. Invoke the function instead.";
             return Err(OperationError::client(message));
         }

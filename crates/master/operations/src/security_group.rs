@@ -1,16 +1,16 @@
 //! Operations on security groups. Callers refer to groups by ID or name, including in rules.
 
 use crate::error::OperationError;
+use crate::resolve::tag_set_key;
 use crate::{Caller, Consistency, Operations};
 use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::{SecurityGroup, SecurityGroupId, SecurityGroupRule, VpcId};
 use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
-use barque_state::store::{BASE_LEVEL, Commit, Key, Selector, Write};
+use barque_state::store::{BASE_LEVEL, Commit, Selector, Write};
 use barque_state::{Command, State};
 use std::sync::Arc;
 
-/// The kind of the rows that hold the tags of EC2 resources. The ID of a row is that of its resource.
-pub const TAG_SET_KIND: &str = "ec2:tag-set";
+pub use crate::resolve::security_group_id;
 
 /// A security group rule whose peer has not been parsed yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,7 +105,7 @@ impl Operations {
     pub async fn delete_security_group(&self, caller: &Caller, group: &str) -> Result<(), OperationError> {
         let group = self.read(Consistency::Linearizable, |state| {
             let group = resolve(state, group)?;
-            if let Some(validator) = &self.routing_validator {
+            if let Some(validator) = self.routing_validator() {
                 validator.check_unused(state, self.scope(), group)?;
             }
             Ok(group)
@@ -120,19 +120,6 @@ impl Operations {
         let group = self.replica().with_state(|state| state.security_group(id).cloned());
         group.ok_or_else(|| SecurityGroupId::not_found(&id.to_string()).into())
     }
-}
-
-/// Parses a security group ID, or derives the ID from a name in the default VPC or from `VPC_ID/NAME`.
-///
-/// # Errors
-///
-/// Returns `InvalidParameterException` for a malformed ID.
-pub fn security_group_id(text: &str) -> Result<SecurityGroupId, OperationError> {
-    if text.starts_with("sg-") { Ok(text.parse()?) } else { Ok(SecurityGroupId::of(text)) }
-}
-
-pub(crate) fn tag_set_key(resource: &str) -> Key {
-    Key::new(TAG_SET_KIND, resource)
 }
 
 fn resolve(state: &State, text: &str) -> Result<SecurityGroupId, OperationError> {

@@ -3,7 +3,8 @@
 use crate::capacity_provider::Capacity;
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
-use crate::routing::{RoutingRequest, check_controller};
+use crate::routing::check_controller;
+use crate::routing_validator::RoutingRequest;
 use crate::task_definition::validate_constraints;
 use crate::task_set::TaskSetView;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};

@@ -2,7 +2,8 @@
 
 use crate::capacity_provider::Capacity;
 use crate::error::{ErrorKind, OperationError};
-use crate::routing::{RoutingRequest, check_task_set};
+use crate::routing::check_task_set;
+use crate::routing_validator::RoutingRequest;
 use crate::service::check_combined_constraints;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
 use barque_model::id::{DeploymentId, ServiceKey};

@@ -1,20 +1,13 @@
 //! Operations on users and their access keys.
 
+use crate::access_key::{NewAccessKey, random_string};
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
-use crate::user_store::{UserCommand, UserDetails, not_found};
+use crate::user_store::{UserCommand, UserDetails};
 use crate::{Caller, Consistency, Operations};
 use barque_model::user::validate_tags;
 use barque_model::{PolicyName, Tag, UserName};
 use barque_state::State;
-use rand::Rng;
-
-/// The alphabet of AWS access key and user IDs.
-pub(crate) const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-pub(crate) const ID_LENGTH: usize = 16;
-pub(crate) const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-/// The length of every AWS secret access key.
-pub(crate) const SECRET_LENGTH: usize = 40;
 
 /// The name of the first user in an installation without a configured access key.
 pub const ADMINISTRATOR: &str = "admin";
@@ -23,31 +16,6 @@ pub const ADMINISTRATOR_ACCESS: &str = "AdministratorAccess";
 /// The document of [`ADMINISTRATOR_ACCESS`].
 pub const ALLOW_ALL_DOCUMENT: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}"#;
-
-/// A newly created access key. The secret cannot be retrieved again.
-#[derive(Clone, PartialEq, Eq)]
-pub struct NewAccessKey {
-    /// The user that owns the key.
-    pub user: UserName,
-    /// The access key ID.
-    pub id: String,
-    /// The secret access key.
-    pub secret: String,
-}
-
-impl NewAccessKey {
-    /// Generates an access key ID and a secret. `random` returns a secure random string of the given alphabet and
-    /// length.
-    pub fn generate(mut random: impl FnMut(&[u8], usize) -> String) -> (String, String) {
-        (format!("AKIA{}", random(ID_ALPHABET, ID_LENGTH)), random(SECRET_ALPHABET, SECRET_LENGTH))
-    }
-}
-
-impl std::fmt::Debug for NewAccessKey {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NewAccessKey").field("user", &self.user).field("id", &self.id).finish_non_exhaustive()
-    }
-}
 
 impl Operations {
     /// Creates a user, initially without permissions.
@@ -215,20 +183,18 @@ impl Operations {
 
     /// Returns the sorted names of all users, or of those to which `policy` is attached.
     pub(crate) fn user_names(&self, state: &State, policy: Option<&PolicyName>) -> Vec<UserName> {
-        self.user_store
-            .as_ref()
-            .map(|store| store.user_names(state, self.scope(), policy))
-            .unwrap_or_default()
+        self.user_store().map(|store| store.user_names(state, self.scope(), policy)).unwrap_or_default()
     }
 
-    pub(crate) fn find_user(&self, state: &State, name: &UserName) -> Result<UserDetails, OperationError> {
-        let user = self.user_store.as_ref().map(|store| store.user(state, self.scope(), name)).transpose()?;
-        user.flatten().ok_or_else(|| not_found("user", name.as_str()))
+    /// Applies a command on users or policies.
+    pub(crate) async fn change_access(
+        &self,
+        caller: &Caller,
+        command: UserCommand,
+    ) -> Result<(), OperationError> {
+        let unsupported =
+            || OperationError::new(ErrorKind::UnsupportedFeature, "This master does not support IAM.");
+        let store = self.user_store().ok_or_else(unsupported)?;
+        store.apply(self, caller, &command).await
     }
-}
-
-pub(crate) fn random_string(alphabet: &[u8], length: usize) -> String {
-    // The thread-local RNG is cryptographically secure and seeded by the OS.
-    let mut rng = rand::rng();
-    (0..length).map(|_| char::from(alphabet[rng.random_range(0..alphabet.len())])).collect()
 }

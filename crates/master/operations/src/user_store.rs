@@ -1,7 +1,7 @@
 //! The interface through which the native operations on users and policies reach the IAM service.
 
+use crate::access_key::NewAccessKey;
 use crate::error::{ErrorKind, OperationError};
-use crate::user::NewAccessKey;
 use crate::{Caller, Operations};
 use barque_model::{Policy, PolicyName, Scope, Tag, User, UserName};
 use barque_state::State;
@@ -110,15 +110,15 @@ impl Operations {
         Self { user_store: Some(store), ..self }
     }
 
-    /// Applies a command on users or policies.
-    pub(crate) async fn change_access(
-        &self,
-        caller: &Caller,
-        command: UserCommand,
-    ) -> Result<(), OperationError> {
-        let unsupported =
-            || OperationError::new(ErrorKind::UnsupportedFeature, "This master does not support IAM.");
-        let store = self.user_store.as_ref().ok_or_else(unsupported)?;
-        store.apply(self, caller, &command).await
+    /// Returns the implementation of users and policies, if this master has one.
+    #[must_use]
+    pub fn user_store(&self) -> Option<&dyn UserStore> {
+        self.user_store.as_deref()
+    }
+
+    /// Returns a user, or `ResourceNotFoundException`.
+    pub(crate) fn find_user(&self, state: &State, name: &UserName) -> Result<UserDetails, OperationError> {
+        let user = self.user_store.as_ref().map(|store| store.user(state, self.scope(), name)).transpose()?;
+        user.flatten().ok_or_else(|| not_found("user", name.as_str()))
     }
 }

@@ -3,7 +3,7 @@
 use barque_model::routing::{self, AdvancedConfiguration, Routing};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{Scope, SecurityGroupId};
-use barque_operations::routing::{RoutingRequest, RoutingValidator};
+use barque_operations::routing_validator::{RoutingRequest, RoutingValidator};
 use barque_operations::{ErrorKind, OperationError};
 use barque_routing::cloud_map;
 use barque_routing::elb::{LoadBalancer, Rule, TargetGroup, TargetType};

@@ -2,7 +2,7 @@
 
 use crate::Operations;
 use crate::role_session::{Certificate, RoleSession};
-use barque_model::{Scope, Timestamp, UserName};
+use barque_model::{AccountSettingName, Scope, Timestamp, UserName};
 use barque_state::State;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -143,5 +143,24 @@ impl Operations {
             }),
             Principal::Role(session) => self.role_of(state, session).is_some(),
         }
+    }
+
+    /// Returns the ARN of the root user, whose settings are the account defaults.
+    #[must_use]
+    pub fn root_principal(&self) -> String {
+        self.scope().global_arn("iam", "root")
+    }
+
+    /// Returns the principal's own setting, falling back to the account default and then to ECS's default.
+    pub(crate) fn effective_setting(
+        &self,
+        state: &State,
+        name: AccountSettingName,
+        principal: &str,
+    ) -> String {
+        let set = state
+            .account_setting(name, principal)
+            .or_else(|| state.account_setting(name, &self.root_principal()));
+        set.unwrap_or(name.default_value()).to_owned()
     }
 }

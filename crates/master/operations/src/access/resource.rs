@@ -3,7 +3,7 @@
 
 use super::role;
 use super::rule::ResourceType;
-use crate::security_group::{security_group_id, tag_set_key};
+use crate::resolve::{security_group_id, tag_set_key};
 use crate::{Operations, resolve};
 use barque_model::id::ServiceKey;
 use barque_model::{

@@ -2,7 +2,7 @@
 
 use super::RoleSession;
 use crate::access::Principal;
-use crate::user::{ID_ALPHABET, ID_LENGTH, SECRET_ALPHABET, SECRET_LENGTH, random_string};
+use crate::access_key::{ID_ALPHABET, ID_LENGTH, SECRET_ALPHABET, SECRET_LENGTH, random_string};
 use crate::{ErrorKind, OperationError, Operations};
 use barque_identity::Sealer;
 use barque_model::Timestamp;

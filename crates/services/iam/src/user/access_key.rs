@@ -2,7 +2,7 @@
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_model::limits::ACCESS_KEYS_PER_USER_MAX;
-use barque_operations::user::NewAccessKey;
+use barque_operations::access_key::NewAccessKey;
 use barque_service_kit::{
     Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, StoreError,
     Transaction, View,

@@ -15,7 +15,7 @@ use barque_model::container_definition::{ApplicationProtocol, PortMapping};
 use barque_model::routing::{ServiceConnect, ServiceConnectService};
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_operations::OperationError;
-use barque_operations::routing::RoutingRequest;
+use barque_operations::routing_validator::RoutingRequest;
 use barque_service_kit::{StoreError, View};
 
 use crate::cloud_map::Namespace;

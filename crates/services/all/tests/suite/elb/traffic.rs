@@ -9,7 +9,7 @@ use barque_model::id::Family;
 use barque_model::routing::{self, AdvancedConfiguration, Routing};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, attribute, capability};
-use barque_operations::routing::{RoutingRequest, RoutingValidator};
+use barque_operations::routing_validator::{RoutingRequest, RoutingValidator};
 use barque_proxy_api::proxy_service_client::ProxyServiceClient;
 use barque_proxy_api::{self as api, ProxyConfig, ProxyStatus, ProxyUpdate, SyncProxyRequest};
 use barque_state::Command;

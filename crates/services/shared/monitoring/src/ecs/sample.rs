@@ -10,7 +10,7 @@ use barque_model::{
     ClusterName, ContainerInsights, InstanceId, Resources, Service, ServiceStatus, Task, TaskId, TaskStatus,
     Timestamp,
 };
-use barque_operations::usage::ResourceUsage;
+use barque_operations::resource_usage::ResourceUsage;
 use barque_state::State;
 use barque_streams::UsageReports;
 

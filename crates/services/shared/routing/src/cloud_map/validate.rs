@@ -2,7 +2,7 @@
 
 use barque_model::routing::{Routing, ServiceRegistry};
 use barque_model::task_definition::NetworkMode;
-use barque_operations::routing::RoutingRequest;
+use barque_operations::routing_validator::RoutingRequest;
 use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::View;
 

@@ -2,7 +2,7 @@
 
 use barque_operations::Consistency;
 use barque_operations::access::{Conversion, Effect, Principal, Requester, Rule};
-use barque_operations::user::NewAccessKey;
+use barque_operations::access_key::NewAccessKey;
 use expect_test::expect;
 use http::Request;
 use serde_json::json;

@@ -8,7 +8,7 @@ use barque_identity::Sealer;
 use barque_model::{
     Attribute, ClusterName, DesiredStatus, InstanceId, Resources, Routing, Scope, TaskStatus, Verbatim,
 };
-use barque_operations::routing::{RoutingRequest, RoutingValidator};
+use barque_operations::routing_validator::{RoutingRequest, RoutingValidator};
 use barque_operations::{OperationError, Operations};
 use barque_replica::Replica;
 use barque_state::Command;
