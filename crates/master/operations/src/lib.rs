@@ -30,6 +30,7 @@ pub mod call;
 pub mod capacity_provider;
 pub mod cluster;
 pub mod drill;
+pub mod ecs;
 pub mod ecs_api;
 pub mod error;
 pub mod exec;
@@ -76,6 +77,7 @@ mod attach;
 mod described;
 mod failure;
 mod function_task;
+mod internal;
 mod launch_type;
 mod resolve;
 mod store;
@@ -128,6 +130,7 @@ pub struct Operations {
     removal_guard: Option<Arc<dyn blobs::RemovalGuard>>,
     user_store: Option<Arc<dyn user_store::UserStore>>,
     routing_validator: Option<Arc<dyn routing_validator::RoutingValidator>>,
+    ecs: ecs::EcsFactory,
     ecs_api: Option<ecs_api::EcsApiFactory>,
     /// This master's binary, if the master runs as a standalone executable.
     binary: Option<Arc<dyn upgrade::MasterBinary>>,
@@ -166,6 +169,7 @@ impl Operations {
             removal_guard: None,
             user_store: None,
             routing_validator: None,
+            ecs: |operations| Box::new(operations),
             ecs_api: None,
             binary: None,
             is_starting_function: false,

@@ -198,23 +198,23 @@ impl Search {
         }
         let definition = definition::ensure(operations, function).await?;
         let started = operations
+            .ecs()
             .start_function_task(&definition)
             .await
             .map_err(|error| start_error(operations, error))?;
-        let Some(view) = started.tasks.into_iter().next() else {
+        let task = started.map_err(|failures| {
             let cluster = &operations.settings().functions.cluster;
-            let cause =
-                started.failures.first().map(|failure| format!("{} {}", failure.reason, failure.detail));
+            let cause = failures.first().map(|failure| format!("{} {}", failure.reason, failure.detail));
             let message = format!(
                 "No instance of the cluster '{cluster}' can run the function: {}",
                 cause.unwrap_or_default()
             );
-            return Err(Error::new(code::TOO_MANY_REQUESTS, message));
-        };
-        let lease = self.lease(Arc::clone(&view.task));
+            Error::new(code::TOO_MANY_REQUESTS, message)
+        })?;
+        let lease = self.lease(Arc::clone(&task));
         // Another master may have started a task at the same time.
         if self.tasks(function, true).len() > concurrency {
-            stop(operations, &view.task, "The function has reached its concurrency").await;
+            stop(operations, &task, "The function has reached its concurrency").await;
             return Err(throttled(function));
         }
         Ok((lease.ok_or_else(|| throttled(function))?, true))
@@ -234,7 +234,7 @@ fn tasks_of<'s>(state: &'s State, name: &str) -> impl Iterator<Item = &'s Arc<Ta
 async fn stop(operations: &Operations, task: &Task, reason: &str) {
     let cluster = Some(task.cluster.as_str());
     let id = task.id.to_string();
-    if let Err(error) = operations.stop_task(&caller(), cluster, &id, Some(reason)).await {
+    if let Err(error) = operations.ecs().stop_task(&caller(), cluster, &id, Some(reason)).await {
         tracing::warn!(task = id, %error, "failed to stop a function's task");
     }
 }

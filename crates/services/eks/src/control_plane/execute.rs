@@ -217,7 +217,7 @@ pub(super) async fn dispose(context: &ClusterContext, member: &Member) -> Result
     if !instance.connected {
         return Ok(Progress::Busy);
     }
-    match operations.delete_volume(&context.caller(), instance.id, &name).await {
+    match operations.ecs().delete_volume(&context.caller(), instance.id, &name).await {
         Ok(()) => Ok(Progress::Idle),
         Err(error) if matches!(error.kind, ErrorKind::ResourceInUse | ErrorKind::TargetNotConnected) => {
             Ok(Progress::Busy)

@@ -71,10 +71,10 @@ impl ClusterContext {
         }
         for (id, status) in definitions {
             if status == TaskDefinitionStatus::Active {
-                self.operations.deregister_task_definition(&self.caller(), &id).await?;
+                self.operations.ecs().deregister_task_definition(&self.caller(), &id).await?;
             }
             if status != TaskDefinitionStatus::DeleteInProgress {
-                self.operations.delete_task_definitions(&self.caller(), &[id]).await?;
+                self.operations.ecs().delete_task_definitions(&self.caller(), &[id]).await?;
             }
         }
         Ok(Progress::Idle)

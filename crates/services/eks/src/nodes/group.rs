@@ -160,7 +160,7 @@ impl Round<'_> {
                 let reason = format!("The node was removed from the node group {}/{}", row.cluster, row.name);
                 let cluster = Some(context.ecs_cluster());
                 let id = node.task.id.to_string();
-                context.operations.stop_task(&context.caller(), cluster, &id, Some(&reason)).await?;
+                context.operations.ecs().stop_task(&context.caller(), cluster, &id, Some(&reason)).await?;
             } else if is_cancelled && self.observation.object(&node.name).is_some() {
                 drain::cordon(self.client, &node.name, false).await?;
             }

@@ -72,7 +72,9 @@ impl Hook {
         let action = if outcome.is_ok() { HookAction::Continue } else { HookAction::Rollback };
         let arn = operations.scope().service_deployment(&self.key, self.deployment);
         let pause = self.pause.to_string();
-        while let Err(error) = operations.continue_service_deployment(&caller(), &arn, &pause, action).await {
+        while let Err(error) =
+            operations.ecs().continue_service_deployment(&caller(), &arn, &pause, action).await
+        {
             tracing::warn!(service = %self.key, %error, "failed to end a lifecycle hook; retrying");
             tokio::time::sleep(RETRY_DELAY).await;
         }

@@ -64,7 +64,7 @@ pub(super) async fn ensure(
     };
     match existing.into_iter().find(is_current) {
         Some(definition) => Ok(definition),
-        None => operations.register_task_definition(&caller(), spec).await.map_err(from_operation),
+        None => operations.ecs().register_task_definition(&caller(), spec).await.map_err(from_operation),
     }
 }
 
@@ -172,8 +172,8 @@ async fn try_remove_outdated(operations: &Operations, name: &str) -> Result<(), 
     }
     for definition in definitions {
         let id = definition.id.to_string();
-        operations.deregister_task_definition(&caller(), &id).await?;
-        operations.delete_task_definitions(&caller(), &[id]).await?;
+        operations.ecs().deregister_task_definition(&caller(), &id).await?;
+        operations.ecs().delete_task_definitions(&caller(), &[id]).await?;
     }
     Ok(())
 }
