@@ -1,8 +1,8 @@
 //! The permissions that a call requires.
 
 use barque_aws_protocol::Error;
+use barque_context::access::{Authorizer, ConditionValue};
 use barque_model::Tag;
-use barque_operations::access::{Authorizer, ConditionValue};
 use std::collections::BTreeMap;
 
 use crate::code::from_operation;

@@ -3,7 +3,7 @@
 
 use crate::store_error::StoreError;
 use barque_aws_protocol::{Code, Error};
-use barque_operations::{ErrorKind, OperationError};
+use barque_context::{ErrorKind, OperationError};
 use barque_store::StoreRejection;
 
 /// Every attempt of a transaction conflicted with other writes.
@@ -33,7 +33,7 @@ impl From<StoreError> for Error {
     }
 }
 
-/// Converts the error of a method of `Operations`.
+/// Converts the error of a method of `MasterContext`.
 #[must_use]
 pub fn from_operation(error: OperationError) -> Error {
     let codes = [

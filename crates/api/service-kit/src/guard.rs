@@ -6,8 +6,8 @@ use crate::code::from_operation;
 use crate::runner::read;
 use crate::view::View;
 use barque_aws_protocol::Error;
-use barque_operations::access::Requester;
-use barque_operations::{Consistency, Operations};
+use barque_context::access::Requester;
+use barque_context::{Consistency, MasterContext};
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,7 +31,7 @@ pub struct Origin {
 #[derive(Debug, Clone, Copy)]
 pub struct Guard<'a> {
     /// The master that serves the request.
-    pub operations: &'a Operations,
+    pub operations: &'a MasterContext,
     /// The sender's credentials and connection.
     pub requester: &'a Requester,
     /// The IAM action, such as `ecr:PutImage`.

@@ -9,8 +9,8 @@ use crate::transaction::Transaction;
 use crate::view::View;
 use barque_aws_protocol::Error;
 use barque_aws_protocol::shape::Operation;
-use barque_operations::Operations;
-use barque_operations::access::{Principal, Requester};
+use barque_context::MasterContext;
+use barque_context::access::{Principal, Requester};
 
 /// The authenticated sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Caller {
 impl Caller {
     /// Describes a principal, from the local state.
     #[must_use]
-    pub fn new(operations: &Operations, principal: Principal) -> Self {
+    pub fn new(operations: &MasterContext, principal: Principal) -> Self {
         let (arn, user_id) = operations.identify(&principal);
         Self { account: operations.scope().account.clone(), arn, user_id, principal }
     }
@@ -38,7 +38,7 @@ impl Caller {
 #[derive(Debug, Clone)]
 pub struct Context {
     /// The master that serves the call, for [`read`](crate::read) and [`transact`](crate::transact).
-    pub operations: Operations,
+    pub operations: MasterContext,
     /// The sender.
     pub caller: Caller,
     /// The sender's credentials and connection.

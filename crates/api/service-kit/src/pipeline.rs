@@ -18,9 +18,9 @@ use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::schema::OperationSchema;
 use barque_aws_protocol::validate::{self, supported};
 use barque_aws_protocol::{Code, Error};
-use barque_operations::access::Requester;
-use barque_operations::call::Call;
-use barque_operations::{Consistency, Operations};
+use barque_context::access::Requester;
+use barque_context::call::Call;
+use barque_context::{Consistency, MasterContext};
 use futures::StreamExt as _;
 use serde_json::Value;
 
@@ -58,7 +58,7 @@ impl Service {
     /// Returns the error for the caller, under the service's name for it.
     pub async fn call(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         request: Request<'_>,
         input: Value,
     ) -> Result<Value, Error> {
@@ -78,7 +78,7 @@ impl Service {
     /// Returns the error for the caller, under the service's name for it.
     pub async fn open(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         request: Request<'_>,
         mut input: Value,
     ) -> Result<Output, Error> {
@@ -155,7 +155,7 @@ fn without_effect(bound: Bound) -> Bound {
 }
 
 /// Returns the ARNs for the audit record. No other part of the input reaches the audit trail.
-async fn resources(operations: &Operations, bound: Option<&Bound>) -> Vec<String> {
+async fn resources(operations: &MasterContext, bound: Option<&Bound>) -> Vec<String> {
     let Some(bound) = bound else { return Vec::new() };
     let required =
         read(operations, Consistency::Stale, |view| (bound.access)(view)).await.unwrap_or_default();
@@ -165,7 +165,7 @@ async fn resources(operations: &Operations, bound: Option<&Bound>) -> Vec<String
 }
 
 async fn execute(
-    operations: &Operations,
+    operations: &MasterContext,
     call: &Call,
     request: Request<'_>,
     (action, handler): (&str, &Handler),
@@ -185,7 +185,7 @@ async fn execute(
     if authorizer.is_some() && !matches!(bound.run, Run::Query(_)) {
         read(operations, Consistency::Stale, check).await?;
     }
-    let caller = barque_operations::Caller { principal: request.caller.arn.clone() };
+    let caller = barque_context::Caller { principal: request.caller.arn.clone() };
     call.execute(async {
         match &bound.run {
             Run::Query(run) => {

@@ -3,7 +3,7 @@
 use crate::store_error::StoreError;
 use crate::transaction::Transaction;
 use crate::view::View;
-use barque_operations::{Caller, Consistency, OperationError, Operations};
+use barque_context::{Caller, Consistency, MasterContext, OperationError};
 use barque_state::Rejection;
 use barque_store::StoreRejection;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const BACKOFF_MS_MAX: u64 = 200;
 ///
 /// Returns the error of `query`, or [`StoreError::Operation`] if no leader confirms the read.
 pub async fn read<T, E: From<StoreError>>(
-    operations: &Operations,
+    operations: &MasterContext,
     consistency: Consistency,
     query: impl FnOnce(&View<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
@@ -37,7 +37,7 @@ pub async fn read<T, E: From<StoreError>>(
 /// Returns the error of `mutation`, [`StoreRejection::Conflict`] if every attempt was invalidated, or
 /// [`StoreError::Operation`] if the commit failed. Only a timeout leaves the outcome unknown.
 pub async fn transact<T, E: From<StoreError>>(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     mut mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
@@ -72,12 +72,12 @@ pub async fn transact<T, E: From<StoreError>>(
     Err(StoreError::Rejected(StoreRejection::Conflict).into())
 }
 
-async fn read_barrier(operations: &Operations, consistency: Consistency) -> Result<(), StoreError> {
+async fn read_barrier(operations: &MasterContext, consistency: Consistency) -> Result<(), StoreError> {
     operations.ready(consistency).await.map_err(OperationError::from)?;
     Ok(())
 }
 
-fn snapshot(operations: &Operations) -> View<'_> {
+fn snapshot(operations: &MasterContext) -> View<'_> {
     let now = operations.replica().now();
     let sealer = operations.sealer().ok();
     let mut view = operations.replica().with_state(|state| View::new(state, now, operations.scope(), sealer));

@@ -9,13 +9,13 @@ use barque_aws_protocol::schema::Schema;
 use barque_aws_protocol::shape::Operation;
 use barque_aws_protocol::validate::supported::unknown_paths;
 use barque_aws_protocol::{Code, Error};
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-type Worker = Box<dyn Fn(Operations) -> Loop + Send + Sync>;
+type Worker = Box<dyn Fn(MasterContext) -> Loop + Send + Sync>;
 
 type CompleteInput = fn(&str, &Caller, &mut Value) -> Result<(), Error>;
 
@@ -113,13 +113,13 @@ impl Service {
 
     /// Adds a control loop, which the leader runs.
     #[must_use]
-    pub fn reconciler<R: Reconciler>(self, new: impl Fn(Operations) -> R + Send + Sync + 'static) -> Self {
+    pub fn reconciler<R: Reconciler>(self, new: impl Fn(MasterContext) -> R + Send + Sync + 'static) -> Self {
         self.worker(move |operations| drive(operations.replica(), new(operations.clone())))
     }
 
     /// Adds work that the leader repeats.
     #[must_use]
-    pub fn periodic<P: Periodic>(self, new: impl Fn(Operations) -> P + Send + Sync + 'static) -> Self {
+    pub fn periodic<P: Periodic>(self, new: impl Fn(MasterContext) -> P + Send + Sync + 'static) -> Self {
         self.worker(move |operations| repeat(operations.replica(), new(operations.clone())))
     }
 
@@ -130,7 +130,7 @@ impl Service {
     #[must_use]
     pub fn worker<F: Future<Output = Infallible> + Send + 'static>(
         mut self,
-        run: impl Fn(Operations) -> F + Send + Sync + 'static,
+        run: impl Fn(MasterContext) -> F + Send + Sync + 'static,
     ) -> Self {
         self.workers.push(Box::new(move |operations| Box::pin(run(operations))));
         self

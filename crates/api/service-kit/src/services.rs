@@ -7,8 +7,8 @@ use crate::pipeline::Request;
 use crate::service::Service;
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::{Code, Error};
-use barque_operations::Operations;
-use barque_operations::access::Requester;
+use barque_context::MasterContext;
+use barque_context::access::Requester;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ impl Services {
     /// Returns the operation's error, or `UnknownOperationException` if no service implements the action.
     pub async fn invoke(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         requester: &Requester,
         action: &str,
         input: Value,
@@ -63,7 +63,7 @@ impl Services {
 
     /// Returns the control loops and background loops of all services, for the caller to run.
     #[must_use]
-    pub fn loops(&self, operations: &Operations) -> Vec<Loop> {
+    pub fn loops(&self, operations: &MasterContext) -> Vec<Loop> {
         let workers = self.0.iter().flat_map(|service| &service.workers);
         workers.map(|start| start(operations.clone())).collect()
     }

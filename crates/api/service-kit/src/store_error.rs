@@ -1,7 +1,7 @@
 //! The errors of reads and transactions.
 
+use barque_context::{ErrorKind, OperationError};
 use barque_model::vpc::NetworkError;
-use barque_operations::{ErrorKind, OperationError};
 use barque_state::Rejection;
 use barque_store::{Key, StoreRejection};
 use thiserror::Error;

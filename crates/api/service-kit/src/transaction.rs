@@ -3,8 +3,8 @@
 use crate::resource::{Resource, Stored};
 use crate::store_error::StoreError;
 use crate::view::View;
+use barque_context::{ErrorKind, OperationError};
 use barque_model::Tag;
-use barque_operations::{ErrorKind, OperationError};
 use barque_state::Command;
 use barque_state::command::{ChangeNetwork, CommitWith, NetworkChange};
 use barque_store::{BASE_LEVEL, Commit, Key, Row, Selector, Store, StoreRejection, Write};
@@ -210,8 +210,8 @@ impl<'a> Transaction<'a> {
         })
     }
 
-    /// Returns the writes with their conditions, for `Operations::with_commit`. Returns `None` unless the transaction
-    /// consists of writes to rows.
+    /// Returns the writes with their conditions, for `MasterContext::with_commit`. Returns `None` unless the
+    /// transaction consists of writes to rows.
     #[must_use]
     pub fn into_commit(self) -> Option<Commit> {
         if let Command::Commit(commit) = self.into_command()? { Some(commit) } else { None }

@@ -2,9 +2,9 @@
 
 use crate::resource::{Resource, Sealed, Stored};
 use crate::store_error::StoreError;
+use barque_context::{ErrorKind, MasterContext, OperationError};
 use barque_identity::Sealer;
 use barque_model::{ContainerInstance, Network, Scope, SecurityGroup, SecurityGroupId, Timestamp};
-use barque_operations::{ErrorKind, OperationError, Operations};
 use barque_state::{NetworkTables, State};
 use barque_store::{Key, Row, Selector, Store, VersionedRow};
 use parking_lot::Mutex;
@@ -22,7 +22,7 @@ pub struct View<'a> {
     scope: &'a Scope,
     sealer: Option<&'a Sealer>,
     /// The master, from which `instances` is loaded on first use.
-    pub(crate) operations: Option<&'a Operations>,
+    pub(crate) operations: Option<&'a MasterContext>,
     instances: OnceLock<Vec<Arc<ContainerInstance>>>,
     /// Everything that was read, from which a transaction derives its conditions.
     pub(crate) reads: Mutex<BTreeSet<Selector>>,
@@ -80,7 +80,7 @@ impl<'a> View<'a> {
     /// them. A view from [`View::new`] has none.
     #[must_use]
     pub fn instances(&self) -> &[Arc<ContainerInstance>] {
-        let load = |operations: &Operations| {
+        let load = |operations: &MasterContext| {
             operations.replica().with_state(|state| state.instances().cloned().collect())
         };
         self.instances.get_or_init(|| self.operations.map(load).unwrap_or_default())
@@ -96,7 +96,7 @@ impl<'a> View<'a> {
     /// Returns the master, whose state is at least as recent as the snapshot. A transaction does not conflict with
     /// changes to what it reads there. A view from [`View::new`] returns `None`.
     #[must_use]
-    pub const fn operations(&self) -> Option<&'a Operations> {
+    pub const fn operations(&self) -> Option<&'a MasterContext> {
         self.operations
     }
 
@@ -125,13 +125,13 @@ impl<'a> View<'a> {
     /// Returns the `HOST:PORT` of the image registry. A view from [`View::new`] returns an empty string.
     #[must_use]
     pub fn registry_address(&self) -> &'a str {
-        self.operations.map_or("", Operations::registry_address)
+        self.operations.map_or("", MasterContext::registry_address)
     }
 
     /// Returns the domain in which new load balancers get their DNS names.
     #[must_use]
     pub fn load_balancer_domain(&self) -> String {
-        self.operations.map(Operations::settings).unwrap_or_default().load_balancer_domain.clone()
+        self.operations.map(MasterContext::settings).unwrap_or_default().load_balancer_domain.clone()
     }
 
     /// Returns a resource by ID.

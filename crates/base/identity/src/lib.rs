@@ -28,7 +28,7 @@
 //!   present none themselves.
 //!
 //! **Not here**: AWS access keys and the revocation list (`barque-state`); operator permissions
-//! (`barque-operations`). A compromised master holds the CA key and can impersonate anyone until the root is
+//! (`barque-context`). A compromised master holds the CA key and can impersonate anyone until the root is
 //! rotated.
 
 mod acceptor;

@@ -19,7 +19,7 @@
 //! - An `Allow` with an unset variable allows nothing.
 //!
 //! **Not here**: policy attachments (`barque-iam`); the mapping of calls to actions and resources
-//! (`barque-operations` and the API crates).
+//! (`barque-context` and the API crates).
 
 mod condition;
 mod document;

@@ -8,7 +8,7 @@
 //! - Both directions are bounded, so a slow reader applies backpressure to the writer.
 //! - Dropping an [`AgentStream`] also ends the stream on the agent.
 //!
-//! **Not here**: routing to agents (`barque-dispatcher`), authorization of streams (`barque-operations`),
+//! **Not here**: routing to agents (`barque-dispatcher`), authorization of streams (`barque-context`),
 //! frame contents (`proto/barque/agent/v1`).
 
 mod drill;

@@ -61,12 +61,14 @@ impl<W: Workload> Scenario for Run<W> {
     fn start_master(self: Arc<Self>, parts: MasterParts) -> Routes {
         let MasterParts { replica, dispatcher, security, scope, oracle } = parts;
         let operations =
-            barque_gateway::install(Operations::new(replica.clone(), scope, Arc::new(dispatcher)));
-        let operations = barque_services::install(operations)
-            .with_sealer(Sealer::from_secret(b"simulated").expect("any secret is accepted"))
-            .with_rate_limits(RateLimits { users: 0, administrators: 0 });
+            Operations::new(replica.clone(), scope, Arc::new(dispatcher)).configure(barque_gateway::install);
+        let operations = operations.configure(barque_services::install).configure(|master| {
+            master
+                .with_sealer(Sealer::from_secret(b"simulated").expect("any secret is accepted"))
+                .with_rate_limits(RateLimits { users: 0, administrators: 0 })
+        });
 
-        let traffic = Traffic::new(operations.clone(), security);
+        let traffic = Traffic::new(operations.to_context(), security);
         let services =
             vec![barque_application_autoscaling::service(), barque_events::service(barque_services::shared)];
         let loops = [

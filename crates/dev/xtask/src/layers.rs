@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 91] = [
+pub const LAYERS: [(&str, u8); 92] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -55,6 +55,7 @@ pub const LAYERS: [(&str, u8); 91] = [
     ("barque-runtime-sim", 5),
     ("barque-log-driver", 5),
     ("barque-streams", 5),
+    ("barque-context", 5),
     ("barque-controller", 6),
     ("barque-dispatcher", 6),
     ("barque-operations", 6),

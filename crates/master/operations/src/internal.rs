@@ -1,7 +1,7 @@
 //! Provides operations to the services that do not depend on this crate.
 
-use crate::ecs::EcsOperations;
 use crate::{Caller, OperationError, Operations};
+use barque_context::ecs::EcsOperations;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{Failure, HookAction, InstanceId, Task, TaskDefinition};
 use std::sync::Arc;

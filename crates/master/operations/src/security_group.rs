@@ -10,7 +10,7 @@ use barque_state::store::{BASE_LEVEL, Commit, Selector, Write};
 use barque_state::{Command, State};
 use std::sync::Arc;
 
-pub use crate::resolve::security_group_id;
+pub use barque_context::resolve::security_group_id;
 
 /// A security group rule whose peer has not been parsed yet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,7 +22,7 @@
 //!   since the last one.
 //!
 //! **Not here**: command semantics (`barque-state`), their encoding (`barque-codec`), Raft
-//! (`barque-consensus`), authorization of proposals (`barque-operations`).
+//! (`barque-consensus`), authorization of proposals (`barque-context`).
 
 mod alarms;
 mod archive;

@@ -197,11 +197,12 @@ async fn serve(
         !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
     let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
     let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()));
-    let operations = operations.with_binary(Arc::new(binary)).with_sealer(sealer);
-    let operations = barque_services::install(barque_gateway::install(blobs.install(operations)));
+    let operations = operations.with_binary(Arc::new(binary)).configure(barque_gateway::install);
+    let operations =
+        operations.configure(|master| barque_services::install(blobs.install(master).with_sealer(sealer)));
     let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
     let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
-    let traffic = Traffic::new(operations.clone(), security.clone());
+    let traffic = Traffic::new(operations.to_context(), security.clone());
     let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &traffic)?;
     let is_unattended = !is_on_trial && !config.encryption.needs_manual_unlock();
     let has_key = administrator.is_some();
@@ -373,8 +374,8 @@ fn routes(
     let mut routes = api
         .add_service(dispatcher.agent_service())
         .add_service(dispatcher.name_service())
-        .add_service(barque_services::LogServer::new(operations.clone()).service())
-        .add_service(barque_services::ZoneServer::new(operations.clone()).service())
+        .add_service(barque_services::LogServer::new(operations.to_context()).service())
+        .add_service(barque_services::ZoneServer::new(operations.to_context()).service())
         .add_service(InterceptedService::new(registrations, clock_check.clone()))
         .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {

@@ -13,7 +13,7 @@ pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kube
 pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks};
 pub use barque_logs::LogServer;
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Catalog, Service, Services};
 use std::sync::LazyLock;
 
@@ -52,14 +52,14 @@ pub fn shared() -> Services {
 }
 
 /// Returns the routes of the protocols that services speak besides their AWS API.
-pub fn routes(operations: &Operations) -> axum::Router {
+pub fn routes(operations: &MasterContext) -> axum::Router {
     barque_ecr::registry::router(operations.clone(), shared())
 }
 
 /// Connects `operations` to the services that it depends on: IAM provides its users, roles and policies, and
 /// the routing of ECS services is checked against load balancers and Cloud Map.
 #[must_use]
-pub fn install(operations: Operations) -> Operations {
+pub fn install(operations: MasterContext) -> MasterContext {
     let operations = barque_eks::install(barque_lambda::install(operations));
     barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }

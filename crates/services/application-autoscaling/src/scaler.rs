@@ -1,8 +1,8 @@
 //! The leader's loop. It keeps no state of its own, so a new leader continues where its predecessor stopped.
 
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_monitoring::Alarm;
 use barque_monitoring::alarm::ACTION_INDEX;
-use barque_operations::{Caller, Consistency, Operations};
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
 use barque_service_kit::{Error, Key, Resource, View, read, transact};
 
@@ -14,7 +14,7 @@ const PRINCIPAL: &str = "barque:application-autoscaling";
 /// Maximum number of transactions per target and pass.
 const STEPS_MAX: usize = 4;
 
-pub(crate) struct Scaler(pub(crate) Operations);
+pub(crate) struct Scaler(pub(crate) MasterContext);
 
 impl Reconciler for Scaler {
     type Key = Key;
@@ -59,7 +59,7 @@ impl Reconciler for Scaler {
 ///
 /// Returns an error if a row of the target is malformed or the masters are unavailable.
 pub async fn reconcile(
-    operations: &Operations,
+    operations: &MasterContext,
     resource_id: &str,
     now_ms: u64,
 ) -> Result<Option<u64>, Error> {

@@ -15,10 +15,10 @@ mod snapshot;
 pub(crate) use snapshot::Snapshot;
 
 use barque_compute::{BY_GROUP, Instance};
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_controller::MachineProvisioner;
 use barque_monitoring::Alarm;
 use barque_monitoring::alarm::ACTION_INDEX;
-use barque_operations::{Caller, Consistency, Operations};
 use barque_service_kit::control::{
     self, Event, Leader, Loop, PassResult, Reconciler, State, Timestamp, drive,
 };
@@ -38,7 +38,7 @@ const GROUP_KINDS: &[&str] =
 /// Returns the control loops of Auto Scaling groups. Without a `driver`, launches fail with a message in their
 /// activities.
 #[must_use]
-pub fn loops(operations: &Operations, driver: Option<Arc<dyn MachineProvisioner>>) -> Vec<Loop> {
+pub fn loops(operations: &MasterContext, driver: Option<Arc<dyn MachineProvisioner>>) -> Vec<Loop> {
     let caller = Caller { principal: "barque:autoscaling".to_owned() };
     let groups = Groups { operations: operations.clone(), caller, driver };
 
@@ -48,7 +48,7 @@ pub fn loops(operations: &Operations, driver: Option<Arc<dyn MachineProvisioner>
 /// Makes the decisions about groups.
 #[derive(Clone)]
 struct Groups {
-    operations: Operations,
+    operations: MasterContext,
     caller: Caller,
     driver: Option<Arc<dyn MachineProvisioner>>,
 }

@@ -1,7 +1,7 @@
 //! Operations: the records of changes, which clients poll.
 
 use barque_aws_protocol::shape::Timestamp;
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_routing::cloud_map::Operation;
 use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use barque_service_kit::{Access, Error, Page, Query, Resource, Transaction, View, transact};
@@ -99,18 +99,15 @@ impl Query for op::ListOperations {
 /// # Errors
 ///
 /// Returns an error if an operation cannot be decoded or the commit fails.
-pub async fn purge_operations(operations: &Operations, now_ms: u64) -> Result<bool, Error> {
+pub async fn purge_operations(operations: &MasterContext, now_ms: u64) -> Result<bool, Error> {
     // The list is read outside the transaction, which would otherwise conflict with every new operation.
-    let expired =
-        barque_service_kit::read(operations, barque_operations::Consistency::Linearizable, |view| {
-            let oldest =
-                view.list::<Operation>("", None).take(PURGE_BATCH_MAX).collect::<Result<Vec<_>, _>>()?;
-            let expired =
-                oldest.into_iter().filter(|operation| operation.created_at_ms + RETENTION_MS < now_ms);
-            Ok::<Vec<String>, Error>(expired.map(|operation| operation.value.id).collect())
-        })
-        .await?;
-    let caller = barque_operations::Caller { principal: "barque:cloud-map".to_owned() };
+    let expired = barque_service_kit::read(operations, barque_context::Consistency::Linearizable, |view| {
+        let oldest = view.list::<Operation>("", None).take(PURGE_BATCH_MAX).collect::<Result<Vec<_>, _>>()?;
+        let expired = oldest.into_iter().filter(|operation| operation.created_at_ms + RETENTION_MS < now_ms);
+        Ok::<Vec<String>, Error>(expired.map(|operation| operation.value.id).collect())
+    })
+    .await?;
+    let caller = barque_context::Caller { principal: "barque:cloud-map".to_owned() };
     transact(operations, &caller, |tx| {
         expired.iter().try_for_each(|id| tx.delete::<Operation>(id).map(drop))?;
         Ok(!expired.is_empty())
@@ -119,7 +116,7 @@ pub async fn purge_operations(operations: &Operations, now_ms: u64) -> Result<bo
 }
 
 /// Purges old operations.
-pub(crate) struct Purger(pub(crate) Operations);
+pub(crate) struct Purger(pub(crate) MasterContext);
 
 impl Periodic for Purger {
     type Memory = ();

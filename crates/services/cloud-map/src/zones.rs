@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use barque_operations::{Consistency, OperationError, Operations};
+use barque_context::{Consistency, MasterContext, OperationError};
 use barque_proxy_api::MAX_MESSAGE_BYTES;
 use barque_proxy_api::dns::zone_service_server::{ZoneService, ZoneServiceServer};
 use barque_proxy_api::dns::{WatchZonesRequest, Zone, Zones};
@@ -44,7 +44,7 @@ pub struct ZoneServer(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    operations: Operations,
+    operations: MasterContext,
     zones: watch::Sender<Compiled>,
     /// The log index that `zones` reflects, and the duration of the last compilation.
     progress: Mutex<Option<(u64, Duration)>>,
@@ -55,7 +55,7 @@ struct Shared {
 impl ZoneServer {
     /// Creates the server of one master.
     #[must_use]
-    pub fn new(operations: Operations) -> Self {
+    pub fn new(operations: MasterContext) -> Self {
         let (zones, progress, driver) = Default::default();
         Self(Arc::new(Shared { operations, zones, progress, driver }))
     }

@@ -1,15 +1,15 @@
 //! Provides the states of alarms to ECS deployments.
 
+use barque_context::{Consistency, MasterContext};
 use barque_controller::{AlarmSource, FetchAlarms};
 use barque_model::Timestamp;
 use barque_monitoring::Alarm;
-use barque_operations::{Consistency, Operations};
 use barque_service_kit::{StoreError, read};
 use std::collections::BTreeSet;
 
 /// The controller's source of alarm states.
 #[derive(Debug, Clone)]
-pub struct DeploymentAlarms(pub Operations);
+pub struct DeploymentAlarms(pub MasterContext);
 
 impl AlarmSource for DeploymentAlarms {
     fn fetch<'a>(&'a self, names: &'a BTreeSet<String>) -> FetchAlarms<'a> {

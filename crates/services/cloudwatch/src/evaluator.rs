@@ -2,9 +2,9 @@
 
 mod window;
 
+use barque_context::{Consistency, MasterContext};
 use barque_monitoring::alarm::{CLASS_INDEX, Class};
 use barque_monitoring::{Alarm, EVALUATION_DELAY_MS, EvaluatorProgress, MINUTE_MS, caller, query};
-use barque_operations::{Consistency, Operations};
 use barque_service_kit::control::contain;
 use barque_service_kit::{Code, Error, StoreError, View, read, transact};
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ const COMMIT_ALARMS_MAX: usize = 16;
 ///
 /// Returns an error if the masters are unavailable. If only some metrics cannot be read, their alarms keep their
 /// states, and the failure is counted and logged.
-pub async fn evaluate_metric_alarms(operations: &Operations, now_ms: u64) -> Result<(), Error> {
+pub async fn evaluate_metric_alarms(operations: &MasterContext, now_ms: u64) -> Result<(), Error> {
     let end_ms = now_ms.saturating_sub(EVALUATION_DELAY_MS) / TICK_MS * TICK_MS;
     let Some((progress, due)) =
         read(operations, Consistency::Linearizable, |view| plan(view, end_ms)).await?
@@ -98,7 +98,7 @@ fn plan(view: &View<'_>, end_ms: u64) -> Result<Option<(EvaluatorProgress, Vec<A
 
 /// Evaluates the alarms together. If they exceed a limit, evaluates each alone, so that one alarm that is too large to
 /// read or to store does not freeze the others.
-async fn evaluate_isolating_failures(operations: &Operations, windows: &[Window], outage: &Range<u64>) {
+async fn evaluate_isolating_failures(operations: &MasterContext, windows: &[Window], outage: &Range<u64>) {
     let Err(error) = evaluate_group(operations, windows, outage).await else { return };
     if error.code.is_fault() || windows.len() == 1 {
         return report_failure(windows.len(), &error);
@@ -111,7 +111,7 @@ async fn evaluate_isolating_failures(operations: &Operations, windows: &[Window]
 }
 
 async fn evaluate_group(
-    operations: &Operations,
+    operations: &MasterContext,
     windows: &[Window],
     outage: &Range<u64>,
 ) -> Result<(), Error> {
@@ -163,7 +163,7 @@ fn report_failure(alarms: usize, error: &Error) {
 /// # Errors
 ///
 /// Returns an error if the alarm is malformed or the masters are unavailable.
-pub async fn reconcile_alarm(operations: &Operations, name: &str) -> Result<(), Error> {
+pub async fn reconcile_alarm(operations: &MasterContext, name: &str) -> Result<(), Error> {
     let is_outdated = |view: &View<'_>| match view.get::<Alarm>(name)? {
         Some(alarm) if alarm.class() == Class::Composite => {
             Ok(composite::child_states(view, &alarm)? != alarm.child_states)

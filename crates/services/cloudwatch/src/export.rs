@@ -3,9 +3,9 @@
 //! All of them are one gauge, with the namespace and name as labels. Deriving metric names from them instead would
 //! merge metrics that differ only in characters that Prometheus does not allow.
 
+use barque_context::access::Requester;
+use barque_context::{Consistency, MasterContext};
 use barque_monitoring::{EVALUATION_DELAY_MS, MINUTE_MS, Metric, Selection, Series, Statistic, query};
-use barque_operations::access::Requester;
-use barque_operations::{Consistency, Operations};
 use barque_service_kit::{Error, Guard, StoreError, read};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -27,7 +27,7 @@ const STATISTICS: [(&str, Statistic); 5] = [
 ///
 /// Returns an error if access is denied or some points cannot be read.
 pub async fn export(
-    operations: &Operations,
+    operations: &MasterContext,
     requester: &Requester,
     namespaces: &BTreeSet<String>,
     now_ms: u64,
@@ -37,7 +37,7 @@ pub async fn export(
 }
 
 async fn render(
-    operations: &Operations,
+    operations: &MasterContext,
     namespaces: &BTreeSet<String>,
     now_ms: u64,
 ) -> Result<String, Error> {

@@ -1,8 +1,8 @@
 //! The leader's loops.
 
+use barque_context::MasterContext;
 use barque_monitoring::alarm::CHILD_INDEX;
 use barque_monitoring::{Alarm, EVALUATION_DELAY_MS, EvaluatorProgress, Series, expire_series};
-use barque_operations::Operations;
 use barque_service_kit::control::{
     self, Event, Leader, PassResult, Periodic, ProviderError, Reconciler, State,
 };
@@ -11,7 +11,7 @@ use barque_service_kit::{Key, Resource};
 use crate::evaluator::{TICK_MS, evaluate_metric_alarms, reconcile_alarm};
 
 /// Evaluates the metric alarms together, because they share their reads.
-pub(crate) struct Evaluator(pub(crate) Operations);
+pub(crate) struct Evaluator(pub(crate) MasterContext);
 
 impl Periodic for Evaluator {
     type Memory = ();
@@ -30,7 +30,7 @@ impl Periodic for Evaluator {
 }
 
 /// Removes inactive metrics.
-pub(crate) struct SeriesExpiry(pub(crate) Operations);
+pub(crate) struct SeriesExpiry(pub(crate) MasterContext);
 
 impl Periodic for SeriesExpiry {
     type Memory = ();
@@ -49,7 +49,7 @@ impl Periodic for SeriesExpiry {
 }
 
 /// Evaluates composite alarms, and reports the metric alarms that [`Evaluator`] has to skip.
-pub(crate) struct Alarms(pub(crate) Operations);
+pub(crate) struct Alarms(pub(crate) MasterContext);
 
 impl Reconciler for Alarms {
     type Key = Key;

@@ -11,7 +11,7 @@ mod repositories;
 mod tags;
 mod token;
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Access, Caller, Context, Error, View, read};
 use serde_json::Value;
 
@@ -59,8 +59,8 @@ fn long(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-fn proposer(context: &Context) -> barque_operations::Caller {
-    barque_operations::Caller { principal: context.caller.arn.clone() }
+fn proposer(context: &Context) -> barque_context::Caller {
+    barque_context::Caller { principal: context.caller.arn.clone() }
 }
 
 async fn find_repository(context: &Context, name: &str) -> Result<Repository, EcrError> {

@@ -1,6 +1,6 @@
 //! Blobs, and the links that make them visible in repositories.
 
-use barque_operations::{Caller, Consistency, Operations};
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::{Reference, Resource, Transaction, View, read, transact};
 use bytes::Bytes;
 use futures::Stream;
@@ -46,7 +46,7 @@ impl Blob {
     /// Streams a byte range of the content. The part of the range beyond the end is ignored.
     pub(crate) async fn read(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         range: Range<u64>,
     ) -> Result<BoxStream<'static, Result<Bytes, EcrError>>, EcrError> {
         object::read(operations, &self.chunks, range).await
@@ -83,7 +83,7 @@ pub(crate) fn link(tx: &mut Transaction<'_>, repository: &Repository, digest: &s
 /// Leases a blob of `source` to `target`, so that it outlasts the push of a manifest. The two are equal when a
 /// pusher checks for a blob, and differ for a mount. Returns `None` if the client has to upload the blob.
 pub(crate) async fn lease(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     source: &Repository,
     target: &Repository,
@@ -104,7 +104,7 @@ pub(crate) async fn lease(
 
 /// Stores a whole blob from one stream, verifies its digest and links it to the repository.
 pub(crate) async fn put(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     expected: &Digest,
@@ -124,7 +124,7 @@ pub(crate) async fn put(
 /// Records written content in one transaction with `refer`, which adds the link or image that retains it. If an
 /// intact blob has the same digest, that one is kept and the objects of `blob` are deleted.
 pub(crate) async fn commit<T>(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     blob: &Blob,
     mut refer: impl FnMut(&mut Transaction<'_>) -> Result<T, EcrError>,

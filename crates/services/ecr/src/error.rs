@@ -1,6 +1,6 @@
 //! The errors of the operations that the ECR API and the registry share.
 
-use barque_operations::OperationError;
+use barque_context::OperationError;
 use barque_service_kit::StoreError;
 use thiserror::Error;
 

@@ -5,7 +5,7 @@
 
 mod put;
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{IndexEntry, Reference, Resource, StoreError, Stored, Transaction, View, read};
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -62,7 +62,7 @@ impl Image {
     }
 
     /// Reads the exact bytes of the manifest.
-    pub(crate) async fn manifest(&self, operations: &Operations) -> Result<Bytes, EcrError> {
+    pub(crate) async fn manifest(&self, operations: &MasterContext) -> Result<Bytes, EcrError> {
         let blob = read(operations, Consistency::Stale, |view| view.get::<Blob>(&self.digest)).await?;
         let blob = blob.ok_or_else(|| EcrError::ImageNotFound(self.digest.clone()))?;
         let frames: Vec<Bytes> = blob.read(operations, 0..u64::MAX).await?.try_collect().await?;

@@ -7,7 +7,7 @@ mod expire;
 mod garbage;
 mod sweep;
 
-use barque_operations::{Caller, Operations};
+use barque_context::{Caller, MasterContext};
 use barque_service_kit::Resource;
 use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use futures::StreamExt;
@@ -19,7 +19,7 @@ use crate::stored::{Blob, Repository, Upload};
 
 /// The steps of a pass, which the leader runs.
 pub struct Maintenance<'a> {
-    operations: &'a Operations,
+    operations: &'a MasterContext,
     caller: Caller,
     /// The objects that no row named during the previous sweep.
     unnamed: BTreeSet<String>,
@@ -28,12 +28,12 @@ pub struct Maintenance<'a> {
 impl<'a> Maintenance<'a> {
     /// Creates the state of the loop.
     #[must_use]
-    pub fn new(operations: &'a Operations) -> Self {
+    pub fn new(operations: &'a MasterContext) -> Self {
         Self { operations, caller: Caller { principal: "barque:ecr".to_owned() }, unnamed: BTreeSet::new() }
     }
 }
 
-pub(crate) struct Maintainer(pub(crate) Operations);
+pub(crate) struct Maintainer(pub(crate) MasterContext);
 
 impl Periodic for Maintainer {
     /// The time of the previous sweep, and the objects that no row named then.

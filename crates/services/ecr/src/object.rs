@@ -1,6 +1,6 @@
 //! Streams content into and out of the blob store.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt, TryFutureExt, TryStreamExt};
@@ -38,13 +38,13 @@ pub(crate) fn size_bytes(chunks: &[Chunk]) -> u64 {
 
 /// Returns the prefix of the names of new objects. It changes with every restore and recovery, so that a cluster
 /// recognizes the objects that its predecessor wrote to a shared bucket after the backup.
-pub(crate) fn name_prefix(operations: &Operations) -> String {
+pub(crate) fn name_prefix(operations: &MasterContext) -> String {
     format!("{}-", operations.replica().consensus().former_cluster_ids().len())
 }
 
 /// Writes `content` to a new, durable object. Returns its chunks, of which empty content has none, and its digest.
 pub(crate) async fn write(
-    operations: &Operations,
+    operations: &MasterContext,
     content: impl Stream<Item = io::Result<Bytes>> + Send,
 ) -> Result<(Vec<Chunk>, Digest), EcrError> {
     let parts = Parts { content: content.fuse().boxed(), rest: Bytes::new() };
@@ -138,7 +138,7 @@ impl Parts<'_> {
 /// Streams a byte range of the content that `chunks` hold. The first object is opened before this returns, so that
 /// an unavailable blob store fails a response before its headers are sent.
 pub(crate) async fn read(
-    operations: &Operations,
+    operations: &MasterContext,
     chunks: &[Chunk],
     range: Range<u64>,
 ) -> Result<BoxStream<'static, Result<Bytes, EcrError>>, EcrError> {
@@ -167,7 +167,7 @@ async fn open(
 }
 
 /// Computes the digest of stored content.
-pub(crate) async fn digest(operations: &Operations, chunks: &[Chunk]) -> Result<Digest, EcrError> {
+pub(crate) async fn digest(operations: &MasterContext, chunks: &[Chunk]) -> Result<Digest, EcrError> {
     let mut content = read(operations, chunks, 0..u64::MAX).await?;
     let mut hasher = Context::new(&SHA256);
     while let Some(frame) = content.try_next().await? {
@@ -177,7 +177,7 @@ pub(crate) async fn digest(operations: &Operations, chunks: &[Chunk]) -> Result<
 }
 
 /// Returns whether all objects exist. They may not after the state was restored from a backup.
-pub(crate) async fn exist(operations: &Operations, chunks: &[Chunk]) -> Result<bool, EcrError> {
+pub(crate) async fn exist(operations: &MasterContext, chunks: &[Chunk]) -> Result<bool, EcrError> {
     for chunk in chunks {
         match operations.blobs()?.head(&chunk.path()).await {
             Ok(_) => {}
@@ -189,7 +189,7 @@ pub(crate) async fn exist(operations: &Operations, chunks: &[Chunk]) -> Result<b
 }
 
 /// Deletes objects that no row names or ever will. Garbage collection deletes those for which this fails.
-pub(crate) async fn discard(operations: &Operations, chunks: &[Chunk]) {
+pub(crate) async fn discard(operations: &MasterContext, chunks: &[Chunk]) {
     let Ok(store) = operations.blobs() else { return };
     for chunk in chunks {
         if let Err(error) = store.delete(&chunk.path()).await {
@@ -200,7 +200,7 @@ pub(crate) async fn discard(operations: &Operations, chunks: &[Chunk]) {
 
 /// Discards newly written objects if the transaction that was to name them has certainly not been committed.
 pub(crate) async fn discard_if_rejected<T>(
-    operations: &Operations,
+    operations: &MasterContext,
     chunks: &[Chunk],
     outcome: Result<T, EcrError>,
 ) -> Result<T, EcrError> {

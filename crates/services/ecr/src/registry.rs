@@ -27,8 +27,8 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
+use barque_context::MasterContext;
 use barque_identity::CallerLimiter;
-use barque_operations::Operations;
 use barque_service_kit::Services;
 use barque_telemetry::{ApiRequest, Outcome};
 use futures::future::{self, BoxFuture, FutureExt};
@@ -49,7 +49,7 @@ const UPLOADS_MAX: (usize, usize) = (16, 32);
 const DOWNLOADS_MAX: (usize, usize) = (64, 128);
 
 struct Registry {
-    operations: Operations,
+    operations: MasterContext,
     requests: CallerLimiter,
     uploads: Slots,
     downloads: Slots,
@@ -59,7 +59,7 @@ struct Registry {
 /// Returns the routes under `/v2/`. `services` supplies the secrets of pull-through cache rules.
 ///
 /// Requests should have an [`Origin`](barque_service_kit::Origin) among their extensions.
-pub fn router(operations: Operations, services: Services) -> Router {
+pub fn router(operations: MasterContext, services: Services) -> Router {
     let registry = Registry {
         cache: Cache::new(operations.clone(), services),
         operations,

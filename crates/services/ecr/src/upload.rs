@@ -1,6 +1,6 @@
 //! Blob uploads. An upload is a row of its own, so any master can continue it and uploads never conflict.
 
-use barque_operations::{Caller, Consistency, Operations};
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::{Resource, Transaction, View, read, transact};
 use bytes::Bytes;
 use futures::Stream;
@@ -52,7 +52,7 @@ pub(crate) fn find(view: &View<'_>, repository: &Repository, uuid: &str) -> Resu
 /// Appends `content` to an upload as one chunk, entirely or not at all. `offset` is where the client says that the
 /// chunk begins.
 pub(crate) async fn append(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     uuid: &str,
@@ -86,7 +86,7 @@ pub(crate) async fn append(
 
 /// Verifies an upload and turns it into a blob of the repository. A wrong digest leaves the upload unchanged.
 pub(crate) async fn complete(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     uuid: &str,
@@ -110,7 +110,7 @@ pub(crate) async fn complete(
 
 /// Deletes an upload and its content.
 pub(crate) async fn cancel(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     uuid: &str,

@@ -11,10 +11,10 @@ mod token;
 use crate::control_plane::cluster_of_task;
 use crate::rows::{PRINCIPAL_INDEX, child_id};
 use crate::stored::AccessEntry;
+use barque_context::webhook::Reviewer;
+use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::Task;
 use barque_model::webhook::PRINCIPAL_ID_KEY;
-use barque_operations::webhook::Reviewer;
-use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
 use barque_service_kit::{Caller, StoreError, read};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -41,7 +41,7 @@ pub(crate) struct Webhooks;
 impl Reviewer for Webhooks {
     async fn review(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         task: &Task,
         review: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
@@ -74,7 +74,7 @@ fn denied(message: impl Into<String>) -> OperationError {
 }
 
 async fn find_entry(
-    operations: &Operations,
+    operations: &MasterContext,
     cluster: &str,
     principal_id: &str,
 ) -> Result<Option<AccessEntry>, StoreError> {
@@ -86,7 +86,11 @@ async fn find_entry(
 }
 
 /// The API server logs the reason for a refusal, and responds to the client only with Unauthorized.
-async fn token_status(operations: &Operations, cluster: &str, token: &str) -> Result<Value, OperationError> {
+async fn token_status(
+    operations: &MasterContext,
+    cluster: &str,
+    token: &str,
+) -> Result<Value, OperationError> {
     match authenticate(operations, cluster, token).await {
         Ok(user) => Ok(json!({ "authenticated": true, "user": user })),
         Err(error) if error.kind == ErrorKind::AccessDenied => Ok(
@@ -97,7 +101,11 @@ async fn token_status(operations: &Operations, cluster: &str, token: &str) -> Re
 }
 
 /// Returns the Kubernetes user of a token.
-async fn authenticate(operations: &Operations, cluster: &str, token: &str) -> Result<Value, OperationError> {
+async fn authenticate(
+    operations: &MasterContext,
+    cluster: &str,
+    token: &str,
+) -> Result<Value, OperationError> {
     let url =
         token::url(token).ok_or_else(|| denied("The token is not a presigned GetCallerIdentity request."))?;
     let requester = operations.presigned_url_verifier()?.verify(&url, token::CLUSTER_HEADER, cluster).await?;
@@ -120,7 +128,7 @@ async fn authenticate(operations: &Operations, cluster: &str, token: &str) -> Re
 }
 
 async fn access_status(
-    operations: &Operations,
+    operations: &MasterContext,
     cluster: &str,
     extra: &BTreeMap<String, Vec<String>>,
     request: Option<&policy::Request>,

@@ -33,9 +33,9 @@ use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::pki::Pki;
 use crate::settings;
 use crate::stored::{Cluster, ControlPlane, Issue, Member, Stage};
+use barque_context::managed;
 use barque_model::managed::NAME_PREFIX;
 use barque_model::{Task, Timestamp};
-use barque_operations::managed;
 use barque_service_kit::{IndexEntry, Reference, Resource, StoreError, View, transact};
 
 /// The number of zones of a control plane.

@@ -12,7 +12,7 @@ pub(crate) use services::{definition_digest, registered_digest};
 use crate::control_plane;
 use crate::stored::{Cluster, Status};
 use crate::{load_balancer, nodes};
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
 use barque_service_kit::{Key, Resource, Services};
 use futures::FutureExt;
@@ -66,7 +66,7 @@ impl fmt::Display for Part {
 }
 
 pub(crate) struct Clusters {
-    operations: Operations,
+    operations: MasterContext,
     services: fn() -> Services,
     /// By cluster, a lock with which the deletion waits for the hooks, so that nothing is created after the deletion has
     /// looked for it.
@@ -118,7 +118,7 @@ impl Reconciler for Clusters {
 }
 
 impl Clusters {
-    pub(crate) fn new(operations: Operations, services: fn() -> Services) -> Self {
+    pub(crate) fn new(operations: MasterContext, services: fn() -> Services) -> Self {
         Self { operations, services, locks: Mutex::default() }
     }
 

@@ -5,9 +5,9 @@ use crate::driver::DriverError;
 use crate::pki::Pki;
 use crate::settings::{self, Settings};
 use crate::stored::{Cluster, ControlPlane};
+use barque_context::managed::SecretSource;
+use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::{Task, Timestamp};
-use barque_operations::managed::SecretSource;
-use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
 use barque_service_kit::read;
 
 /// A task's request for one file.
@@ -35,7 +35,7 @@ pub(crate) struct Files;
 impl SecretSource for Files {
     async fn secret(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         task: &Task,
         reference: &str,
     ) -> Result<Vec<u8>, OperationError> {

@@ -5,8 +5,8 @@ pub(crate) use crate::tunnel::Error;
 use crate::control_plane::{API_SERVER, API_SERVER_PORT};
 use crate::pki::Pki;
 use crate::tunnel::{Connection, JSON, Server};
+use barque_context::MasterContext;
 use barque_model::Task;
-use barque_operations::Operations;
 use hyper::Method;
 use serde_json::Value;
 use std::io;
@@ -15,13 +15,13 @@ use std::sync::Arc;
 /// A client. It sends each request to the first API server that accepts a connection, and never repeats one.
 #[derive(Clone)]
 pub(crate) struct Client {
-    operations: Operations,
+    operations: MasterContext,
     pki: Arc<Pki>,
     servers: Vec<Arc<Task>>,
 }
 
 impl Client {
-    pub(crate) const fn new(operations: Operations, pki: Arc<Pki>, servers: Vec<Arc<Task>>) -> Self {
+    pub(crate) const fn new(operations: MasterContext, pki: Arc<Pki>, servers: Vec<Arc<Task>>) -> Self {
         Self { operations, pki, servers }
     }
 

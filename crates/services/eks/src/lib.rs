@@ -14,7 +14,7 @@
 //! - A token is verified in place; its URL is never fetched.
 //!
 //! # Not here
-//! The protection of its tasks (`barque-operations`), the routing of pod addresses (`barque-host`), and the images
+//! The protection of its tasks (`barque-context`), the routing of pod addresses (`barque-host`), and the images
 //! (`deploy/kubernetes`).
 
 mod api;
@@ -43,7 +43,7 @@ pub mod stored {
 pub use settings::{Settings, configure};
 pub use snapshot_api::service as snapshot_service;
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Code, Kind, Service, Services, code as generic};
 use shapes::{code as errors, op};
 use std::sync::Arc;
@@ -98,6 +98,6 @@ pub fn service(services: fn() -> Services) -> Service {
 
 /// Lets the agents of `operations` serve the tasks of Kubernetes clusters.
 #[must_use]
-pub fn install(operations: Operations) -> Operations {
+pub fn install(operations: MasterContext) -> MasterContext {
     operations.with_reviewer(Arc::new(auth::Webhooks)).with_secret_source(Arc::new(files::Files))
 }

@@ -24,7 +24,7 @@ use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::kubernetes::Client;
 use crate::rows::child_id;
 use crate::stored::Nodegroup;
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::read;
 use observe::Observation;
 

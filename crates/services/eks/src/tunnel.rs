@@ -3,8 +3,8 @@
 //! Masters have no route into VPCs. The agent relays the bytes of a TLS connection, so it sees no content.
 
 use crate::pki::{Authority, PkiError};
+use barque_context::MasterContext;
 use barque_model::Task;
-use barque_operations::Operations;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{PortForwardRequest, StreamFrame};
@@ -79,7 +79,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(operations: &Operations, server: Server<'_>) -> Result<Self, Error> {
+    pub(crate) async fn open(operations: &MasterContext, server: Server<'_>) -> Result<Self, Error> {
         let connector =
             tokio_rustls::TlsConnector::from(server.authority.administrator(operations.replica().now())?);
         let open = async {
@@ -143,7 +143,7 @@ async fn collect(body: Incoming) -> Result<Bytes, Error> {
 }
 
 async fn open_port(
-    operations: &Operations,
+    operations: &MasterContext,
     server: Server<'_>,
 ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>> {
     let Server { task, container, port, .. } = server;

@@ -7,8 +7,8 @@ pub use network::allow_networks;
 pub(crate) use network::parse_url;
 
 use barque_aws_protocol::shape::Blob;
-use barque_operations::access::{Principal, Requester};
-use barque_operations::{OperationError, Operations};
+use barque_context::access::{Principal, Requester};
+use barque_context::{MasterContext, OperationError};
 use barque_outbox::Payload;
 use barque_outbox::stored::Delivery;
 use barque_service_kit::{Code, Error, Services, StoreError, Transaction, View, code};
@@ -76,7 +76,7 @@ impl From<OperationError> for Failure {
 
 /// The context of an attempt.
 struct Call<'a> {
-    operations: &'a Operations,
+    operations: &'a MasterContext,
     services: &'a Services,
     requester: Requester,
     delivery: &'a Delivery,
@@ -85,7 +85,7 @@ struct Call<'a> {
 }
 
 pub(crate) async fn call(
-    operations: &Operations,
+    operations: &MasterContext,
     services: &Services,
     delivery: &Delivery,
 ) -> Result<(), Failure> {

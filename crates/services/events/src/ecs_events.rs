@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use barque_context::ecs_api::EcsApi;
 use barque_model::{DeploymentController, RolloutState, SchedulingStrategy, Scope, Service, Task, Timestamp};
-use barque_operations::ecs_api::EcsApi;
 use barque_outbox::{Event, format_time};
 use barque_replica::{FeedItem, FeedSubject};
 use barque_state::State;

@@ -1,6 +1,6 @@
 //! `PutEvents`. The receiving master matches the events, and responds once their deliveries are committed.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_outbox::Event;
 use barque_service_kit::{Access, Action, Context, Error, StoreError, View, read, transact};
 use serde_json::Value;
@@ -89,7 +89,7 @@ async fn commit_batch(
         }
         count += 1;
     }
-    let caller = barque_operations::Caller { principal: context.caller.arn.clone() };
+    let caller = barque_context::Caller { principal: context.caller.arn.clone() };
     let full = if batch.is_empty() {
         Vec::new()
     } else {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use barque_context::MasterContext;
 use barque_monitoring::{Metric, Point};
-use barque_operations::Operations;
 use barque_service_kit::{Resource, StoreError, Transaction};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -45,11 +45,11 @@ const EVENTS: &str = "AWS/Events";
 const SCHEDULER: &str = "AWS/Scheduler";
 
 impl Reporter {
-    pub(crate) fn count_trigger(operations: &Operations, rule_id: &str) {
+    pub(crate) fn count_trigger(operations: &MasterContext, rule_id: &str) {
         operations.local::<Self>().count(EVENTS, &["MatchedEvents", "TriggeredRules"], rule_id);
     }
 
-    pub(crate) fn record(operations: &Operations, queue: &str, outcome: Outcome<'_>) {
+    pub(crate) fn record(operations: &MasterContext, queue: &str, outcome: Outcome<'_>) {
         let reporter = operations.local::<Self>();
         let now_ms = operations.replica().now().0;
         let mut update = TargetStatus { owner: queue.to_owned(), ..TargetStatus::default() };
@@ -100,7 +100,7 @@ impl Reporter {
     }
 
     /// Writes what this master has recorded.
-    pub(crate) async fn run(operations: &Operations) -> Infallible {
+    pub(crate) async fn run(operations: &MasterContext) -> Infallible {
         let reporter = operations.local::<Self>();
         tokio::select! {
             never = reporter.write_statuses(operations) => never,
@@ -108,7 +108,7 @@ impl Reporter {
         }
     }
 
-    async fn write_statuses(&self, operations: &Operations) -> Infallible {
+    async fn write_statuses(&self, operations: &MasterContext) -> Infallible {
         loop {
             self.has_statuses.notified().await;
             let updates: Vec<_> = std::mem::take(&mut *self.statuses.lock()).into_values().collect();
@@ -134,7 +134,7 @@ impl Reporter {
         }
     }
 
-    async fn write_metrics(&self, operations: &Operations) -> Infallible {
+    async fn write_metrics(&self, operations: &MasterContext) -> Infallible {
         loop {
             self.has_counters.notified().await;
             let counters = std::mem::take(&mut *self.counters.lock());

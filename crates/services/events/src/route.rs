@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_outbox::{Authority, INLINE_BYTES_MAX, Payload, admit};
 use barque_service_kit::control::{ProviderError, contain};
 use barque_service_kit::{Resource, StoreError, Transaction, read};
@@ -55,7 +55,7 @@ impl Patterns {
 
 /// The deliveries of one transaction.
 pub(crate) struct Batch<'a> {
-    operations: &'a Operations,
+    operations: &'a MasterContext,
     /// Each delivery with the number of its event.
     deliveries: Vec<(barque_outbox::Target<'static>, Payload, usize)>,
     /// Number of calls of [`Batch::add_event`], and so the number of the current event.
@@ -72,7 +72,7 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(operations: &'a Operations) -> Self {
+    pub(crate) fn new(operations: &'a MasterContext) -> Self {
         let (deliveries, triggered, blobs) = Default::default();
         Self {
             operations,

@@ -57,7 +57,7 @@ impl Action<op::PutTargets> for PutTargets {
                 return Err(Error::invalid("The IDs of the targets must be unique."));
             }
         }
-        let caller = barque_operations::Caller { principal: context.caller.arn.clone() };
+        let caller = barque_context::Caller { principal: context.caller.arn.clone() };
         transact(&context.operations, &caller, |tx| {
             let rule_id = rule::find(tx, input.event_bus_name.as_deref(), &input.rule)?.id();
             for (target_id, definition) in targets.clone() {

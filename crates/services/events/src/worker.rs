@@ -6,7 +6,7 @@ mod rules;
 mod sweeper;
 mod timers;
 
-use barque_operations::{Caller, Operations};
+use barque_context::{Caller, MasterContext};
 use barque_service_kit::{Service, Services, StoreError, Transaction, transact};
 
 use crate::report::Reporter;
@@ -25,7 +25,7 @@ pub(crate) fn add_to(service: Service, services: fn() -> Services) -> Service {
 
 /// Runs a transaction of the loops.
 pub(crate) async fn commit<T>(
-    operations: &Operations,
+    operations: &MasterContext,
     mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
     transact(operations, &Caller { principal: "barque:events".to_owned() }, mutation).await

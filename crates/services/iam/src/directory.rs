@@ -1,8 +1,8 @@
 //! The principals that authentication and authorization read.
 
+use barque_context::access::directory::{self, Directory, Documents, Identity, Lookup, Snapshot};
+use barque_context::{ErrorKind, OperationError};
 use barque_model::UserName;
-use barque_operations::access::directory::{self, Directory, Documents, Identity, Lookup, Snapshot};
-use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::{Error, View};
 
 use crate::entity::Entity;

@@ -9,7 +9,7 @@
 //! - The native API's users and policies are these resources.
 //!
 //! # Not here
-//! The evaluation of policies (`barque-policy`), the authorization of calls (`barque-operations`) and sessions
+//! The evaluation of policies (`barque-policy`), the authorization of calls (`barque-context`) and sessions
 //! (`barque-sts`).
 
 mod directory;
@@ -34,7 +34,7 @@ mod stored {
 
 use std::sync::Arc;
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Code, Service, code as generic};
 use shapes::code;
 
@@ -63,7 +63,7 @@ pub fn service() -> Service {
 
 /// Makes IAM's resources the principals of `operations`, and the users and policies of the native API.
 #[must_use]
-pub fn install(operations: Operations) -> Operations {
+pub fn install(operations: MasterContext) -> MasterContext {
     let iam = Arc::new(directory::Iam);
     operations.with_directory(Arc::clone(&iam) as _).with_user_store(iam)
 }

@@ -5,9 +5,9 @@ mod command;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use barque_context::user_store::{UserCommand, UserDetails, UserStore};
+use barque_context::{Caller, MasterContext, OperationError};
 use barque_model::{PolicyName, Scope, Tag, Timestamp, UserName};
-use barque_operations::user_store::{UserCommand, UserDetails, UserStore};
-use barque_operations::{Caller, OperationError, Operations};
 use barque_service_kit::{Resource, StoreError, Stored, View, transact};
 use barque_state::State;
 use barque_state::iam::{POLICY_INDEX, USER_INDEX};
@@ -23,7 +23,7 @@ use crate::stored::{AccessKey, Group, Policy, User};
 impl UserStore for Iam {
     async fn apply(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         caller: &Caller,
         command: &UserCommand,
     ) -> Result<(), OperationError> {

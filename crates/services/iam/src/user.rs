@@ -4,8 +4,8 @@ pub(crate) mod access_key;
 mod other_credentials;
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
+use barque_context::access::Principal;
 use barque_model::{Scope, limits};
-use barque_operations::access::Principal;
 use barque_service_kit::{
     Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, StoreError,
     Stored, Transaction, View,

@@ -4,10 +4,10 @@ use crate::function::{environment, invalid};
 use crate::shapes::code as errors;
 use crate::stored::{Code, Function};
 use barque_aws_protocol::shape::Blob;
+use barque_context::function::{Package, PackageSource};
+use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::TaskDefinition;
 use barque_model::function::{NAME_LABEL, REVISION_LABEL, label};
-use barque_operations::function::{Package, PackageSource};
-use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Context, Error, Services, View, read};
 use bytes::Bytes;
@@ -45,7 +45,7 @@ pub(crate) async fn prepare(
     }
 }
 
-async fn store_zip(operations: &Operations, content: Bytes) -> Result<Code, Error> {
+async fn store_zip(operations: &MasterContext, content: Bytes) -> Result<Code, Error> {
     let checked = content.clone();
     let sha256 = tokio::task::spawn_blocking(move || check_zip(&checked)).await;
     let code = Code {
@@ -64,7 +64,7 @@ async fn store_zip(operations: &Operations, content: Bytes) -> Result<Code, Erro
 }
 
 /// Deletes the zip files that interrupted calls have left behind. A file's name starts with the time of its upload.
-async fn delete_orphans(operations: &Operations) -> Result<(), Error> {
+async fn delete_orphans(operations: &MasterContext) -> Result<(), Error> {
     let failed = |error: object_store::Error| Error::new(errors::SERVICE, error.to_string());
     let old_before_ms = operations.replica().now().0.saturating_sub(ORPHAN_AGE_MS_MIN);
     let named: BTreeSet<Path> = read(operations, Consistency::Linearizable, |view| {
@@ -105,7 +105,7 @@ fn check_zip(content: &[u8]) -> Result<String, Error> {
 }
 
 /// Returns the repository and the tag or digest of an image in the built-in registry.
-pub(crate) fn parse_builtin<'a>(operations: &Operations, image: &'a str) -> Option<(&'a str, &'a str)> {
+pub(crate) fn parse_builtin<'a>(operations: &MasterContext, image: &'a str) -> Option<(&'a str, &'a str)> {
     let (host, path) = image.split_once('/')?;
     let scope = operations.scope();
     let hosts =
@@ -148,7 +148,7 @@ async fn resolve_image(context: &Context, services: &Services, image: &str) -> R
 }
 
 /// Deletes a zip file that no function names.
-pub(crate) async fn discard(operations: &Operations, code: &Code) {
+pub(crate) async fn discard(operations: &MasterContext, code: &Code) {
     if let Some(store) = operations.blobs().ok().filter(|_| !code.object.is_empty())
         && let Err(error) = store.delete(&path(code)).await
     {
@@ -158,7 +158,7 @@ pub(crate) async fn discard(operations: &Operations, code: &Code) {
 
 /// Discards new code if the transaction that was to name it has certainly not been committed.
 pub(crate) async fn discard_if_rejected<T>(
-    operations: &Operations,
+    operations: &MasterContext,
     code: &Code,
     outcome: Result<T, Error>,
 ) -> Result<T, Error> {
@@ -175,7 +175,7 @@ pub(crate) struct Packages;
 impl PackageSource for Packages {
     async fn package(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         definition: &TaskDefinition,
     ) -> Result<Package, OperationError> {
         let current = |view: &View<'_>| {

@@ -6,7 +6,7 @@ use crate::shapes::{
     SnapStartOptimizationStatus, SnapStartResponse, State, TracingConfigResponse, TracingMode, code,
 };
 use crate::stored::{Code, Function};
-use barque_operations::function::arn;
+use barque_context::function::arn;
 use barque_service_kit::{Access, Error, Resource, Stored, View};
 use std::collections::BTreeMap;
 

@@ -4,15 +4,15 @@
 
 mod call;
 
+use barque_context::MasterContext;
 use barque_model::id::ServiceKey;
-use barque_operations::Operations;
 use barque_service_kit::Services;
 use barque_service_kit::control::{Leader, PassResult, Reconciler};
 use barque_state::{Event, State};
 use call::Hook;
 
 pub(crate) struct Hooks {
-    pub(crate) operations: Operations,
+    pub(crate) operations: MasterContext,
     pub(crate) services: fn() -> Services,
 }
 

@@ -33,8 +33,8 @@ mod stored {
 }
 
 use api::Api;
+use barque_context::MasterContext;
 use barque_model::function::PAYLOAD_BYTES_MAX;
-use barque_operations::Operations;
 use barque_service_kit::{Code, Kind, Service, Services, code as generic};
 use shapes::{code as errors, op};
 use std::sync::Arc;
@@ -82,6 +82,6 @@ pub fn service(services: fn() -> Services) -> Service {
 
 /// Lets the agents of `operations` fetch the code and environment of functions.
 #[must_use]
-pub fn install(operations: Operations) -> Operations {
+pub fn install(operations: MasterContext) -> MasterContext {
     operations.with_package_source(Arc::new(code::Packages))
 }

@@ -1,8 +1,8 @@
 //! The metrics of the namespace `AWS/Lambda`, which each master writes in batches.
 
 use crate::shapes::code;
+use barque_context::MasterContext;
 use barque_monitoring::{Metric, Point, Statistics};
-use barque_operations::Operations;
 use barque_proto::agent::v1::FunctionResult;
 use barque_proto::agent::v1::function_result::Status;
 use barque_service_kit::Error;
@@ -26,7 +26,7 @@ struct Pending {
 }
 
 /// Records the outcome of a synchronous invocation.
-pub(crate) fn record(operations: &Operations, function: &str, outcome: &Result<FunctionResult, Error>) {
+pub(crate) fn record(operations: &MasterContext, function: &str, outcome: &Result<FunctionResult, Error>) {
     let values = match outcome {
         Ok(result) => vec![
             ("Invocations", 1.0),
@@ -46,7 +46,7 @@ pub(crate) fn record(operations: &Operations, function: &str, outcome: &Result<F
 }
 
 /// Writes the recorded values, for each function and for all functions together.
-pub(crate) async fn run(operations: Operations) -> Infallible {
+pub(crate) async fn run(operations: MasterContext) -> Infallible {
     let pending = operations.local::<Pending>();
     loop {
         pending.added.notified().await;

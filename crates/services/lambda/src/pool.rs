@@ -12,10 +12,10 @@ use crate::function::find;
 use crate::metrics;
 use crate::shapes::code;
 use crate::stored::Function;
+use barque_context::function::{caller, definition_of};
+use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::function::{REVISION_LABEL, label};
 use barque_model::{InstanceStatus, Task, TaskId, TaskStatus};
-use barque_operations::function::{caller, definition_of};
-use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
 use barque_proto::agent::v1::FunctionResult;
 use barque_proto::agent::v1::function_result::Status;
 use barque_service_kit::code::from_operation;
@@ -71,7 +71,10 @@ impl Drop for Lease {
 }
 
 /// Runs an invocation. The result's status is `SUCCEEDED` or `FAILED`.
-pub(crate) async fn invoke(operations: &Operations, invocation: Invocation) -> Result<FunctionResult, Error> {
+pub(crate) async fn invoke(
+    operations: &MasterContext,
+    invocation: Invocation,
+) -> Result<FunctionResult, Error> {
     let operations = operations.clone();
     // A task of its own completes the invocation even if the caller disconnects. It is also outside the caller's
     // context, in which starting a task would require `iam:PassRole`.
@@ -89,7 +92,7 @@ pub(crate) async fn invoke(operations: &Operations, invocation: Invocation) -> R
 
 /// The search for a task that accepts one invocation.
 struct Search {
-    operations: Operations,
+    operations: MasterContext,
     pool: Arc<Pool>,
     /// The tasks to which the invocation has been offered.
     tried: BTreeSet<TaskId>,
@@ -231,7 +234,7 @@ fn tasks_of<'s>(state: &'s State, name: &str) -> impl Iterator<Item = &'s Arc<Ta
     })
 }
 
-async fn stop(operations: &Operations, task: &Task, reason: &str) {
+async fn stop(operations: &MasterContext, task: &Task, reason: &str) {
     let cluster = Some(task.cluster.as_str());
     let id = task.id.to_string();
     if let Err(error) = operations.ecs().stop_task(&caller(), cluster, &id, Some(reason)).await {
@@ -251,7 +254,7 @@ fn not_ready(cause: &str) -> Error {
     Error::new(code::RESOURCE_CONFLICT, format!("The function cannot run, because {cause}"))
 }
 
-fn start_error(operations: &Operations, error: OperationError) -> Error {
+fn start_error(operations: &MasterContext, error: OperationError) -> Error {
     if !matches!(error.kind, ErrorKind::ClusterNotFound | ErrorKind::InvalidParameter) {
         return from_operation(error);
     }

@@ -1,7 +1,7 @@
 //! Stores a batch of events, and passes it to the filters and the export.
 
 use barque_chunks::{ChunkError, Record};
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{Code, Error, read};
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -88,7 +88,7 @@ impl Rates {
 }
 
 /// Sets the rate at which this master accepts events for one group. `None` selects the default.
-pub fn set_group_rate(operations: &Operations, mib_per_s: Option<NonZeroU32>) {
+pub fn set_group_rate(operations: &MasterContext, mib_per_s: Option<NonZeroU32>) {
     operations.local::<Mutex<Rates>>().lock().mib_per_s = mib_per_s.map_or(GROUP_MIB_PER_S, NonZeroU32::get);
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn check_size(inputs: &[Input<'_>]) -> Result<(), Error> {
 }
 
 impl Destination {
-    pub(crate) async fn find(operations: &Operations, group: &str, stream: &str) -> Result<Self, Error> {
+    pub(crate) async fn find(operations: &MasterContext, group: &str, stream: &str) -> Result<Self, Error> {
         read(operations, Consistency::Linearizable, |view| {
             let group = Group::find(view, group)?;
             let stream = Stream::find(view, &group, stream)?;
@@ -135,7 +135,7 @@ impl Destination {
     /// Stores the events whose timestamps are acceptable.
     pub(crate) async fn append(
         self,
-        operations: &Operations,
+        operations: &MasterContext,
         source: u64,
         mut inputs: Vec<Input<'_>>,
     ) -> Result<(), Error> {
@@ -182,7 +182,12 @@ impl Destination {
         Ok(())
     }
 
-    async fn store(&self, operations: &Operations, record: Record, size_bytes: usize) -> Result<(), Error> {
+    async fn store(
+        &self,
+        operations: &MasterContext,
+        record: Record,
+        size_bytes: usize,
+    ) -> Result<(), Error> {
         // Alarms depend on metric filters, so senders wait for them.
         if self.has_filters && operations.local::<filter::Backlog>().0.is_full() {
             return Err(ChunkError::Throttled.into());

@@ -1,6 +1,6 @@
 //! Sends the events that this master stores to an OTLP/HTTP endpoint. Events that do not fit in the queue are dropped.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::logs::v1::{ExportLogsServiceRequest, ExportLogsServiceResponse};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -62,7 +62,7 @@ struct Export {
 pub struct ExportEndpoint(Client, Url);
 
 /// Sets the endpoint to which this master exports the events that it stores from now on.
-pub fn set_export(operations: &Operations, endpoint: Option<ExportEndpoint>) {
+pub fn set_export(operations: &MasterContext, endpoint: Option<ExportEndpoint>) {
     *operations.local::<Export>().endpoint.lock() = endpoint;
 }
 
@@ -92,7 +92,7 @@ pub fn export_endpoint(url: &str, headers: &str) -> Result<ExportEndpoint, Expor
     Ok(ExportEndpoint(client, url))
 }
 
-pub(crate) fn offer(operations: &Operations, batch: &Arc<Appended>) {
+pub(crate) fn offer(operations: &MasterContext, batch: &Arc<Appended>) {
     let export = operations.local::<Export>();
     if export.queue.is_full() {
         let cause = "the OTLP endpoint is unreachable or too slow";
@@ -102,7 +102,7 @@ pub(crate) fn offer(operations: &Operations, batch: &Arc<Appended>) {
     }
 }
 
-pub(crate) async fn run(operations: Operations) -> Infallible {
+pub(crate) async fn run(operations: MasterContext) -> Infallible {
     let export = operations.local::<Export>();
     loop {
         export.queue.wait().await;
@@ -157,7 +157,7 @@ async fn send(ExportEndpoint(client, url): &ExportEndpoint, body: Bytes) -> Resu
 }
 
 /// Uses the attributes of OpenTelemetry's semantic conventions.
-fn encode(operations: &Operations, batch: &Appended) -> ResourceLogs {
+fn encode(operations: &MasterContext, batch: &Appended) -> ResourceLogs {
     let text = |text: &str| AnyValue { value: Some(Value::StringValue(text.to_owned())) };
     let list =
         |item: &str| AnyValue { value: Some(Value::ArrayValue(ArrayValue { values: vec![text(item)] })) };

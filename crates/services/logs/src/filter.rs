@@ -7,7 +7,7 @@ mod metric;
 mod points;
 pub(crate) mod subscription;
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{Error, Resource, StoreError, Transaction, View, read};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -61,7 +61,7 @@ fn delete<R: Resource>(tx: &mut Transaction<'_>, group: &str, name: &str) -> Res
     tx.delete::<R>(&id)?.then_some(()).ok_or_else(missing)
 }
 
-pub(crate) async fn run(operations: Operations) -> Infallible {
+pub(crate) async fn run(operations: MasterContext) -> Infallible {
     let backlog = operations.local::<Backlog>();
     let mut pending = Pending::default();
     let mut passes = interval(PASS_INTERVAL);
@@ -93,7 +93,7 @@ pub(crate) async fn run(operations: Operations) -> Infallible {
 
 /// Applies the filters of one group to its batches, of which there is at least one.
 async fn apply(
-    operations: &Operations,
+    operations: &MasterContext,
     batches: Vec<Arc<Appended>>,
 ) -> Result<(Points, Vec<delivery::Matched>), Error> {
     let filters = read(operations, Consistency::Stale, |view| {

@@ -2,7 +2,7 @@
 
 use barque_aws_protocol::shape::Empty;
 use barque_chunks::{Block, Selection};
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{
     Access, Action, Caller, Context, Error, IndexEntry, Mutation, Page, Resource, StoreError, Transaction,
     View, read, tags,

@@ -1,7 +1,7 @@
 //! Receives the output of containers from agents.
 
-use barque_operations::access::Requester;
-use barque_operations::{Caller, Consistency, Operations};
+use barque_context::access::Requester;
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::{Error, Guard, Transaction, View, read, transact};
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
@@ -54,7 +54,7 @@ struct Positions(Mutex<HashMap<u64, RangeInclusive<u64>>>);
 ///
 /// Returns the errors of `CreateLogGroup`, `CreateLogStream` and `PutLogEvents`. Throttling and server errors can be
 /// retried.
-pub async fn ingest(operations: &Operations, requester: &Requester, batch: Batch) -> Result<(), Error> {
+pub async fn ingest(operations: &MasterContext, requester: &Requester, batch: Batch) -> Result<(), Error> {
     let Batch { group, stream, create_group, source, lines } = &batch;
     let lines = lines.iter().filter(|line| !line.message.is_empty());
     let mut inputs: Vec<_> = lines

@@ -127,8 +127,8 @@ pub fn service(services: fn() -> Services) -> Service {
         .body_limit::<op::PutLogEvents>(7 << 20)
 }
 
-fn caller() -> barque_operations::Caller {
-    barque_operations::Caller { principal: "barque:logs".to_owned() }
+fn caller() -> barque_context::Caller {
+    barque_context::Caller { principal: "barque:logs".to_owned() }
 }
 
 /// Converts a time or a size to AWS's `long`.

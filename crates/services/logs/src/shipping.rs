@@ -5,11 +5,11 @@
 //! role. An instance without a role has fixed permissions, which [`check_without_role`] enforces.
 
 use crate::ingest::{Batch, Line, ingest};
+use barque_context::access::{Principal, Requester};
+use barque_context::{Consistency, MasterContext, OperationError};
 use barque_identity::{Caller, Peer};
 use barque_model::container_definition::LogDriver;
 use barque_model::{InstanceId, LaunchType, Task, TaskDefinition, TaskId};
-use barque_operations::access::{Principal, Requester};
-use barque_operations::{Consistency, OperationError, Operations};
 use barque_proto::agent::v1::log_service_server::{LogService, LogServiceServer};
 use barque_proto::agent::v1::{PutLogsRequest, PutLogsResponse, ShippedLogEvent};
 use barque_service_kit::{Code, Error};
@@ -27,12 +27,12 @@ const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 /// The server of `barque.agent.v1.LogService`.
 #[derive(Debug, Clone)]
-pub struct LogServer(Operations);
+pub struct LogServer(MasterContext);
 
 impl LogServer {
     /// Creates the server of a master.
     #[must_use]
-    pub fn new(operations: Operations) -> Self {
+    pub fn new(operations: MasterContext) -> Self {
         Self(operations)
     }
 

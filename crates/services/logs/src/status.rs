@@ -1,6 +1,6 @@
 //! Counts and logs what ingestion accepts, refuses and loses.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -36,17 +36,17 @@ struct Status(Mutex<BTreeMap<Counter, (u64, Option<Instant>)>>);
 
 /// Returns this master's counters that are not zero.
 #[must_use]
-pub fn counters(operations: &Operations) -> BTreeMap<Counter, u64> {
+pub fn counters(operations: &MasterContext) -> BTreeMap<Counter, u64> {
     operations.local::<Status>().0.lock().iter().map(|(counter, (count, _))| (*counter, *count)).collect()
 }
 
-pub(crate) fn count(operations: &Operations, counter: Counter, amount: usize) {
+pub(crate) fn count(operations: &MasterContext, counter: Counter, amount: usize) {
     operations.local::<Status>().0.lock().entry(counter).or_default().0 += amount as u64;
 }
 
 /// Counts a problem, and logs it unless that was done recently.
 pub(crate) fn report(
-    operations: &Operations,
+    operations: &MasterContext,
     counter: Counter,
     amount: usize,
     group: &str,

@@ -4,7 +4,7 @@ pub(crate) mod activity;
 pub(crate) mod upkeep;
 
 use barque_aws_protocol::shape::Empty;
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{
     Access, Action, Caller, Context, Error, Mutation, Page, Resource, Transaction, View, read,
 };

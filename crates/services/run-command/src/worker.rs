@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use barque_operations::{Caller, Consistency, Operations};
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler};
 use barque_service_kit::{Error, Key, Resource, read, transact};
 use prost::Message as _;
@@ -42,7 +42,7 @@ fn caller() -> Caller {
 }
 
 pub(crate) struct Commands {
-    operations: Operations,
+    operations: MasterContext,
     slots: Arc<Semaphore>,
     /// Signals that a poll has ended.
     reported: Arc<Notify>,
@@ -103,7 +103,7 @@ impl Reconciler for Commands {
 }
 
 impl Commands {
-    pub(crate) fn new(operations: Operations) -> Self {
+    pub(crate) fn new(operations: MasterContext) -> Self {
         Self { operations, slots: Semaphore::new(POLLS_MAX).into(), reported: Arc::default() }
     }
 
@@ -146,7 +146,11 @@ impl Commands {
     }
 }
 
-async fn poll_current(operations: &Operations, queued: &Invocation, wait_ms: u32) -> Result<Report, Error> {
+async fn poll_current(
+    operations: &MasterContext,
+    queued: &Invocation,
+    wait_ms: u32,
+) -> Result<Report, Error> {
     // The command may have been cancelled while the poll waited for its slot.
     let request = read(operations, Consistency::Stale, |view| {
         poll::request(view, view.get::<Invocation>(&queued.id())?.as_deref().unwrap_or(queued), wait_ms)

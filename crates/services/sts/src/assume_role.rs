@@ -1,9 +1,9 @@
 //! `AssumeRole`, and the steps that it shares with `AssumeRoleWithWebIdentity`.
 
 use barque_aws_protocol::shape::Timestamp;
+use barque_context::role_session::SessionRequest;
+use barque_context::{ErrorKind, OperationError};
 use barque_model::Tag;
-use barque_operations::role_session::SessionRequest;
-use barque_operations::{ErrorKind, OperationError};
 use barque_policy::{Document, PolicyKind};
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Access, Action, Context, Error, View};
@@ -29,7 +29,7 @@ impl Action<op::AssumeRole> for AssumeRole {
         "Tags",
         "TransitiveTagKeys",
     ];
-    // `Operations::assume_role` evaluates the caller's policies together with the trust policy.
+    // `MasterContext::assume_role` evaluates the caller's policies together with the trust policy.
     const REQUIRES_PERMISSION: bool = false;
 
     fn access(view: &View<'_>, input: &AssumeRoleRequest) -> Result<Vec<Access>, Error> {

@@ -8,7 +8,7 @@
 //! - No error, log line or audit record contains a token.
 //!
 //! # Not here
-//! Trust policies, the limits of sessions and their tokens (`barque-operations`); roles and providers
+//! Trust policies, the limits of sessions and their tokens (`barque-context`); roles and providers
 //! (`barque-iam`).
 
 mod assume_role;

@@ -4,9 +4,9 @@ mod claims;
 mod provider;
 mod tls;
 
-use barque_operations::Consistency;
-use barque_operations::access::directory::OidcProvider;
-use barque_operations::role_session::{SessionRequest, WebIdentity};
+use barque_context::Consistency;
+use barque_context::access::directory::OidcProvider;
+use barque_context::role_session::{SessionRequest, WebIdentity};
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Access, Action, Context, Error, View};
 

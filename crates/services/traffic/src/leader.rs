@@ -10,7 +10,7 @@ mod routes;
 
 use std::sync::Arc;
 
-use barque_operations::{Caller, OperationError};
+use barque_context::{Caller, OperationError};
 use barque_service_kit::control::{EVERYTHING, Event, Leader, Loop, PassResult, Reconciler, State, drive};
 use barque_service_kit::{StoreError, Transaction, transact};
 use barque_state::Command;

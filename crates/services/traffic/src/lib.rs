@@ -36,8 +36,8 @@ pub use validator::Validator;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use barque_context::MasterContext;
 use barque_identity::Security;
-use barque_operations::Operations;
 use barque_proxy_api::MAX_MESSAGE_BYTES;
 use barque_proxy_api::proxy_report_service_server::ProxyReportServiceServer;
 use barque_proxy_api::proxy_service_server::ProxyServiceServer;
@@ -54,7 +54,7 @@ pub struct Traffic(Arc<Shared>);
 
 /// The state that the clones of a [`Traffic`] share.
 pub struct Shared {
-    operations: Operations,
+    operations: MasterContext,
     security: Security,
     model: watch::Sender<Arc<Model>>,
     /// The index up to which the model is current. It also advances with changes that leave the model as it is.
@@ -95,7 +95,7 @@ impl Traffic {
     /// Creates the handle. `security` authenticates this master to the leader. Nothing works until
     /// [`Traffic::loops`] run.
     #[must_use]
-    pub fn new(operations: Operations, security: Security) -> Self {
+    pub fn new(operations: MasterContext, security: Security) -> Self {
         Self(Arc::new(Shared {
             operations,
             security,

@@ -4,9 +4,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use barque_context::Consistency;
 use barque_identity::{Caller, Peer};
 use barque_model::InstanceId;
-use barque_operations::Consistency;
 use barque_proxy_api::proxy_service_server::ProxyService;
 use barque_proxy_api::{ProxyConfig, ProxyUpdate, SyncProxyRequest};
 use futures::{Stream, StreamExt};

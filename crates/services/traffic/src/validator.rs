@@ -1,10 +1,10 @@
 //! Checks the routing of a service or task set against the load balancers and namespaces that exist.
 
+use barque_context::routing_validator::{RoutingRequest, RoutingValidator};
+use barque_context::{ErrorKind, OperationError};
 use barque_model::routing::{self, AdvancedConfiguration, Routing};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{Scope, SecurityGroupId};
-use barque_operations::routing_validator::{RoutingRequest, RoutingValidator};
-use barque_operations::{ErrorKind, OperationError};
 use barque_routing::cloud_map;
 use barque_routing::elb::{LoadBalancer, Rule, TargetGroup, TargetType};
 use barque_service_kit::{Resource, View};

@@ -198,7 +198,7 @@ impl<'a> Reader<'a> {
     ) -> Result<Result<Value, Error>, Status> {
         // Requests are limited per task instead, so that many tasks of one role can start at once.
         let unlimited =
-            self.api.operations.clone().with_rate_limits(RateLimits { users: 0, administrators: 0 });
+            self.api.operations.to_context().with_rate_limits(RateLimits { users: 0, administrators: 0 });
         let result = self.api.services.invoke(&unlimited, &self.requester, action, input).await;
         if let Some(error) = result.as_ref().err().filter(|error| error.code.is_fault()) {
             return Err(Status::unavailable(cause(error)));

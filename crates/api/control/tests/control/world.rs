@@ -62,8 +62,10 @@ impl World {
         .await;
         let agent = Arc::new(Agent::default());
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
-        let operations = barque_iam::install(Operations::new(replica.clone(), scope, agent.clone()));
-        let operations = operations.with_sealer(Sealer::from_secret(b"any").unwrap());
+        let operations =
+            Operations::new(replica.clone(), scope, agent.clone()).configure(barque_iam::install);
+        let operations =
+            operations.configure(|master| master.with_sealer(Sealer::from_secret(b"any").unwrap()));
         let node = NodeIdentity { cluster_id: "test".into(), version: "1.2.3".into() };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());

@@ -103,11 +103,14 @@ impl Master {
         .await;
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
-        let operations = barque_gateway::install(Operations::new(replica, scope, Arc::new(NoAgents)));
-        let operations = barque_services::install(operations)
-            .with_sealer(sealer)
-            .with_blobs(Arc::new(object_store::memory::InMemory::new()))
-            .with_rate_limits(RateLimits { users: 0, administrators: 0 });
+        let operations =
+            Operations::new(replica, scope, Arc::new(NoAgents)).configure(barque_gateway::install);
+        let operations = operations.configure(barque_services::install).configure(|master| {
+            master
+                .with_sealer(sealer)
+                .with_blobs(Arc::new(object_store::memory::InMemory::new()))
+                .with_rate_limits(RateLimits { users: 0, administrators: 0 })
+        });
         let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret should have a valid length");
         let gateway =
             Gateway::new(operations.clone(), barque_services::all(), Arc::new(key), Limits::default());

@@ -139,7 +139,10 @@ async fn each_call_reads_current_policies_once() {
         .await;
     let directory =
         Arc::new(CountingDirectory { inner: world.operations.clone(), reads: AtomicUsize::new(0) });
-    let operations = world.operations.clone().with_directory(Arc::<CountingDirectory>::clone(&directory));
+    let operations = world
+        .operations
+        .clone()
+        .configure(|master| master.with_directory(Arc::<CountingDirectory>::clone(&directory)));
     let ann = ann();
     let input = json!({});
     let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
@@ -162,7 +165,8 @@ async fn detached_policy_is_enforced_on_followers() {
     let masters = Masters::three().await;
     let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
     let operations_on = |id: u64| {
-        barque_iam::install(Operations::new(masters.running[&id].clone(), scope.clone(), Arc::new(NoAgents)))
+        Operations::new(masters.running[&id].clone(), scope.clone(), Arc::new(NoAgents))
+            .configure(barque_iam::install)
     };
     let leader = operations_on(masters.leader().await);
     let follower = operations_on(masters.followers().await[0]);

@@ -35,7 +35,7 @@ impl World {
         let replica = masters.only().clone();
         accept(&replica, create_cluster("default")).await;
         let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-        let operations = barque_iam::install(Operations::new(replica, scope, Arc::new(NoAgents)));
+        let operations = Operations::new(replica, scope, Arc::new(NoAgents)).configure(barque_iam::install);
         let caller = Caller { principal: "arn:aws:iam::000000000000:root".to_owned() };
         Self { masters, operations, caller }
     }

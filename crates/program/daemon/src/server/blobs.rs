@@ -6,7 +6,7 @@ use barque_backup::{S3, Store};
 use barque_blobs::{Blobs, DiskConfig, RemovalError};
 use barque_identity::Security;
 use barque_operations::blobs::{BlobSetting, RemovalGuard};
-use barque_operations::{ErrorKind, OperationError, Operations};
+use barque_operations::{ErrorKind, MasterContext, OperationError, Operations};
 use barque_replica::Replica;
 use barque_seal::Sealer;
 use object_store::ObjectStore;
@@ -116,9 +116,9 @@ impl BlobStores {
         Ok(Self { embedded, registry_address: config.registry_address() })
     }
 
-    /// Gives the operations their blob store and the registry's address.
-    pub(super) fn install(&self, operations: Operations) -> Operations {
-        operations
+    /// Gives the master its blob store and the registry's address.
+    pub(super) fn install(&self, master: MasterContext) -> MasterContext {
+        master
             .with_blobs(Arc::new(self.embedded.clone()))
             .with_removal_guard(Some(Arc::new(CopyFirst(self.embedded.clone()))))
             .with_registry_address(&self.registry_address)

@@ -66,7 +66,7 @@ impl LeaderTasks {
         });
 
         let replica = self.operations.replica();
-        let alarms = Arc::new(DeploymentAlarms(self.operations.clone()));
+        let alarms = Arc::new(DeploymentAlarms(self.operations.to_context()));
         let ecs = Controller::start_with(
             replica.clone(),
             config.retention(),

@@ -196,7 +196,9 @@ async fn rejects_invalid_and_refused_members_by_name() {
 #[tokio::test]
 async fn throttles_users_separately_from_ecs() {
     let mut master = Master::start().await;
-    master.operations = master.operations.with_rate_limits(RateLimits { users: 1, administrators: 0 });
+    master.operations = master
+        .operations
+        .configure(|master| master.with_rate_limits(RateLimits { users: 1, administrators: 0 }));
     let user = master.user("ann", &[]).await;
     // Barque's own actions share the buckets of ECS.
     for (action, _) in examples::all().filter(|(action, _)| !action.starts_with("barque:")) {

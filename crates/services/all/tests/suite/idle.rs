@@ -39,7 +39,7 @@ struct Loops {
 impl Loops {
     fn new(operations: Operations) -> Self {
         let all = Box::pin(async move {
-            let traffic = Traffic::new(operations.clone(), Security::plain());
+            let traffic = Traffic::new(operations.to_context(), Security::plain());
             tokio::select! {
                 never = crate::master::run(barque_services::shared().loops(&operations)) => never,
                 never = crate::master::run(barque_autoscaling::loops(&operations, None)) => never,

@@ -104,7 +104,7 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
 
 async fn put(master: &Master, agent: InstanceId, batch: &PutLogsRequest) -> Result<(), Code> {
     let request = from(Role::Agent, &agent.to_string(), batch.clone());
-    LogServer::new(master.operations.clone())
+    LogServer::new(master.operations.to_context())
         .put_logs(request)
         .await
         .map(drop)

@@ -40,11 +40,13 @@ impl Master {
         let data = tempfile::tempdir().expect("the temporary directory is created");
         let replica = start_single(data.path(), |_| {}).await;
         let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-        let operations = barque_gateway::install(Operations::new(replica, scope, agents));
-        let operations = barque_services::install(operations)
-            .with_sealer(Sealer::from_secret(b"test").expect("any secret is accepted"))
-            .with_blobs(Arc::new(object_store::memory::InMemory::new()))
-            .with_rate_limits(RateLimits { users: 0, administrators: 0 });
+        let operations = Operations::new(replica, scope, agents).configure(barque_gateway::install);
+        let operations = operations.configure(barque_services::install).configure(|master| {
+            master
+                .with_sealer(Sealer::from_secret(b"test").expect("any secret is accepted"))
+                .with_blobs(Arc::new(object_store::memory::InMemory::new()))
+                .with_rate_limits(RateLimits { users: 0, administrators: 0 })
+        });
         Self { operations, services: barque_services::all(), data }
     }
 

@@ -1,7 +1,7 @@
 //! Keeps container instances in line with their instances: assigns their profiles, and drains them.
 
+use barque_context::{ErrorKind, OperationError};
 use barque_model::{ContainerInstance, DesiredStatus, InstanceStatus, SchedulingStrategy, StopCode, Task};
-use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::Error;
 use barque_service_kit::code::from_operation;
 use barque_state::command::{SetInstanceStatus, StopTasks};
@@ -76,8 +76,7 @@ fn drain(state: &State, container: &ContainerInstance) -> Option<Command> {
     let standalone =
         running().filter(|task| task.service.is_none() && task.desired_status == DesiredStatus::Running);
     // EKS evicts the pods of a Kubernetes node before it stops the task.
-    let standalone =
-        standalone.filter(|task| barque_operations::managed::definition_of(state, task).is_none());
+    let standalone = standalone.filter(|task| barque_context::managed::definition_of(state, task).is_none());
     let tasks = Vec::from_iter(standalone.map(|task| task.id).take(STOPS_MAX));
     let reason = format!("The Auto Scaling group is terminating the instance {}.", container.name);
     (!tasks.is_empty()).then_some(Command::StopTasks(StopTasks {

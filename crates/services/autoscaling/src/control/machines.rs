@@ -2,8 +2,8 @@
 
 use barque_aws_protocol::shape::Blob;
 use barque_compute::{Instance, Phase, size_of, user_data};
+use barque_context::Consistency;
 use barque_controller::{Credentials, FleetOrder, Launch};
-use barque_operations::Consistency;
 use barque_scaling::group::BATCH_MAX;
 use barque_service_kit::code::{UNSUPPORTED, from_operation};
 use barque_service_kit::{Code, Error, Transaction, View, read, transact};

@@ -1,7 +1,7 @@
 //! ListMetrics.
 
+use barque_context::{Consistency, MasterContext};
 use barque_monitoring::{HOUR_MS, METRICS, Metric, Series, active_since};
-use barque_operations::{Consistency, Operations};
 use barque_service_kit::{Action, Context, Error, Page, read};
 use std::collections::BTreeSet;
 
@@ -43,7 +43,10 @@ fn matches(metric: &Metric, input: &ListMetricsInput) -> bool {
 }
 
 /// Returns the IDs of the series that have points in the last three hours.
-async fn recent_ids(operations: &Operations, namespace: Option<&String>) -> Result<BTreeSet<String>, Error> {
+async fn recent_ids(
+    operations: &MasterContext,
+    namespace: Option<&String>,
+) -> Result<BTreeSet<String>, Error> {
     let start_ms = operations.replica().now().0.saturating_sub(3 * HOUR_MS);
     let mut ids = BTreeSet::new();
     for partition in METRICS.partitions(operations)? {

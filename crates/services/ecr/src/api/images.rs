@@ -1,6 +1,6 @@
 //! Puts, gets and deletes images.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Access, Action, Caller, Context, Error, Mutation, Transaction, View, read};
 
 use super::{Api, access, find_repository, proposer};

@@ -1,6 +1,6 @@
 //! Uploads, checks and downloads layers.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Access, Action, Caller, Context, Error, Mutation, Transaction, View, read};
 use bytes::Bytes;
 use futures::stream;

@@ -1,7 +1,7 @@
 //! Previews of lifecycle policies. A preview stores only its policy, and is evaluated whenever it is read.
 
 use barque_aws_protocol::shape::Timestamp;
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Access, Action, Caller, Context, Error, Mutation, Page, Transaction, View, read};
 
 use super::image_list::{find_all, has_status};

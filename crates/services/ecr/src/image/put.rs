@@ -1,6 +1,6 @@
 //! Stores manifests.
 
-use barque_operations::{Caller, Operations};
+use barque_context::{Caller, MasterContext};
 use barque_service_kit::{Resource, Transaction, View};
 use futures::stream;
 
@@ -36,7 +36,7 @@ pub(crate) struct Pushed {
 
 /// Stores a manifest and points `tag` to it, in one transaction that checks its blobs and children.
 pub(crate) async fn put(
-    operations: &Operations,
+    operations: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     manifest: &Manifest,

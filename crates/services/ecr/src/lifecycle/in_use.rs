@@ -1,7 +1,7 @@
 //! Finds the images that ECS runs, or may have to run again.
 
+use barque_context::MasterContext;
 use barque_model::{Service, ServiceStatus};
-use barque_operations::Operations;
 use barque_service_kit::View;
 use barque_state::State;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use crate::stored::Repository;
 ///
 /// The state of ECS is at least as recent as `view`, but a transaction does not conflict with changes to it.
 pub(crate) fn images_in_use(
-    operations: &Operations,
+    operations: &MasterContext,
     view: &View<'_>,
     repository: &Repository,
 ) -> Result<BTreeSet<String>, EcrError> {

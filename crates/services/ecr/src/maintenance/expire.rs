@@ -1,6 +1,6 @@
 //! Applies lifecycle policies.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 

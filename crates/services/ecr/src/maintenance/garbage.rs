@@ -1,6 +1,6 @@
 //! Deletes the rows that nothing needs, and then their objects.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Resource, StoreError, View, read, transact};
 
 use super::Maintenance;

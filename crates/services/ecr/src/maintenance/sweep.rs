@@ -1,6 +1,6 @@
 //! Deletes objects that no row names, such as those of a master that crashed between a write and its commit.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{StoreError, View, read};
 use futures::TryStreamExt;
 use object_store::path::Path;

@@ -2,7 +2,7 @@
 //! are pulled.
 
 use axum::http::StatusCode;
-use barque_operations::{Caller, Consistency, Operations};
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::{Services, View, read, transact};
 use futures::FutureExt;
 
@@ -50,13 +50,13 @@ pub(super) struct Cache {
 
 #[derive(Clone)]
 struct Importer {
-    operations: Operations,
+    operations: MasterContext,
     services: Services,
     caller: Caller,
 }
 
 impl Cache {
-    pub(super) fn new(operations: Operations, services: Services) -> Self {
+    pub(super) fn new(operations: MasterContext, services: Services) -> Self {
         let importer = Importer { operations, services, caller: Caller { principal: PRINCIPAL.to_owned() } };
         Self { importer, manifests: Imports::new(IMPORTS_MAX), blobs: Imports::new(IMPORTS_MAX) }
     }

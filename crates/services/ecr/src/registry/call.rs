@@ -3,9 +3,9 @@
 use axum::extract::Query;
 use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode, header};
+use barque_context::access::Requester;
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_identity::ConnectionSlot;
-use barque_operations::access::Requester;
-use barque_operations::{Caller, Consistency, Operations};
 use barque_service_kit::{Access, Error, Guard, Origin, View, read};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -40,7 +40,7 @@ pub(super) struct Parameters {
 /// An authenticated request, without its body.
 pub(super) struct Call<'a> {
     pub(super) registry: &'a Registry,
-    pub(super) operations: &'a Operations,
+    pub(super) operations: &'a MasterContext,
     pub(super) requester: Requester,
     pub(super) caller: Caller,
     pub(super) route: Route,
@@ -117,7 +117,7 @@ fn password(parts: &Parts) -> Option<String> {
     String::from_utf8(decoded.strip_prefix(b"AWS:")?.to_vec()).ok()
 }
 
-fn unauthenticated(operations: &Operations) -> Failure {
+fn unauthenticated(operations: &MasterContext) -> Failure {
     let address = operations.registry_address();
     let message = format!(
         "The authorization token is missing, invalid or expired. Run `aws ecr get-login-password | docker login \

@@ -3,9 +3,9 @@
 //! `oci-client` is not used, because it buffers manifests, tokens and errors of any size in the master's memory.
 
 use axum::http::{StatusCode, header};
+use barque_context::MasterContext;
+use barque_context::access::{Principal, Requester};
 use barque_identity::{is_loopback, root_cause};
-use barque_operations::Operations;
-use barque_operations::access::{Principal, Requester};
 use barque_outbound::AddressPolicy;
 use barque_service_kit::Services;
 use bytes::Bytes;
@@ -49,7 +49,7 @@ pub(super) struct Upstream {
 
 impl Upstream {
     pub(super) async fn new(
-        operations: &Operations,
+        operations: &MasterContext,
         services: &Services,
         (rule, name): (PullThroughRule, String),
     ) -> Result<Self, Failure> {
@@ -190,7 +190,7 @@ impl Upstream {
 }
 
 /// Reads a rule's secret on behalf of the registry. The rule's creator had to be allowed to read it.
-async fn credentials(operations: &Operations, services: &Services, arn: &str) -> io::Result<Credentials> {
+async fn credentials(operations: &MasterContext, services: &Services, arn: &str) -> io::Result<Credentials> {
     let requester = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
     let output =
         services.invoke(operations, &requester, "secretsmanager:GetSecretValue", json!({"SecretId": arn}));

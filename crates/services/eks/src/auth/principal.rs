@@ -2,8 +2,8 @@
 
 use crate::stored::AccessEntry;
 use barque_aws_protocol::protocol::shorten;
+use barque_context::access::Principal;
 use barque_model::{Arn, Scope};
-use barque_operations::access::Principal;
 use barque_service_kit::{Caller, StoreError, View};
 
 /// Replaced by the name of the role session, with `-` for each `@`.

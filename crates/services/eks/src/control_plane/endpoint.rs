@@ -5,7 +5,7 @@
 use super::{API_SERVER_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, update, update_cluster};
 use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::stored::{ControlPlane, Issue};
-use barque_operations::{Consistency, DEFAULT_LOAD_BALANCER_DOMAIN};
+use barque_context::{Consistency, DEFAULT_LOAD_BALANCER_DOMAIN};
 use barque_routing::elb::{Action, Arn, BY_NAME, Listener, LoadBalancer, Node, Status, TargetGroup};
 use barque_service_kit::{StoreError, View, read, transact};
 use serde_json::{Value, json};

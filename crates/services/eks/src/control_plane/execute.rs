@@ -7,8 +7,8 @@ use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::stored::{
     Cluster, ControlPlane, Issue, Member, RestoreStatus, SnapshotReason, Stage, Status, Upgrade,
 };
+use barque_context::{Consistency, ErrorKind};
 use barque_model::ServiceStatus;
-use barque_operations::{Consistency, ErrorKind};
 use barque_service_kit::{read, transact};
 use serde_json::{Value, json};
 

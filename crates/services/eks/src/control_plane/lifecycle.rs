@@ -5,13 +5,13 @@ use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::pki::Pki;
 use crate::settings::{self, Settings};
 use crate::stored::{Cluster, ControlPlane, Issue, Status, Zone};
-use barque_operations::{Consistency, Operations, managed};
+use barque_context::{Consistency, MasterContext, managed};
 use barque_routing::elb::Listener;
 use barque_service_kit::{StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 
 /// Creates the row and the keys of a control plane. Returns `Idle` if the cluster needs none.
-pub(crate) async fn create(operations: &Operations, name: &str) -> Result<Progress, DriverError> {
+pub(crate) async fn create(operations: &MasterContext, name: &str) -> Result<Progress, DriverError> {
     let pki = Pki::generate(operations.replica().now())?;
     let settings = settings::of(operations);
     transact(operations, &managed::caller(), |tx| {
@@ -41,7 +41,7 @@ fn live_cluster(view: &View<'_>, name: &str) -> Result<Option<Cluster>, StoreErr
 }
 
 /// Returns whether a cluster is gone or is being deleted.
-pub(crate) async fn is_abandoned(operations: &Operations, name: &str) -> bool {
+pub(crate) async fn is_abandoned(operations: &MasterContext, name: &str) -> bool {
     matches!(read(operations, Consistency::Stale, |view| live_cluster(view, name)).await, Ok(None))
 }
 
@@ -148,7 +148,7 @@ pub(crate) async fn report_deletion(
 }
 
 /// Deletes a cluster that has no resources left, together with the rows that refer to it.
-pub(crate) async fn delete_rows(operations: &Operations, name: &str) -> Result<(), StoreError> {
+pub(crate) async fn delete_rows(operations: &MasterContext, name: &str) -> Result<(), StoreError> {
     transact(operations, &managed::caller(), |tx| {
         if tx.get::<Cluster>(name)?.is_some_and(|cluster| cluster.status() == Status::Deleting) {
             tx.delete::<Cluster>(name)?;

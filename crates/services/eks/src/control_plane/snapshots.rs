@@ -105,7 +105,7 @@ fn record(row: &mut ControlPlane, snapshot: Snapshot, settings: &Settings) {
 /// newer than all of `kept` may belong to the next leader.
 async fn delete_others(context: &ClusterContext, kept: &[Snapshot]) -> Result<(), DriverError> {
     let store = match context.operations.blobs() {
-        Err(error) if error.kind == barque_operations::ErrorKind::UnsupportedFeature => return Ok(()),
+        Err(error) if error.kind == barque_context::ErrorKind::UnsupportedFeature => return Ok(()),
         store => store?,
     };
     let objects: Vec<_> = store.list(Some(&directory(&context.control_plane))).try_collect().await?;

@@ -3,9 +3,9 @@
 use crate::pki::{Pki, PkiError};
 use crate::stored::{Cluster, ControlPlane, Status};
 use crate::{control_plane, kubernetes, settings};
+use barque_context::{Caller, Consistency, MasterContext, OperationError, managed};
 use barque_model::managed::SECRET_PREFIX;
 use barque_model::{HealthStatus, TaskStatus};
-use barque_operations::{Caller, Consistency, OperationError, Operations, managed};
 use barque_service_kit::{Services, StoreError, read};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl DriverError {
 
 /// A snapshot of a cluster for one round of a reconciler.
 pub(crate) struct ClusterContext {
-    pub(crate) operations: Operations,
+    pub(crate) operations: MasterContext,
     pub(crate) cluster: Cluster,
     pub(crate) control_plane: ControlPlane,
     pub(crate) pki: Arc<Pki>,
@@ -50,7 +50,7 @@ impl ClusterContext {
     /// Returns `None` if the cluster or its control plane does not exist. The read is linearizable, so a master that
     /// has lost its quorum starts no round.
     pub(super) async fn load(
-        operations: &Operations,
+        operations: &MasterContext,
         services: Services,
         name: &str,
     ) -> Result<Option<Self>, DriverError> {

@@ -3,7 +3,7 @@
 use super::{ClusterNetwork, security_groups};
 use crate::driver::{ClusterContext, DriverError};
 use crate::stored::ServiceLoadBalancer;
-use barque_operations::access::{Authorizer, ConditionValue};
+use barque_context::access::{Authorizer, ConditionValue};
 use std::collections::BTreeMap;
 
 const SERVICE_PRINCIPAL: &str = "eks.amazonaws.com";

@@ -8,8 +8,8 @@ use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::kubernetes::Client;
 use crate::rows::update_id;
 use crate::stored::{Issue, Nodegroup, Status, Update};
+use barque_context::Consistency;
 use barque_model::{TaskId, Timestamp};
-use barque_operations::Consistency;
 use barque_service_kit::{Resource, StoreError, Transaction, read, transact};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_outbound::Forbidden;
 use barque_service_kit::{Access, Error, Guard, read};
 use parking_lot::Mutex;
@@ -96,7 +96,7 @@ fn reserve(sessions: &Sessions, destination: &str, calls_per_second: u32) -> Ins
 }
 
 /// Returns a cached access token, or requests one with the client credentials.
-async fn access_token(operations: &Operations, version: &str, oauth: &Value) -> Result<String, Failure> {
+async fn access_token(operations: &MasterContext, version: &str, oauth: &Value) -> Result<String, Failure> {
     let sessions = operations.local::<Sessions>();
     sessions.tokens.lock().retain(|_, (_, expiry)| *expiry > Instant::now());
     if let Some((token, _)) = sessions.tokens.lock().get(version) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_outbound::{AddressPolicy, system_roots};
 use barque_service_kit::Error;
 use ipnet::IpNet;
@@ -25,7 +25,7 @@ struct Network {
 }
 
 /// Lets API destinations call any address in `networks`, also without TLS.
-pub fn allow_networks(operations: &Operations, networks: Vec<IpNet>) {
+pub fn allow_networks(operations: &MasterContext, networks: Vec<IpNet>) {
     operations.set_local(Network { allowed: networks, ..Network::default() });
 }
 
@@ -49,7 +49,7 @@ pub(super) fn forbidden() -> Failure {
 }
 
 /// Returns the client for a URL. It uses no proxy and follows no redirect.
-pub(super) async fn client(operations: &Operations, url: &Url) -> Result<Client, Failure> {
+pub(super) async fn client(operations: &MasterContext, url: &Url) -> Result<Client, Failure> {
     let network = operations.local::<Network>();
     let is_tls = url.scheme() == "https";
     let allowed = network.allowed.clone();

@@ -142,7 +142,7 @@ async fn save(context: &Context, input: &CreateScheduleInput, is_new: bool) -> R
             "MaximumWindowInMinutes must be specified if and only if the mode is FLEXIBLE.",
         ));
     }
-    let caller = barque_operations::Caller { principal: context.caller.arn.clone() };
+    let caller = barque_context::Caller { principal: context.caller.arn.clone() };
     transact(operations, &caller, |tx| {
         group::find(tx, group)?;
         let mut schedule = Schedule {

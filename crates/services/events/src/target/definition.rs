@@ -1,7 +1,7 @@
 //! The `Target` shape, which rules and schedules share apart from a few members.
 
+use barque_context::MasterContext;
 use barque_model::Scope;
-use barque_operations::Operations;
 use barque_outbox::Retry;
 use barque_service_kit::Error;
 use serde_json::Value;
@@ -95,7 +95,7 @@ impl Definition {
     }
 
     /// Rejects a target that no call could be made to. Whether its resource exists is checked at each call.
-    pub(crate) fn validate(&self, operations: &Operations, owner: Owner) -> Result<(), Error> {
+    pub(crate) fn validate(&self, operations: &MasterContext, owner: Owner) -> Result<(), Error> {
         let kind = self.supported_kind(operations.scope(), owner)?;
         let is_destination = matches!(kind, TargetKind::ApiDestination(_));
         let members = [

@@ -1,6 +1,6 @@
 //! Translates `EcsParameters` to the input of ECS's `RunTask`.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Error, code::from_operation};
 use serde_json::{Value, json};
 
@@ -50,7 +50,7 @@ fn to_camel_case(value: &Value) -> Value {
 }
 
 /// Rejects parameters and constant overrides that ECS does not support.
-pub(super) fn validate(operations: &Operations, definition: &Definition) -> Result<(), Error> {
+pub(super) fn validate(operations: &MasterContext, definition: &Definition) -> Result<(), Error> {
     let mut request = request(definition, "events");
     if request["count"].as_u64().is_none_or(|count| count > barque_model::limits::RUN_TASK_COUNT_MAX.into()) {
         return Err(Error::invalid("TaskCount must be between 1 and 10."));

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_outbox::QUEUE_INDEX;
 use barque_outbox::stored::Delivery;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
@@ -28,7 +28,7 @@ const ATTEMPT_DURATION_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MS_MAX: u64 = 300_000;
 
 pub(super) struct Dispatcher {
-    operations: Operations,
+    operations: MasterContext,
     services: fn() -> Services,
     /// The queues that have due deliveries, by name.
     queues: Mutex<HashMap<String, Weak<Queue>>>,
@@ -42,7 +42,7 @@ struct Queue {
 }
 
 impl Dispatcher {
-    pub(super) fn new(operations: Operations, services: fn() -> Services) -> Self {
+    pub(super) fn new(operations: MasterContext, services: fn() -> Services) -> Self {
         Self {
             operations,
             services,
@@ -122,7 +122,7 @@ impl Reconciler for Dispatcher {
 }
 
 /// Calls the target once, and deletes or reschedules the delivery.
-async fn attempt(operations: &Operations, services: &Services, id: &str) -> Result<(), StoreError> {
+async fn attempt(operations: &MasterContext, services: &Services, id: &str) -> Result<(), StoreError> {
     // The barrier keeps a deposed leader from repeating calls.
     let found = read(operations, Consistency::Linearizable, |view| {
         let Some(delivery) = view.get::<Delivery>(id)? else { return Ok::<_, StoreError>(None) };

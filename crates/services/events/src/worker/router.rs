@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 
+use barque_context::{Consistency, MasterContext};
 use barque_model::Timestamp;
-use barque_operations::{Consistency, Operations};
 use barque_outbox::stored::PendingEvent;
 use barque_replica::{FeedGap, FeedItem};
 use barque_service_kit::control::{EVERYTHING, Event, Leader, PassResult, Reconciler, State};
@@ -21,13 +21,13 @@ const PASS_LENGTH_MAX: usize = 128;
 /// How long the stored cursor may lag behind changes that matched no rule.
 const CURSOR_LAG_MS_MAX: u64 = 1000;
 
-async fn stored_cursor(operations: &Operations) -> Result<Option<Cursor>, StoreError> {
+async fn stored_cursor(operations: &MasterContext) -> Result<Option<Cursor>, StoreError> {
     read(operations, Consistency::Stale, |view| Ok(view.get::<Cursor>(DEFAULT)?.map(|cursor| cursor.value)))
         .await
 }
 
 /// Releases the changes that the leader has consumed. Every master runs this.
-pub(super) async fn trim_feed(operations: Operations) -> Infallible {
+pub(super) async fn trim_feed(operations: MasterContext) -> Infallible {
     let mut changes = operations.replica().subscribe_rows(&[Cursor::KIND]);
     loop {
         if let Ok(Some(cursor)) = stored_cursor(&operations).await {
@@ -40,7 +40,7 @@ pub(super) async fn trim_feed(operations: Operations) -> Infallible {
 }
 
 /// Routes all events under one key, because they share a cursor.
-pub(super) struct Router(pub(super) Operations);
+pub(super) struct Router(pub(super) MasterContext);
 
 impl Reconciler for Router {
     type Key = &'static str;
@@ -77,7 +77,7 @@ impl Reconciler for Router {
 }
 
 /// Routes some of the outbox's events. Returns whether there were any.
-async fn route_pending(operations: &Operations) -> Result<bool, StoreError> {
+async fn route_pending(operations: &MasterContext) -> Result<bool, StoreError> {
     let pending: Vec<_> = read(operations, Consistency::Stale, |view| {
         view.list::<PendingEvent>("", None).take(PASS_LENGTH_MAX).collect::<Result<_, _>>()
     })
@@ -116,7 +116,7 @@ pub(super) struct Position {
 
 impl Position {
     /// Routes some of ECS's changes. Returns whether there were any.
-    async fn route_changes(&mut self, operations: &Operations) -> Result<bool, StoreError> {
+    async fn route_changes(&mut self, operations: &MasterContext) -> Result<bool, StoreError> {
         let stored = stored_cursor(operations).await?;
         if stored != self.stored {
             *self = Self { stored, reached: stored.unwrap_or_default(), ..Self::default() };
@@ -162,7 +162,7 @@ impl Position {
         Ok(count > 0 || self.reached != before)
     }
 
-    fn fill_backlog(&mut self, operations: &Operations) {
+    fn fill_backlog(&mut self, operations: &MasterContext) {
         let replica = operations.replica();
         let reached = self.reached;
         let cursor = |(index, ordinal), at: Timestamp| Cursor { index, ordinal, at_ms: at.0 };

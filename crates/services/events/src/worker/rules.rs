@@ -1,6 +1,6 @@
 //! Reports the rules that cannot be read. Routing skips them, so that they do not hold up the other rules.
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State};
 use barque_service_kit::{Key, Resource, read};
 
@@ -8,7 +8,7 @@ use crate::pattern::Pattern;
 use crate::stored::{Rule, Target};
 use crate::target;
 
-pub(super) struct Rules(pub(super) Operations);
+pub(super) struct Rules(pub(super) MasterContext);
 
 impl Reconciler for Rules {
     type Key = Key;

@@ -1,6 +1,6 @@
 //! Deletes the payloads in the blob store that no delivery refers to, because their transactions failed.
 
-use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
+use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_outbox::stored::Delivery;
 use barque_outbox::{BLOB_DIRECTORY, BLOB_INDEX};
 use barque_service_kit::control::{self, Event, Leader, Periodic, ProviderError, State};
@@ -8,7 +8,7 @@ use barque_service_kit::{Resource, StoreError, read};
 use futures::StreamExt;
 use object_store::ObjectStoreExt as _;
 
-pub(super) struct Sweeper(pub(super) Operations);
+pub(super) struct Sweeper(pub(super) MasterContext);
 
 impl Periodic for Sweeper {
     type Memory = ();
@@ -44,7 +44,7 @@ impl Periodic for Sweeper {
     }
 }
 
-pub(super) async fn delete_if_unused(operations: &Operations, blob: &str) -> Result<(), StoreError> {
+pub(super) async fn delete_if_unused(operations: &MasterContext, blob: &str) -> Result<(), StoreError> {
     let users = read(operations, Consistency::Linearizable, |view| {
         Ok::<_, StoreError>(view.count::<Delivery>(BLOB_INDEX, blob, 1))
     });

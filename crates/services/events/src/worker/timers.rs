@@ -1,7 +1,7 @@
 //! Fires the timers of rules and schedules.
 
+use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::Timestamp;
-use barque_operations::{Consistency, ErrorKind, OperationError, Operations};
 use barque_outbox::stored::Delivery;
 use barque_outbox::{Event, QUEUE_INDEX};
 use barque_service_kit::control::{self, Leader, PassResult, Reconciler, State};
@@ -17,7 +17,7 @@ use crate::{rule, scheduler, timer};
 /// Interval at which a complete schedule checks whether its last delivery has ended.
 const COMPLETION_POLL_INTERVAL_MS: u64 = 1000;
 
-pub(super) struct Timers(pub(super) Operations);
+pub(super) struct Timers(pub(super) MasterContext);
 
 impl Reconciler for Timers {
     type Key = Key;
@@ -69,7 +69,7 @@ fn is_current(view: &View<'_>, timer: &Timer) -> Result<bool, StoreError> {
     Ok(view.get::<Timer>(&timer.owner)?.is_some_and(|stored| stored.value == *timer))
 }
 
-async fn delete_owner(operations: &Operations, timer: &Timer) -> Result<(), StoreError> {
+async fn delete_owner(operations: &MasterContext, timer: &Timer) -> Result<(), StoreError> {
     commit(operations, |tx| {
         if is_current(tx, timer)? {
             tx.delete::<Schedule>(&parse_key(&timer.owner).id)?;
@@ -80,7 +80,7 @@ async fn delete_owner(operations: &Operations, timer: &Timer) -> Result<(), Stor
 }
 
 /// Queues the deliveries of the latest slot that is due, and advances the timer in the same transaction.
-async fn fire(operations: &Operations, timer: &Timer) -> Result<(), StoreError> {
+async fn fire(operations: &MasterContext, timer: &Timer) -> Result<(), StoreError> {
     let scope = operations.scope();
     let owner = parse_key(&timer.owner);
     let slots = timer::slots(timer)

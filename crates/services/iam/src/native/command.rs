@@ -1,9 +1,9 @@
 //! Applies the native commands to IAM's rows.
 
+use barque_context::access_key::NewAccessKey;
+use barque_context::user_store::{UserCommand, not_found};
+use barque_context::{ErrorKind, OperationError};
 use barque_model::{PolicyName, Tag, UserName, limits};
-use barque_operations::access_key::NewAccessKey;
-use barque_operations::user_store::{UserCommand, not_found};
-use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::{Resource, Transaction, View};
 
 use super::get_policy;

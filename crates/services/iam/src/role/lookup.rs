@@ -1,6 +1,6 @@
 //! The lookups of roles, managed policies and identity providers for authentication and authorization.
 
-use barque_operations::access::directory::{self, Documents, Identity};
+use barque_context::access::directory::{self, Documents, Identity};
 use barque_service_kit::{Error, Stored, View};
 
 use crate::entity::{self, Entity};

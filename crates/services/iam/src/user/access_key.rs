@@ -1,8 +1,8 @@
 //! Access keys.
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
+use barque_context::access_key::NewAccessKey;
 use barque_model::limits::ACCESS_KEYS_PER_USER_MAX;
-use barque_operations::access_key::NewAccessKey;
 use barque_service_kit::{
     Access, Caller, Error, IndexEntry, Kind, Mutation, Query, Reference, Resource, Service, StoreError,
     Transaction, View,

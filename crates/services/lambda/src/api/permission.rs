@@ -6,7 +6,7 @@ use crate::shapes::{
     RemovePermissionRequest, code, op,
 };
 use barque_aws_protocol::shape::Empty;
-use barque_operations::function::arn;
+use barque_context::function::arn;
 use barque_policy::{Document, PolicyKind};
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Transaction, View};
 use serde_json::{Value, json};

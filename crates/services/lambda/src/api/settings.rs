@@ -4,8 +4,8 @@ use crate::function::{EPHEMERAL_STORAGE_MIB, invalid};
 use crate::pool::{TIMEOUT_S_MAX, runtime_image};
 use crate::shapes::{Environment, EphemeralStorage, ImageConfig, LoggingConfig, Runtime};
 use crate::stored::Function;
-use barque_operations::Operations;
-use barque_operations::function::arn;
+use barque_context::MasterContext;
+use barque_context::function::arn;
 use barque_service_kit::{Error, Transaction};
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ impl Settings<'_> {
     /// Applies the settings to `function`, and stores it under a new revision.
     pub(super) fn save(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         tx: &mut Transaction<'_>,
         mut function: Function,
     ) -> Result<(), Error> {
@@ -90,7 +90,7 @@ impl Settings<'_> {
         function.memory_mib = self.memory_mib.unwrap_or(function.memory_mib);
     }
 
-    fn check(&self, operations: &Operations, function: &Function) -> Result<(), Error> {
+    fn check(&self, operations: &MasterContext, function: &Function) -> Result<(), Error> {
         if function.timeout_s > TIMEOUT_S_MAX {
             return Err(invalid(format!("Timeout must be at most {TIMEOUT_S_MAX} seconds.")));
         }

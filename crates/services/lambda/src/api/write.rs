@@ -10,8 +10,8 @@ use crate::shapes::{
 };
 use crate::stored::Function;
 use crate::{code, pool};
-use barque_operations::Caller;
-use barque_operations::function::{SERVICE_PRINCIPAL, arn};
+use barque_context::Caller;
+use barque_context::function::{SERVICE_PRINCIPAL, arn};
 use barque_service_kit::{Access, Action, Context, Error, Transaction, View, tags, transact};
 
 const TIMEOUT_S_DEFAULT: i32 = 3;

@@ -2,11 +2,11 @@
 
 use crate::shapes::code;
 use barque_aws_protocol::shape::Blob;
+use barque_context::MasterContext;
+use barque_context::function::caller;
 use barque_model::function::PRINCIPAL;
 use barque_model::id::ServiceKey;
 use barque_model::{DeploymentId, HookAction, HookFunction, LifecycleStage, Scope, Share, limits};
-use barque_operations::Operations;
-use barque_operations::function::caller;
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Code, Error, Services};
 use barque_state::Command;
@@ -52,7 +52,7 @@ enum Failure {
 
 impl Hook {
     /// Continues or rolls back the deployment. The caller cancels this when the pause ends, also by its timeout.
-    pub(super) async fn decide(self, operations: Operations, services: Services) {
+    pub(super) async fn decide(self, operations: MasterContext, services: Services) {
         let outcome = self.poll(&operations, &services).await;
         if let Err(failure) = &outcome {
             let Self { key, stage, function, .. } = &self;
@@ -80,7 +80,7 @@ impl Hook {
         }
     }
 
-    async fn poll(&self, operations: &Operations, services: &Services) -> Result<(), Failure> {
+    async fn poll(&self, operations: &MasterContext, services: &Services) -> Result<(), Failure> {
         let mut event = self.event(operations.scope());
         loop {
             let output = match self.invoke(operations, services, &event).await {
@@ -119,7 +119,7 @@ impl Hook {
     /// Invokes the function as the hook's role.
     async fn invoke(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         services: &Services,
         event: &Value,
     ) -> Result<Value, Error> {

@@ -5,6 +5,8 @@ use super::{Pool, exchange, not_ready, stop, tasks_of};
 use crate::code::parse_builtin;
 use crate::function::LATEST;
 use crate::stored::Function;
+use barque_context::function::caller;
+use barque_context::{Consistency, MasterContext, OperationError};
 use barque_model::container_definition::{LogConfiguration, LogDriver};
 use barque_model::function::{
     CAPABILITY, CONTAINER, IDLE_TIMEOUT_LABEL, NAME_LABEL, REPOSITORY_LABEL, REVISION_LABEL,
@@ -12,8 +14,6 @@ use barque_model::function::{
 };
 use barque_model::task_definition::{CpuArchitecture, RuntimePlatform, TaskDefinitionSpec};
 use barque_model::{ContainerDefinition, Family, PlacementConstraint, TaskDefinition, TaskDefinitionStatus};
-use barque_operations::function::caller;
-use barque_operations::{Consistency, OperationError, Operations};
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Error, read};
 use barque_state::State;
@@ -31,7 +31,7 @@ const CODE_PATH: &str = "/var/task";
 pub(crate) struct UnknownRuntime(String);
 
 /// Returns the image in which the zip files of a runtime run.
-pub(crate) fn runtime_image(operations: &Operations, runtime: &str) -> Result<String, UnknownRuntime> {
+pub(crate) fn runtime_image(operations: &MasterContext, runtime: &str) -> Result<String, UnknownRuntime> {
     operations
         .settings()
         .functions
@@ -54,7 +54,7 @@ fn definitions(state: &State, name: &str) -> Vec<Arc<TaskDefinition>> {
 
 /// Returns an active definition for the function's revision, and registers one if there is none.
 pub(super) async fn ensure(
-    operations: &Operations,
+    operations: &MasterContext,
     function: &Function,
 ) -> Result<Arc<TaskDefinition>, Error> {
     let spec = spec(operations, function)?;
@@ -68,7 +68,7 @@ pub(super) async fn ensure(
     }
 }
 
-fn spec(operations: &Operations, function: &Function) -> Result<TaskDefinitionSpec, Error> {
+fn spec(operations: &MasterContext, function: &Function) -> Result<TaskDefinitionSpec, Error> {
     let family = Family::new(&family(&function.name)).map_err(|error| Error::invalid(error.to_string()))?;
     let cpu_architecture = CpuArchitecture::parse(&function.architecture.to_ascii_uppercase());
     Ok(TaskDefinitionSpec {
@@ -81,7 +81,7 @@ fn spec(operations: &Operations, function: &Function) -> Result<TaskDefinitionSp
     })
 }
 
-fn container(operations: &Operations, function: &Function) -> Result<ContainerDefinition, Error> {
+fn container(operations: &MasterContext, function: &Function) -> Result<ContainerDefinition, Error> {
     let code = function.code();
     let log_group = function.log_group();
     let options = [
@@ -144,13 +144,13 @@ fn map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
 
 /// Removes the definitions and tasks of a function's earlier revisions, or all of them if it has been deleted. A
 /// task that this misses receives no more invocations, and stops after its idle timeout.
-pub(crate) async fn remove_outdated(operations: &Operations, name: &str) {
+pub(crate) async fn remove_outdated(operations: &MasterContext, name: &str) {
     if let Err(error) = try_remove_outdated(operations, name).await {
         tracing::warn!(function = name, %error, "failed to remove the tasks of a function's earlier revisions");
     }
 }
 
-async fn try_remove_outdated(operations: &Operations, name: &str) -> Result<(), OperationError> {
+async fn try_remove_outdated(operations: &MasterContext, name: &str) -> Result<(), OperationError> {
     // The revision is read last, so that nothing newer than it is taken for outdated.
     let (mut definitions, mut tasks) = operations
         .replica()

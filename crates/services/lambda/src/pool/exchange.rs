@@ -3,10 +3,10 @@
 use super::{Invocation, START_TIMEOUT};
 use crate::shapes::code;
 use crate::stored::Function;
+use barque_context::MasterContext;
+use barque_context::function::arn;
 use barque_model::Task;
 use barque_model::function::PAYLOAD_BYTES_MAX;
-use barque_operations::Operations;
-use barque_operations::function::arn;
 use barque_proto::agent::v1::function_result::Status;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
@@ -40,7 +40,7 @@ enum ExchangeError {
 ///
 /// Returns `ServiceException` if it is unknown whether the function has run.
 pub(super) async fn offer(
-    operations: &Operations,
+    operations: &MasterContext,
     task: &Task,
     function: &Function,
     invocation: &Invocation,
@@ -72,14 +72,14 @@ pub(super) async fn offer(
 }
 
 /// Has a task stop as soon as it is free. If that fails, the task stops after its idle timeout.
-pub(super) async fn retire(operations: &Operations, task: &Task) {
+pub(super) async fn retire(operations: &MasterContext, task: &Task) {
     let request = FunctionRequest { task: task.id.to_string(), retire: true, ..FunctionRequest::default() };
     let _ = tokio::time::timeout(RETIRE_TIMEOUT, exchange(operations, task, request, &mut None)).await;
 }
 
 /// Takes `payload` when the agent asks for it.
 async fn exchange(
-    operations: &Operations,
+    operations: &MasterContext,
     task: &Task,
     request: FunctionRequest,
     payload: &mut Option<Bytes>,

@@ -2,7 +2,7 @@
 //!
 //! A token is a direction and a point between two IDs, so it is valid on every master and across compaction.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::{Access, Action, Context, Error, View, read};
 
 use super::EventId;

@@ -1,7 +1,7 @@
 //! Finds the first or last events of a group that meet some criteria.
 
 use barque_chunks::{Block, Record, Selection};
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{Error, read};
 use prost::Message as _;
 use std::collections::{BTreeMap, HashMap};
@@ -108,7 +108,7 @@ impl Found {
     /// Adds the matching events of some blocks.
     pub(super) async fn scan(
         &mut self,
-        operations: &Operations,
+        operations: &MasterContext,
         criteria: &Arc<Criteria>,
         blocks: &[Block],
     ) -> Result<(), Error> {
@@ -130,7 +130,7 @@ impl Found {
 
     async fn scan_block(
         mut self,
-        operations: &Operations,
+        operations: &MasterContext,
         criteria: &Arc<Criteria>,
         block: &Block,
     ) -> Result<Self, Error> {
@@ -166,7 +166,7 @@ impl Found {
     /// Adds the group's matching events. `keys` are the UIDs of the selected streams, or empty if they are unknown.
     pub(super) async fn search(
         &mut self,
-        operations: &Operations,
+        operations: &MasterContext,
         criteria: Criteria,
         keys: &[u64],
     ) -> Result<(), Error> {
@@ -202,7 +202,7 @@ impl Criteria {
     /// Returns the stream's name for each key of the records, or `None` if it is not selected or has been deleted.
     async fn streams(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         records: &[Record],
     ) -> Result<HashMap<u64, Option<Arc<str>>>, Error> {
         read(operations, Consistency::Stale, |view| {

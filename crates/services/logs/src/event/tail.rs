@@ -1,7 +1,7 @@
 //! `StartLiveTail`. A session follows the index of chunks, so it sees the events that any master receives.
 
 use barque_chunks::Follower;
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{Access, Context, Error, Events, Streaming, View, read};
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ impl Default for Sessions {
 
 struct Session {
     _permit: OwnedSemaphorePermit,
-    operations: Operations,
+    operations: MasterContext,
     /// The ARN and the criteria of each group, by UID.
     groups: BTreeMap<String, (String, Arc<Criteria>)>,
     follower: Follower,

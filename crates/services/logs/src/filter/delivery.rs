@@ -1,7 +1,7 @@
 //! Collects the events that match subscriptions, and passes them to the outbox at a bounded rate.
 
 use barque_aws_protocol::shape::Blob;
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_outbox::{Authority, Payload, Target};
 use barque_service_kit::{Code, Error, Resource, View, read, transact};
 use flate2::Compression;
@@ -75,7 +75,7 @@ impl Pending {
         self.turns.is_empty()
     }
 
-    pub(super) fn extend(&mut self, operations: &Operations, all: Vec<Matched>) {
+    pub(super) fn extend(&mut self, operations: &MasterContext, all: Vec<Matched>) {
         for matched in all {
             let queued_bytes =
                 self.queues.get(&matched.subscription.id()).map_or(0, |streams| streams.size_bytes);
@@ -134,7 +134,7 @@ impl Pending {
     }
 
     /// After a failure, the events wait for the next pass.
-    pub(super) async fn deliver(&mut self, operations: &Operations) {
+    pub(super) async fn deliver(&mut self, operations: &MasterContext) {
         let batch: Vec<_> =
             std::iter::from_fn(|| self.pop()).take(PAYLOADS_PER_PASS_MAX).map(Arc::new).collect();
         if batch.is_empty() {
@@ -164,7 +164,7 @@ fn target((subscription, source_arn): &(Subscription, String)) -> Target<'_> {
 }
 
 /// Adds one delivery for each element of `batch`. Returns the number of events for which there was no room.
-async fn queue(operations: &Operations, batch: &[Arc<Matched>]) -> Result<usize, Error> {
+async fn queue(operations: &MasterContext, batch: &[Arc<Matched>]) -> Result<usize, Error> {
     let payloads = join_all(batch.iter().map(|matched| payload(operations, Arc::clone(matched)))).await;
     let payloads = payloads.into_iter().collect::<Result<Vec<_>, _>>()?;
     transact(operations, &caller(), |tx| {
@@ -183,7 +183,7 @@ async fn queue(operations: &Operations, batch: &[Arc<Matched>]) -> Result<usize,
 }
 
 /// Returns `None` instead of storing a payload that no delivery would use.
-async fn payload(operations: &Operations, matched: Arc<Matched>) -> Result<Option<Payload>, Error> {
+async fn payload(operations: &MasterContext, matched: Arc<Matched>) -> Result<Option<Payload>, Error> {
     let subscription = read(operations, Consistency::Stale, |view| current(view, &matched)).await?;
     let Some(subscription) = subscription else { return Ok(None) };
 

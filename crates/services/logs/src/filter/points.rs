@@ -1,7 +1,7 @@
 //! Turns matching events into metric points.
 
+use barque_context::MasterContext;
 use barque_monitoring::{Metric, Point, Statistics};
-use barque_operations::Operations;
 use barque_service_kit::Error;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -135,7 +135,7 @@ impl Points {
     }
 
     /// A retry can count an event twice, which AWS also permits.
-    pub(super) async fn publish(self, operations: &Operations) {
+    pub(super) async fn publish(self, operations: &MasterContext) {
         report(operations, Counter::NotFiltered, self.dropped, "", "metric filters yield too many series");
         let slots: Vec<_> = self.slots.into_iter().collect();
         let point =

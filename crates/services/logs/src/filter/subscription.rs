@@ -1,8 +1,8 @@
 //! The operations on subscription filters. The destination is a Lambda function.
 
 use barque_aws_protocol::shape::Empty;
-use barque_operations::Consistency;
-use barque_operations::access::Requester;
+use barque_context::Consistency;
+use barque_context::access::Requester;
 use barque_service_kit::{
     Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Reference, Resource, Services,
     Transaction, View, read, transact,
@@ -85,7 +85,7 @@ impl Action<op::PutSubscriptionFilter> for Subscriber {
         let source = |view: &View<'_>| Group::find(view, name).map(|_| source_arn(view, name));
         let source_arn = read(operations, Consistency::Linearizable, source).await?;
         let principal = self.principal(context, &input.destination_arn, &source_arn).await?;
-        transact(operations, &barque_operations::Caller { principal: context.caller.arn.clone() }, |tx| {
+        transact(operations, &barque_context::Caller { principal: context.caller.arn.clone() }, |tx| {
             let group = Group::find(tx, name)?;
             let previous = tx.get::<Subscription>(&group.child_id(&input.filter_name))?;
             let subscription = Subscription {

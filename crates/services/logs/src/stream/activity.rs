@@ -1,7 +1,7 @@
 //! Stores the first and last event times of streams, in batches and at a bounded rate. As on AWS, they are eventually
 //! consistent, and reads of events do not depend on them.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Error, Resource, StoreError, transact};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -80,7 +80,7 @@ impl Unsaved {
         fitting.map(|(uid, update)| (*uid, update.clone())).collect()
     }
 
-    async fn save(&self, operations: &Operations) -> Result<(), StoreError> {
+    async fn save(&self, operations: &MasterContext) -> Result<(), StoreError> {
         let due = self.due();
         if due.is_empty() {
             return Ok(());
@@ -110,7 +110,7 @@ impl Unsaved {
 /// Stores the activity of a batch at once if its automatic stream has long been silent. [`super::upkeep`] would
 /// otherwise mistake the stream for empty, and delete it with the batch.
 pub(crate) async fn save_if_stale(
-    operations: &Operations,
+    operations: &MasterContext,
     stream: &Stream,
     activity: Activity,
 ) -> Result<(), Error> {
@@ -126,7 +126,7 @@ pub(crate) async fn save_if_stale(
     .await
 }
 
-pub(crate) async fn run(operations: Operations) -> Infallible {
+pub(crate) async fn run(operations: MasterContext) -> Infallible {
     let unsaved = operations.local::<Unsaved>();
     loop {
         while unsaved.updates.lock().is_empty() {

@@ -1,7 +1,7 @@
 //! The leader's loop that removes streams. Each container creates one, so they would otherwise reach the quota.
 
 use barque_chunks::Block;
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use barque_service_kit::{Error, Resource, StoreError, read, transact};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const PAGE_SIZE: usize = 2000;
 const DELETES_PER_COMMIT: usize = 200;
 
 /// Removes unused streams.
-pub(crate) struct Upkeep(pub(crate) Operations);
+pub(crate) struct Upkeep(pub(crate) MasterContext);
 
 impl Periodic for Upkeep {
     type Memory = ();
@@ -40,7 +40,7 @@ impl Periodic for Upkeep {
 /// # Errors
 ///
 /// Returns an error if the store is unavailable.
-pub async fn remove_streams(operations: &Operations, now_ms: u64) -> Result<(), Error> {
+pub async fn remove_streams(operations: &MasterContext, now_ms: u64) -> Result<(), Error> {
     let mut after = None;
     let mut horizons = BTreeMap::new();
     let mut kept = 0;
@@ -82,7 +82,7 @@ pub async fn remove_streams(operations: &Operations, now_ms: u64) -> Result<(), 
 }
 
 /// Returns the earliest timestamp in a group's chunks, or `None` if the group was deleted.
-async fn oldest_event_ms(operations: &Operations, group_uid: &str) -> Result<Option<u64>, Error> {
+async fn oldest_event_ms(operations: &MasterContext, group_uid: &str) -> Result<Option<u64>, Error> {
     let group = read(operations, Consistency::Stale, |view| Group::with_uid(view, group_uid)).await?;
     let Some(group) = group else { return Ok(None) };
     let blocks = LOGS.list(operations, Consistency::Stale, &group.all_records()).await?;
@@ -90,7 +90,7 @@ async fn oldest_event_ms(operations: &Operations, group_uid: &str) -> Result<Opt
 }
 
 /// Deletes streams, given by time of activity, ID and UID, unless they have been active since.
-async fn delete(operations: &Operations, streams: &[(u64, String, u64)]) -> Result<(), StoreError> {
+async fn delete(operations: &MasterContext, streams: &[(u64, String, u64)]) -> Result<(), StoreError> {
     for streams in streams.chunks(DELETES_PER_COMMIT) {
         transact(operations, &caller(), |tx| {
             for (active_at_ms, id, uid) in streams {

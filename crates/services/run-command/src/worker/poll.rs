@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use barque_context::MasterContext;
 use barque_model::InstanceId;
-use barque_operations::Operations;
 use barque_proto::agent::v1::InvocationRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
@@ -43,7 +43,7 @@ pub(super) fn request(
 
 /// Sends the request. A failure yields an empty report, and the request is repeated later.
 pub(super) async fn send(
-    operations: &Operations,
+    operations: &MasterContext,
     invocation: &Invocation,
     request: InvocationRequest,
 ) -> Report {

@@ -1,6 +1,6 @@
 //! Deletes finished commands after 30 days, or earlier to stay within the budget.
 
-use barque_operations::{Caller, Consistency, Operations};
+use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::control::{
     self, EVERYTHING, Event, Leader, PassResult, Reconciler, State, Timestamp,
 };
@@ -21,7 +21,7 @@ const RETENTION_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 const BATCH_ROWS_MAX: i32 = 500;
 const EXPIRY_INTERVAL_MS: u64 = 10 * 60_000;
 
-pub(crate) struct Retention(pub(crate) Operations);
+pub(crate) struct Retention(pub(crate) MasterContext);
 
 impl Reconciler for Retention {
     type Key = &'static str;
@@ -56,7 +56,7 @@ pub(super) fn used_bytes(view: &View<'_>) -> Result<u64, StoreError> {
 }
 
 /// Deletes the oldest commands if space is short. With `is_due`, deletes expired commands in any case.
-async fn clean_up(operations: &Operations, caller: &Caller, is_due: bool) -> Result<(), StoreError> {
+async fn clean_up(operations: &MasterContext, caller: &Caller, is_due: bool) -> Result<(), StoreError> {
     let mut obsolete = read(operations, Consistency::Stale, |view| select(view, is_due)).await?;
     while !obsolete.is_empty() {
         let mut rows = 0;

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use barque_aws_protocol::shape::Timestamp;
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State};
 use barque_service_kit::{Access, Caller, Error, Key, Mutation, Resource, Transaction, View, transact};
 
@@ -104,7 +104,7 @@ pub fn purge_expired(tx: &mut Transaction<'_>, name: &str) -> Result<Option<u64>
 }
 
 /// Purges each deleted secret at the end of its recovery window.
-pub(crate) struct Purger(pub(crate) Operations);
+pub(crate) struct Purger(pub(crate) MasterContext);
 
 impl Reconciler for Purger {
     type Key = Key;
@@ -125,7 +125,7 @@ impl Reconciler for Purger {
     }
 
     async fn reconcile(&self, _: &Leader, key: &Key, (): &mut ()) -> PassResult {
-        let caller = barque_operations::Caller { principal: "barque:secrets-manager".to_owned() };
+        let caller = barque_context::Caller { principal: "barque:secrets-manager".to_owned() };
         let expires_at_ms = transact(&self.0, &caller, |tx| purge_expired(tx, &key.id)).await?;
         Ok(expires_at_ms.map(control::Timestamp))
     }

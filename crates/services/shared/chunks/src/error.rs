@@ -1,6 +1,6 @@
 //! The errors of appends, reads and maintenance.
 
-use barque_operations::OperationError;
+use barque_context::OperationError;
 use barque_service_kit::{Code, Error, StoreError};
 use std::sync::Arc;
 

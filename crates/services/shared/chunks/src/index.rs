@@ -1,6 +1,6 @@
 //! The index rows, and their decoded copy in memory.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Resource, StoreError};
 use barque_state::store::{Selector, VersionedRow};
 use parking_lot::Mutex;
@@ -86,7 +86,7 @@ pub(crate) struct Index {
 
 impl Index {
     /// Returns the rows that this master has applied. Rows never change, so only new ones are decoded.
-    pub(crate) fn load(operations: &Operations, family: &'static str) -> Result<Self, StoreError> {
+    pub(crate) fn load(operations: &MasterContext, family: &'static str) -> Result<Self, StoreError> {
         let local = Local::of(operations, family);
         let mut cached = local.index.lock();
         let store = operations.replica().with_state(|state| state.store().clone());

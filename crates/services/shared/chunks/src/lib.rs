@@ -43,7 +43,7 @@ pub use error::ChunkError;
 pub use maintenance::Maintenance;
 pub use read::{Block, Follower, Selection};
 
-use barque_operations::{Caller, Operations};
+use barque_context::{Caller, MasterContext};
 use barque_service_kit::{Kind, StoreError, View};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -124,7 +124,7 @@ struct Local {
 }
 
 impl Local {
-    fn of(operations: &Operations, family: &'static str) -> Arc<Self> {
+    fn of(operations: &MasterContext, family: &'static str) -> Arc<Self> {
         let families = operations.local::<Mutex<BTreeMap<&'static str, Arc<Self>>>>();
         Arc::clone(families.lock().entry(family).or_default())
     }
@@ -136,13 +136,13 @@ impl Local {
 
 /// Sets the stored size beyond which this master, while it is the leader, evicts records of the family
 /// with this name.
-pub fn set_budget(operations: &Operations, family: &'static str, budget_bytes: u64) {
+pub fn set_budget(operations: &MasterContext, family: &'static str, budget_bytes: u64) {
     Local::of(operations, family).budget_bytes.store(budget_bytes.max(1), Relaxed);
 }
 
 /// Returns the state of the family with this name, without contacting other masters.
 #[must_use]
-pub fn usage(operations: &Operations, family: &'static str) -> Usage {
+pub fn usage(operations: &MasterContext, family: &'static str) -> Usage {
     let local = Local::of(operations, family);
     let index = index::Index::load(operations, family);
     let index = index.unwrap_or_default();

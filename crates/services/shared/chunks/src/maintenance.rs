@@ -7,7 +7,7 @@ mod compact;
 mod evict;
 mod sweep;
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::control::{Event, Leader, Periodic, ProviderError, State};
 use barque_service_kit::{Resource, StoreError, read, transact};
 use barque_state::store::Selector;
@@ -36,7 +36,7 @@ type Cutoffs = BTreeMap<String, u64>;
 /// The steps of a pass, which [`Family::maintainer`] runs on the leader. Their `now_ms` is the current time.
 pub struct Maintenance<'a> {
     family: &'static Family,
-    operations: &'a Operations,
+    operations: &'a MasterContext,
     /// The chunks that compaction failed to read since the last sweep.
     unreadable: BTreeSet<String>,
     /// The objects that no row named during the previous sweep.
@@ -46,7 +46,7 @@ pub struct Maintenance<'a> {
 impl Family {
     /// Returns the control loop that maintains the family, under the given name.
     #[must_use]
-    pub fn maintainer(&'static self, name: &'static str, operations: Operations) -> impl Periodic {
+    pub fn maintainer(&'static self, name: &'static str, operations: MasterContext) -> impl Periodic {
         Maintainer { name, family: self, operations }
     }
 }
@@ -54,7 +54,7 @@ impl Family {
 struct Maintainer {
     name: &'static str,
     family: &'static Family,
-    operations: Operations,
+    operations: MasterContext,
 }
 
 #[derive(Default)]
@@ -122,7 +122,7 @@ impl Periodic for Maintainer {
 impl<'a> Maintenance<'a> {
     /// Creates the state of the loop.
     #[must_use]
-    pub const fn new(family: &'static Family, operations: &'a Operations) -> Self {
+    pub const fn new(family: &'static Family, operations: &'a MasterContext) -> Self {
         Self { family, operations, unreadable: BTreeSet::new(), unnamed: BTreeSet::new() }
     }
 

@@ -1,6 +1,6 @@
 //! Names, writes and reads the objects of chunks.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -26,13 +26,13 @@ pub(crate) fn path(id: &str) -> Path {
 /// A bucket can hold chunks that this state has never known: those written after the backup that it was restored
 /// from, or those of another installation. A directory's name is therefore random and is not used again after a
 /// restore, and orphans are removed only from the directories that have this prefix and that the index names.
-pub(crate) fn own_prefix(operations: &Operations, family: &str) -> String {
+pub(crate) fn own_prefix(operations: &MasterContext, family: &str) -> String {
     format!("{family}/{}-", operations.replica().consensus().former_cluster_ids().len())
 }
 
 /// Writes a durable object, and returns its row at level 0.
 pub(crate) async fn write(
-    operations: &Operations,
+    operations: &MasterContext,
     family: &str,
     index: &Index,
     mut builder: Builder,
@@ -53,20 +53,24 @@ pub(crate) async fn write(
     Ok(Chunk { id, level: 0, created_at_ms: now_ms, appended_at_ms: now_ms, appended_version: 0, blocks })
 }
 
-pub(crate) async fn read(operations: &Operations, id: &str, range: Range<u64>) -> Result<Bytes, ChunkError> {
+pub(crate) async fn read(
+    operations: &MasterContext,
+    id: &str,
+    range: Range<u64>,
+) -> Result<Bytes, ChunkError> {
     let size_bytes = range.end - range.start;
     let content = access(id, operations.blobs()?.get_range(&path(id), range)).await?;
     if content.len() as u64 == size_bytes { Ok(content) } else { Err(ChunkError::Undecodable(id.to_owned())) }
 }
 
-pub(crate) async fn exists(operations: &Operations, id: &str) -> Result<bool, ChunkError> {
+pub(crate) async fn exists(operations: &MasterContext, id: &str) -> Result<bool, ChunkError> {
     match access(id, operations.blobs()?.head(&path(id))).await {
         Err(error) if error.lost_chunk().is_some() => Ok(false),
         outcome => outcome.map(|_| true),
     }
 }
 
-pub(crate) async fn delete(operations: &Operations, id: &str) -> Result<(), ChunkError> {
+pub(crate) async fn delete(operations: &MasterContext, id: &str) -> Result<(), ChunkError> {
     match access(id, operations.blobs()?.delete(&path(id))).await {
         Err(error) if error.lost_chunk().is_some() => Ok(()),
         outcome => outcome,

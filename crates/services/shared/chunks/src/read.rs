@@ -1,6 +1,6 @@
 //! Finds and loads blocks.
 
-use barque_operations::{Consistency, OperationError, Operations};
+use barque_context::{Consistency, MasterContext, OperationError};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -94,7 +94,7 @@ impl Block {
     /// # Errors
     ///
     /// Returns an error if the object cannot be read or decoded.
-    pub async fn load(&self, operations: &Operations) -> Result<Arc<[Record]>, ChunkError> {
+    pub async fn load(&self, operations: &MasterContext) -> Result<Arc<[Record]>, ChunkError> {
         let cache = operations.local::<Mutex<Cache>>();
         if let Some(records) = cache.lock().get(self.id()) {
             return Ok(records);
@@ -118,7 +118,7 @@ impl Family {
     /// Returns an error if no leader confirms the read, or the index cannot be decoded.
     pub async fn list(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         consistency: Consistency,
         selection: &Selection<'_>,
     ) -> Result<Vec<Block>, ChunkError> {
@@ -147,7 +147,7 @@ impl Family {
     /// [`Block::load`].
     pub async fn read(
         &self,
-        operations: &Operations,
+        operations: &MasterContext,
         selection: &Selection<'_>,
     ) -> Result<Vec<Record>, ChunkError> {
         let blocks = self.list(operations, Consistency::Linearizable, selection).await?;
@@ -168,7 +168,7 @@ impl Family {
     /// # Errors
     ///
     /// Returns an error if the index cannot be decoded.
-    pub fn partitions(&self, operations: &Operations) -> Result<BTreeSet<String>, ChunkError> {
+    pub fn partitions(&self, operations: &MasterContext) -> Result<BTreeSet<String>, ChunkError> {
         let index = Index::load(operations, self.name)?;
         let infos = index.entries.iter().flat_map(|entry| &entry.chunk.blocks);
         Ok(infos.map(|info| &info.partition).collect::<BTreeSet<_>>().into_iter().cloned().collect())
@@ -176,7 +176,7 @@ impl Family {
 
     /// Starts to follow the appends of all masters, from what this master has applied.
     #[must_use]
-    pub fn follow(&self, operations: &Operations) -> Follower {
+    pub fn follow(&self, operations: &MasterContext) -> Follower {
         Follower { family: self.name, version: *operations.replica().applied().borrow(), has_missed: false }
     }
 }
@@ -197,7 +197,7 @@ impl Follower {
     /// Returns an error if the index cannot be decoded.
     pub fn poll(
         &mut self,
-        operations: &Operations,
+        operations: &MasterContext,
         wants: impl Fn(&str) -> bool,
     ) -> Result<Vec<Block>, ChunkError> {
         let index = Index::load(operations, self.family)?;

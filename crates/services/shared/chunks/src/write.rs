@@ -1,6 +1,6 @@
 //! Group commit: writes all waiting appends as one chunk.
 
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::transact;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, VecDeque};
@@ -62,7 +62,7 @@ impl Family {
     /// master cannot keep up. After any other error, the records may have been stored.
     pub async fn append(
         &'static self,
-        operations: &Operations,
+        operations: &MasterContext,
         records: Vec<Record>,
     ) -> Result<(), ChunkError> {
         if records.is_empty() {
@@ -90,7 +90,7 @@ impl Family {
 
     fn enqueue(
         &'static self,
-        operations: &Operations,
+        operations: &MasterContext,
         local: &Arc<Local>,
         append: Append,
     ) -> Result<(), ChunkError> {
@@ -113,7 +113,7 @@ impl Family {
         Ok(())
     }
 
-    async fn drain(&'static self, operations: Operations, local: Arc<Local>) {
+    async fn drain(&'static self, operations: MasterContext, local: Arc<Local>) {
         loop {
             let due_at = local.writer.queue.lock().next_chunk_at();
             let Some(due_at) = due_at else { return };
@@ -137,7 +137,7 @@ impl Family {
     }
 
     /// Rejects the appends to the largest partitions while eviction is not keeping up.
-    fn throttle(&'static self, operations: &Operations, local: &Local, appends: &mut Vec<Append>) {
+    fn throttle(&'static self, operations: &MasterContext, local: &Local, appends: &mut Vec<Append>) {
         // `write` reports an index that cannot be loaded.
         let index = Index::load(operations, self.name).unwrap_or_default();
         let Some(shares) = Shares::beyond(&index.entries, local.budget_bytes(), THROTTLE_PERCENT) else {
@@ -155,7 +155,11 @@ impl Family {
         }
     }
 
-    async fn write(&'static self, operations: &Operations, records: Vec<Record>) -> Result<(), ChunkError> {
+    async fn write(
+        &'static self,
+        operations: &MasterContext,
+        records: Vec<Record>,
+    ) -> Result<(), ChunkError> {
         let index = Index::load(operations, self.name)?;
         // The leader normally evicts long before this.
         if index.index_bytes() / 2 > INDEX_BYTES_MAX {

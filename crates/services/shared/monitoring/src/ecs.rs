@@ -9,8 +9,8 @@ pub use sample::Sampler;
 
 use std::collections::BTreeMap;
 
+use barque_context::MasterContext;
 use barque_model::InstanceId;
-use barque_operations::Operations;
 use barque_service_kit::Resource;
 use barque_service_kit::control::{Event, Leader, Periodic, ProviderError};
 use barque_state::State;
@@ -96,7 +96,7 @@ impl Aggregator {
 
 /// The control loop that publishes the metrics.
 #[derive(Debug)]
-pub struct Publisher(pub Operations);
+pub struct Publisher(pub MasterContext);
 
 impl Periodic for Publisher {
     type Memory = Aggregator;
@@ -134,7 +134,7 @@ fn is_needed(state: &State) -> bool {
 }
 
 /// Reads one instance at a time, so that a large fleet does not hold up the state machine.
-async fn sample(operations: &Operations) -> Vec<(Metric, Reading)> {
+async fn sample(operations: &MasterContext) -> Vec<(Metric, Reading)> {
     let replica = operations.replica();
     let mut sampler = Sampler::new(&operations.streams().usage().await, replica.now());
     let instances: Vec<InstanceId> = replica.with_state(|state| state.instances().map(|it| it.id).collect());

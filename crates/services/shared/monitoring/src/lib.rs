@@ -39,7 +39,7 @@ pub use stored::{
     Alarm, AlarmHistoryItem, AlarmStatus, EvaluatorProgress, Metric, MetricQuery, MetricStat, Series, Trigger,
 };
 
-use barque_operations::Caller;
+use barque_context::Caller;
 use barque_service_kit::{Kind, Resource};
 
 /// How long after the end of a period alarms evaluate it. Sources publish their points within this time.

@@ -1,6 +1,6 @@
 //! The list of active series, which ListMetrics returns and the quotas limit.
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 
@@ -53,7 +53,7 @@ impl SeriesUsage {
 /// Marks series as active, and returns those that exceed their quota. It writes only for a new series and once a day
 /// for the others.
 pub(crate) async fn activate<'a>(
-    operations: &Operations,
+    operations: &MasterContext,
     ids: BTreeSet<&'a str>,
 ) -> Result<BTreeSet<&'a str>, StoreError> {
     let due = read(operations, Consistency::Stale, |view| {
@@ -96,7 +96,7 @@ fn put_rows<'a>(tx: &mut Transaction<'_>, ids: &[&'a str]) -> Result<Vec<&'a str
 /// # Errors
 ///
 /// Returns an error if the masters are unavailable.
-pub async fn expire_series(operations: &Operations, now_ms: u64) -> Result<(), StoreError> {
+pub async fn expire_series(operations: &MasterContext, now_ms: u64) -> Result<(), StoreError> {
     let is_inactive = |series: &Series| series.active_at_ms + ACTIVE_MS < now_ms;
     let inactive: Vec<_> = read(operations, Consistency::Stale, |view| {
         let all = view.list::<Series>("", None);

@@ -1,7 +1,7 @@
 //! Writes and reads points.
 
 use barque_chunks::{ChunkError, Record};
-use barque_operations::Operations;
+use barque_context::MasterContext;
 use barque_service_kit::{Code, Error, StoreError};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +54,7 @@ pub struct PutOutcome {
 /// # Errors
 ///
 /// Returns an error if the write was throttled or the masters are unavailable.
-pub async fn put(operations: &Operations, points: Vec<Point>) -> Result<PutOutcome, MetricError> {
+pub async fn put(operations: &MasterContext, points: Vec<Point>) -> Result<PutOutcome, MetricError> {
     let total = points.len();
     let is_valid = |point: &Point| point.statistics.is_valid() && point.metric.validate().is_ok();
     let valid: Vec<_> = points.into_iter().filter(is_valid).map(|point| (point.metric.id(), point)).collect();
@@ -91,7 +91,7 @@ pub async fn put(operations: &Operations, points: Vec<Point>) -> Result<PutOutco
 #[derive(Default)]
 struct LastWarning(AtomicU64);
 
-fn report(operations: &Operations, rejected: usize, over_quota: Option<&str>) {
+fn report(operations: &MasterContext, rejected: usize, over_quota: Option<&str>) {
     if rejected == 0 {
         return;
     }
@@ -142,7 +142,7 @@ pub struct Datapoint {
 ///
 /// Returns an error if some point cannot be read, never a partial result.
 pub async fn query(
-    operations: &Operations,
+    operations: &MasterContext,
     selections: &[Selection],
 ) -> Result<Vec<Vec<Datapoint>>, MetricError> {
     let mut reads = BTreeMap::<_, BTreeMap<String, Vec<usize>>>::new();
@@ -190,7 +190,7 @@ pub async fn query(
 ///
 /// Same as [`query`].
 pub async fn active_since(
-    operations: &Operations,
+    operations: &MasterContext,
     namespace: &str,
     start_ms: u64,
 ) -> Result<BTreeSet<String>, MetricError> {

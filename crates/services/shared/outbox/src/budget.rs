@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use barque_operations::{Consistency, Operations};
+use barque_context::{Consistency, MasterContext};
 use barque_replica::AlarmKind;
 use barque_service_kit::{StoreError, View, read};
 
@@ -25,7 +25,7 @@ impl Default for Budget {
 }
 
 /// Sets the size of all payloads in the blob store beyond which this master admits no more. It is capped at 128 MiB.
-pub fn set_budget(operations: &Operations, budget_bytes: u64) {
+pub fn set_budget(operations: &MasterContext, budget_bytes: u64) {
     operations.local::<Budget>().0.store(budget_bytes.min(BUDGET_BYTES_MAX), Relaxed);
 }
 
@@ -35,7 +35,7 @@ pub fn set_budget(operations: &Operations, budget_bytes: u64) {
 /// # Errors
 ///
 /// Returns an error if the queues cannot be read.
-pub async fn admit(operations: &Operations, queue: &str, size_bytes: usize) -> Result<bool, StoreError> {
+pub async fn admit(operations: &MasterContext, queue: &str, size_bytes: usize) -> Result<bool, StoreError> {
     let budget_bytes = operations.local::<Budget>().0.load(Relaxed);
     let has_room = read(operations, Consistency::Stale, |view| {
         let fits =

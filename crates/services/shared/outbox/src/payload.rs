@@ -1,6 +1,6 @@
 //! The input of a delivery: in its row if it is small, and in the blob store otherwise.
 
-use barque_operations::{ErrorKind, OperationError, Operations};
+use barque_context::{ErrorKind, MasterContext, OperationError};
 use barque_service_kit::StoreError;
 use object_store::ObjectStoreExt as _;
 
@@ -35,7 +35,7 @@ impl Payload {
     /// # Errors
     ///
     /// Returns an error if the blob store is unavailable or full.
-    pub async fn store(operations: &Operations, bytes: impl Into<Vec<u8>>) -> Result<Self, StoreError> {
+    pub async fn store(operations: &MasterContext, bytes: impl Into<Vec<u8>>) -> Result<Self, StoreError> {
         let bytes = bytes.into();
         if bytes.len() <= INLINE_BYTES_MAX {
             return Ok(Self(Content::Inline(bytes)));
@@ -52,7 +52,7 @@ impl Payload {
     /// # Errors
     ///
     /// Returns an error if the blob cannot be read.
-    pub async fn load(operations: &Operations, delivery: &Delivery) -> Result<Vec<u8>, StoreError> {
+    pub async fn load(operations: &MasterContext, delivery: &Delivery) -> Result<Vec<u8>, StoreError> {
         if delivery.blob.is_empty() {
             return Ok(delivery.payload.clone());
         }

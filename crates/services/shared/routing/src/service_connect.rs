@@ -10,12 +10,12 @@ pub use proxies::Proxies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use barque_context::OperationError;
+use barque_context::routing_validator::RoutingRequest;
 use barque_model::ServiceStatus;
 use barque_model::container_definition::{ApplicationProtocol, PortMapping};
 use barque_model::routing::{ServiceConnect, ServiceConnectService};
 use barque_model::task_definition::TaskDefinitionSpec;
-use barque_operations::OperationError;
-use barque_operations::routing_validator::RoutingRequest;
 use barque_service_kit::{StoreError, View};
 
 use crate::cloud_map::Namespace;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use barque_model::{ContainerInstance, Task};
-use barque_operations::Operations;
+use barque_operations::MasterContext;
 use barque_operations::access::Requester;
 use barque_operations::ecs_api::{EcsApi, EcsError};
 use futures::future::BoxFuture;
@@ -15,10 +15,10 @@ use super::{Ecs, encode};
 use crate::credentials::{Caller, Signer};
 use crate::error::{ApiError, Code};
 
-/// Makes ECS's JSON API available as [`Operations::ecs_api`].
+/// Makes ECS's JSON API available as [`MasterContext::ecs_api`].
 #[must_use]
-pub fn install(operations: Operations) -> Operations {
-    operations.with_ecs_api(|operations| Box::new(Ecs::new(operations, None)))
+pub fn install(master: MasterContext) -> MasterContext {
+    master.with_ecs_api(|master| Box::new(Ecs::new(master.into(), None)))
 }
 
 impl EcsApi for Ecs {

@@ -134,7 +134,7 @@ impl World {
 
     /// Subscribes to a zone. The returned function applies updates until the zone satisfies its condition.
     async fn watch(&self, id: &str) -> impl AsyncFnMut(&dyn Fn(&Zone) -> bool) + use<> {
-        let server = ZoneServer::new(self.master.operations.clone());
+        let server = ZoneServer::new(self.master.operations.to_context());
         let zones = vec![id.to_owned()];
         let mut updates =
             server.watch_zones(Request::new(WatchZonesRequest { zones })).await.unwrap().into_inner();

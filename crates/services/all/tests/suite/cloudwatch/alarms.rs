@@ -167,8 +167,9 @@ async fn failed_read_keeps_state() {
     let replica = fixture.master.operations.replica().clone();
     let scope = fixture.master.operations.scope().clone();
     fixture.master.operations = barque_operations::Operations::new(replica, scope, Arc::new(NoAgents))
-        .with_sealer(barque_identity::Sealer::from_secret(b"test").unwrap())
-        .with_blobs(lost);
+        .configure(|master| {
+            master.with_sealer(barque_identity::Sealer::from_secret(b"test").unwrap()).with_blobs(lost)
+        });
     assert_eq!(fixture.evaluate(minutes(2..=6)).await, "OOOOA", "the last window needs no chunk");
 }
 

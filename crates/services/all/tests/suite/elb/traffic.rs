@@ -118,7 +118,7 @@ impl Elb {
             }))
             .await;
         }
-        let traffic = Traffic::new(self.operations.clone(), Security::plain());
+        let traffic = Traffic::new(self.operations.to_context(), Security::plain());
         tokio::spawn(crate::master::run(traffic.loops()));
         traffic
     }

@@ -87,7 +87,7 @@ async fn full_blob_store_rejects_pushes_and_serves_pulls() {
     let (mut master, client) = start(&["web"]).await;
     client.push_image("web", "1", b"layer").await;
     let store = master.operations.blobs().expect("the master has a blob store");
-    master.operations = master.operations.with_blobs(Arc::new(Full(store)));
+    master.operations = master.operations.configure(|master| master.with_blobs(Arc::new(Full(store))));
     let client = Client::root(&master).await;
     let before = master.rows();
     for layer in [b"small".to_vec(), large_layer()] {

@@ -2,12 +2,13 @@
 
 use super::cluster::{Agent, Cluster, OTHER, OWN, request};
 use crate::master::Master;
+use barque_context::MasterContext;
 use barque_identity::Role;
 use barque_model::id::ServiceKey;
 use barque_model::{Task, Timestamp};
 use barque_operations::access::{Principal, Requester};
 use barque_operations::managed::{self, SecretSource};
-use barque_operations::{Caller, ErrorKind, OperationError, Operations};
+use barque_operations::{Caller, ErrorKind, OperationError};
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{ContainerExecRequest, FilesRequest, PortForwardRequest};
 use barque_proto::control::v1::services_client::ServicesClient;
@@ -25,7 +26,12 @@ struct Keys;
 
 #[async_trait::async_trait]
 impl SecretSource for Keys {
-    async fn secret(&self, _: &Operations, task: &Task, reference: &str) -> Result<Vec<u8>, OperationError> {
+    async fn secret(
+        &self,
+        _: &MasterContext,
+        task: &Task,
+        reference: &str,
+    ) -> Result<Vec<u8>, OperationError> {
         Ok(format!("{reference} of {}", task.id).into_bytes())
     }
 }
@@ -60,7 +66,7 @@ async fn schedule(cluster: &Cluster) -> Vec<Command> {
 /// Starts a managed service whose only task is on [`OWN`], and an ordinary service `web` without tasks.
 async fn start() -> (Cluster, Arc<Task>) {
     let mut master = Master::start().await;
-    master.operations = master.operations.with_secret_source(Arc::new(Keys));
+    master.operations = master.operations.configure(|master| master.with_secret_source(Arc::new(Keys)));
     let cluster = Cluster::with_master(master).await;
     let eks = managed::requester();
     let mut member = container();

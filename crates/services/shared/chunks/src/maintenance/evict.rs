@@ -1,6 +1,6 @@
 //! Keeps a family within its limits, at the expense of the largest partitions.
 
-use barque_operations::Consistency;
+use barque_context::Consistency;
 use barque_service_kit::read;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

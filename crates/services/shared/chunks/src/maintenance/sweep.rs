@@ -1,6 +1,6 @@
 //! Reconciles the index with the blob store.
 
-use barque_operations::{Consistency, OperationError};
+use barque_context::{Consistency, OperationError};
 use barque_service_kit::{StoreError, read, transact};
 use futures::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeSet;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use barque_context::resource_usage::ResourceUsage;
 use barque_model::id::ServiceKey;
 use barque_model::{
     ClusterName, ContainerInsights, InstanceId, Resources, Service, ServiceStatus, Task, TaskId, TaskStatus,
     Timestamp,
 };
-use barque_operations::resource_usage::ResourceUsage;
 use barque_state::State;
 use barque_streams::UsageReports;
 

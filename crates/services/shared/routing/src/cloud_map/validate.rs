@@ -1,9 +1,9 @@
 //! Checks the registries and the Service Connect configuration of an ECS service against the rows.
 
+use barque_context::routing_validator::RoutingRequest;
+use barque_context::{ErrorKind, OperationError};
 use barque_model::routing::{Routing, ServiceRegistry};
 use barque_model::task_definition::NetworkMode;
-use barque_operations::routing_validator::RoutingRequest;
-use barque_operations::{ErrorKind, OperationError};
 use barque_service_kit::View;
 
 use super::{Namespace, Service};

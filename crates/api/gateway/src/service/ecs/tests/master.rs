@@ -66,9 +66,9 @@ impl Master {
         .await;
         let scope = Scope { region: "us-east-1".to_owned(), account: ACCOUNT.to_owned() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
-        let operations = barque_iam::install(Operations::new(replica.clone(), scope, agents))
-            .with_sealer(sealer)
-            .with_routing_validator(Arc::new(AnyRouting));
+        let operations = Operations::new(replica.clone(), scope, agents)
+            .configure(barque_iam::install)
+            .configure(|master| master.with_sealer(sealer).with_routing_validator(Arc::new(AnyRouting)));
         let key = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
         let keys = Arc::new(UserKeys::new(operations.clone(), Some(key)));
         let gateway =
