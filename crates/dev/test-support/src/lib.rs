@@ -13,6 +13,8 @@
 //! - `master` starts in-process masters. It needs the feature `master`.
 
 #[cfg(feature = "master")]
+pub mod aws;
+#[cfg(feature = "master")]
 pub mod master;
 pub mod need;
 pub mod wait;

@@ -125,7 +125,7 @@ mod tests {
 
     use super::*;
     use crate::credentials::StaticKey;
-    use crate::testing::{ACCOUNT, KEY, SECRET, recorded_at};
+    use barque_test_support::aws::{ACCOUNT, KEY, SECRET, recorded_at};
 
     #[tokio::test]
     async fn rejects_forged_oversized_and_expired_tickets() {

@@ -6,15 +6,16 @@ mod signatures;
 use std::time::Duration;
 
 use axum::body::Body;
+use barque_test_support::aws::{recorded_at, send, send_formatted, signed, signed_as};
 use expect_test::expect;
 use http::Request;
 use proptest::prelude::*;
 
 use crate::limits::Limits;
-use crate::testing::{Recorded, gateway, recorded, recorded_at, send, send_formatted, signed, signed_as};
+use crate::testing::{Recorded, gateway, recorded};
 
 async fn respond_to(recorded: &Recorded) -> String {
-    send_formatted(&gateway(recorded_at(), Limits::default()), recorded.request()).await
+    send_formatted(gateway(recorded_at(), Limits::default()).router(), recorded.request()).await
 }
 
 #[tokio::test]
@@ -85,7 +86,7 @@ async fn allows_fifteen_minutes_of_clock_skew() {
     let at = async |seconds: i64| {
         let shift = Duration::from_secs(seconds.unsigned_abs());
         let now = if seconds < 0 { recorded_at() - shift } else { recorded_at() + shift };
-        send_formatted(&gateway(now, Limits::default()), recorded("list-clusters").request()).await
+        send_formatted(gateway(now, Limits::default()).router(), recorded("list-clusters").request()).await
     };
     for seconds in [-900, 0, 900] {
         assert!(at(seconds).await.starts_with("200 "), "rejected at {seconds} s");
@@ -98,7 +99,7 @@ async fn allows_fifteen_minutes_of_clock_skew() {
 async fn rejects_body_that_is_not_json_object() {
     let check = async |body: &str, expected: expect_test::Expect| {
         let gateway = gateway(recorded_at(), Limits::default());
-        expected.assert_eq(&send_formatted(&gateway, signed("ListClusters", body)).await);
+        expected.assert_eq(&send_formatted(gateway.router(), signed("ListClusters", body)).await);
     };
     check(
         "",
@@ -121,14 +122,15 @@ async fn rejects_body_that_is_not_json_object() {
     check("{\"a\": \"\\ud800\"}", expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: unexpected end of hex escape at line 1 column 14."}"#]]).await;
     check(&format!("{}{}", "{\"a\":".repeat(10_000), "}".repeat(10_000)), expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: recursion limit exceeded at line 1 column 636."}"#]]).await;
     let gateway = gateway(recorded_at(), Limits::default());
-    expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: invalid unicode code point at line 1 column 8."}"#]].assert_eq(&send_formatted(&gateway, signed("ListClusters", b"{\"a\": \"\xff\"}".to_vec())).await);
+    expect![[r#"400 {"__type":"SerializationException","message":"The body is not valid JSON: invalid unicode code point at line 1 column 8."}"#]].assert_eq(&send_formatted(gateway.router(), signed("ListClusters", b"{\"a\": \"\xff\"}".to_vec())).await);
 }
 
 #[tokio::test]
 async fn rejects_invalid_target_or_content_type() {
     let check = async |content_type: &str, target: &str, expected: expect_test::Expect| {
         let request = signed_as(content_type, target, b"{}".to_vec());
-        expected.assert_eq(&send_formatted(&gateway(recorded_at(), Limits::default()), request).await);
+        expected
+            .assert_eq(&send_formatted(gateway(recorded_at(), Limits::default()).router(), request).await);
     };
     check(
         "application/x-amz-json-1.0",
@@ -157,7 +159,7 @@ async fn rejects_invalid_target_or_content_type() {
     expect![[
         r#"400 {"__type":"MissingAuthenticationTokenException","message":"Missing Authentication Token"}"#
     ]]
-    .assert_eq(&send_formatted(&gateway(recorded_at(), Limits::default()), unsigned).await);
+    .assert_eq(&send_formatted(gateway(recorded_at(), Limits::default()).router(), unsigned).await);
 }
 
 #[tokio::test]
@@ -176,10 +178,14 @@ async fn rejects_tampered_form_with_query_error() {
 async fn rejects_oversized_body_without_buffering() {
     let limits = Limits { body_bytes_max: 1000, ..Limits::default() };
     let gateway = gateway(recorded_at(), limits);
-    let fits = send(&gateway, signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(992)))).await;
+    let fits =
+        send(gateway.router(), signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(992)))).await;
     assert_eq!(fits.0, 200);
-    let over =
-        send_formatted(&gateway, signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(993)))).await;
+    let over = send_formatted(
+        gateway.router(),
+        signed("ListClusters", format!("{{\"a\":\"{}\"}}", "x".repeat(993))),
+    )
+    .await;
     expect![[
         r#"413 {"__type":"RequestEntityTooLargeException","message":"The request body exceeds 1000 bytes."}"#
     ]]
@@ -190,13 +196,13 @@ async fn rejects_oversized_body_without_buffering() {
     declared.headers_mut().insert("content-length", "10000000000".parse().unwrap());
     *declared.body_mut() =
         Body::from_stream(futures::stream::pending::<Result<bytes::Bytes, std::io::Error>>());
-    assert_eq!(send_formatted(&gateway, declared).await, over);
+    assert_eq!(send_formatted(gateway.router(), declared).await, over);
 
     // An endless body without a declared length is rejected when it exceeds the limit.
     let mut endless = signed("ListClusters", "");
     let chunk = || Ok::<_, std::io::Error>(bytes::Bytes::from_static(&[b'x'; 100]));
     *endless.body_mut() = Body::from_stream(futures::stream::repeat_with(chunk));
-    assert_eq!(send_formatted(&gateway, endless).await, over);
+    assert_eq!(send_formatted(gateway.router(), endless).await, over);
 }
 
 #[tokio::test]
@@ -216,7 +222,7 @@ async fn sheds_requests_above_concurrency_limit() {
 async fn slow_request_returns_timeout_error() {
     let limits = Limits { request_timeout: Duration::from_millis(1), ..Limits::default() };
     let gateway = gateway(recorded_at(), limits);
-    expect![[r#"500 {"__type":"ServerException","message":"The request timed out and may or may not have taken effect."}"#]].assert_eq(&send_formatted(&gateway, signed("Hang", "{}")).await);
+    expect![[r#"500 {"__type":"ServerException","message":"The request timed out and may or may not have taken effect."}"#]].assert_eq(&send_formatted(gateway.router(), signed("Hang", "{}")).await);
 }
 
 proptest! {
@@ -250,5 +256,7 @@ proptest! {
 
 fn block_on(request: Request<Body>) -> (u16, bool, String) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-    runtime.expect("runtime starts").block_on(send(&gateway(recorded_at(), Limits::default()), request))
+    runtime
+        .expect("runtime starts")
+        .block_on(send(gateway(recorded_at(), Limits::default()).router(), request))
 }

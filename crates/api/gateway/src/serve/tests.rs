@@ -1,13 +1,14 @@
 //! Tests of the endpoint on a real socket.
 
+use barque_identity::{Clients, Security};
+use barque_test_support::aws::recorded_at;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::testing::{gateway, recorded, recorded_at};
-use barque_identity::{Clients, Security};
+use crate::testing::{gateway, recorded};
 
 struct Endpoint {
     address: std::net::SocketAddr,

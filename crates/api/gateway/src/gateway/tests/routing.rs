@@ -1,11 +1,12 @@
 //! Tests of routing, and of the errors for operations and services that are not implemented.
 
+use barque_test_support::aws::{KEY, SECRET, recorded_at, send_formatted, signed_for};
 use expect_test::{Expect, expect};
 use serde_json::json;
 
 use crate::limits::Limits;
 use crate::service::ecs::tests::master::Master;
-use crate::testing::{KEY, SECRET, echo_gateway, recorded_at, send_formatted, signed_for};
+use crate::testing::echo_gateway;
 
 const FORM: &str = "application/x-www-form-urlencoded";
 const JSON: &str = "application/x-amz-json-1.1";
@@ -23,8 +24,11 @@ async fn routes_by_signing_name_and_version() {
         echo_gateway(&[&table("2012-06-01"), &table("2015-12-01")], recorded_at(), Limits::default());
     let call = async |version: &str| {
         let body = format!("Action=DescribeTags&Version={version}").into_bytes();
-        send_formatted(&gateway, signed_for("elasticloadbalancing", (KEY, SECRET), None, (FORM, "-"), body))
-            .await
+        send_formatted(
+            gateway.router(),
+            signed_for("elasticloadbalancing", (KEY, SECRET), None, (FORM, "-"), body),
+        )
+        .await
     };
     for version in ["2012-06-01", "2015-12-01"] {
         assert!(call(version).await.starts_with(&format!("200 <DescribeTagsResponse xmlns=\"{version}\">")));
@@ -39,7 +43,7 @@ async fn names_unimplemented_operation_in_format_of_its_service() {
     let master = Master::start(recorded_at).await;
     let check = async |service: &str, headers: (&str, &str), body: &str, expected: Expect| {
         let request = signed_for(service, (KEY, SECRET), None, headers, body.into());
-        expected.assert_eq(&send_formatted(&master.gateway, request).await);
+        expected.assert_eq(&send_formatted(master.gateway.router(), request).await);
     };
     check("ssm", (JSON, "AmazonSSM.CreateDocument"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation CreateDocument of the service 'ssm' is not supported by this server."}"#]]).await;
     check("ssm", (JSON, "AmazonSSM.MakeCoffee"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"Could not find operation MakeCoffee for version 2014-11-06"}"#]]).await;

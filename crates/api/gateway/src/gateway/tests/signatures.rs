@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use axum::body::Body;
+use barque_test_support::aws::{KEY, SECRET, recorded_at, send_formatted, signed_for};
 use http::Request;
 use serde_json::json;
 
 use crate::limits::Limits;
-use crate::testing::{KEY, SECRET, echo_gateway_in, gateway, recorded_at, send_formatted, signed_for};
+use crate::testing::{echo_gateway_in, gateway};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 /// URLs that botocore presigned at [`recorded_at`].
@@ -15,7 +16,8 @@ const FOR_ONE_MINUTE: &str = "http://127.0.0.1:7030/?Action=GetCallerIdentity&Ve
 const FOR_ONE_HOUR: &str = "http://127.0.0.1:7030/?Action=GetCallerIdentity&Version=2011-06-15&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20261123%2Fus-east-1%2Fsts%2Faws4_request&X-Amz-Date=20261123T120000Z&X-Amz-Expires=3600&X-Amz-SignedHeaders=host&X-Amz-Signature=26f3393cc3eafd7eb71cd073dd992a5f1257d986cfa23ab31db93550134fa903";
 
 async fn respond(request: Request<Body>, age_s: u64) -> String {
-    send_formatted(&gateway(recorded_at() + Duration::from_secs(age_s), Limits::default()), request).await
+    send_formatted(gateway(recorded_at() + Duration::from_secs(age_s), Limits::default()).router(), request)
+        .await
 }
 
 fn get(url: &str) -> Request<Body> {
@@ -76,7 +78,7 @@ async fn only_global_services_accept_signature_for_us_east_1() {
         let gateway = echo_gateway_in("eu-west-1", &[&table.to_string()], recorded_at(), Limits::default());
         let request =
             signed_for(service, (KEY, SECRET), None, (FORM, "-"), b"Action=List&Version=1".to_vec());
-        let response = send_formatted(&gateway, request).await;
+        let response = send_formatted(gateway.router(), request).await;
         assert!(response.starts_with(status), "{service}: {response}");
     }
 }

@@ -21,11 +21,12 @@ mod task_sets;
 mod update_agent;
 mod validation;
 
+use barque_test_support::aws::lines;
+
 use super::*;
 use crate::service::ecs::dispatch::{declared, validate_input};
 use crate::service::ecs::operation::table::{OPERATIONS, find};
 use crate::service::ecs::shapes::ErrorKind;
-use crate::testing::lines;
 use crate::validate::supported::unknown_paths;
 
 fn schema() -> Schema {

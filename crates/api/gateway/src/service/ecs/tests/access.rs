@@ -3,6 +3,7 @@
 use barque_operations::Consistency;
 use barque_operations::access::{Conversion, Effect, Principal, Requester, Rule};
 use barque_operations::access_key::NewAccessKey;
+use barque_test_support::aws::{ECS_TARGET, KEY, recorded_at, send, signed_in_session, signed_with};
 use expect_test::expect;
 use http::Request;
 use serde_json::json;
@@ -11,7 +12,6 @@ use super::master::{INSTANCE, Master};
 use super::*;
 use crate::service::ecs::access::{VOCABULARY, rule};
 use crate::service::ecs::operation::Operation;
-use crate::testing::{ECS_TARGET, KEY, recorded_at, send, signed_in_session, signed_with};
 
 /// Builds a request signed with this key.
 pub(super) fn request(key: (&str, &str), operation: &str, input: &Value) -> Request<axum::body::Body> {
@@ -64,7 +64,7 @@ impl Master {
 
     /// Sends a request and returns its error type and message, or an empty string on success.
     pub(super) async fn error_text(&self, request: Request<axum::body::Body>) -> String {
-        let (status, _, body) = send(&self.gateway, request).await;
+        let (status, _, body) = send(self.gateway.router(), request).await;
         let body: Value = serde_json::from_str(&body).unwrap();
         let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
         if status == 200 { String::new() } else { format!("{}: {}", text("__type"), text("message")) }

@@ -3,6 +3,7 @@
 
 use std::time::SystemTime;
 
+use barque_test_support::aws::{KEY, SECRET};
 use barque_test_support::need::{self, Need, require};
 use tokio::net::TcpListener;
 use tokio::process::Command;
@@ -10,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::master::Master;
 use crate::serve;
-use crate::testing::{KEY, SECRET};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs the AWS clients"]

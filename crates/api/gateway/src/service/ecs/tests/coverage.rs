@@ -7,12 +7,12 @@ mod scenarios;
 
 use std::collections::BTreeSet;
 
+use barque_test_support::aws::recorded_at;
 use serde_json::Value;
 
 use super::master::Master;
 use super::{OPERATIONS, schema};
 use crate::schema::{Kind, Schema, ShapeId};
-use crate::testing::recorded_at;
 
 /// The members that Barque never produces, grouped by reason.
 const NEVER_PRODUCED: &[(&str, &[&str])] = &[

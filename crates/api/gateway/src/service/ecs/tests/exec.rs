@@ -9,6 +9,7 @@ use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{ContainerExecRequest, Output, StreamEnd, StreamFrame};
 use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_test_support::aws::{ECS_TARGET, recorded_at, send, signed_in_session};
 use expect_test::expect;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpSocket};
@@ -22,7 +23,6 @@ use crate::credentials::UserKeys;
 use crate::data_channel::{Ticket, Tickets};
 use crate::limits::Limits;
 use crate::serve;
-use crate::testing::{ECS_TARGET, recorded_at, send, signed_in_session};
 
 /// A fake agent whose shell prints a banner, echoes its input and exits on `exit`.
 struct FakeShellAgent;
@@ -145,7 +145,7 @@ async fn role_terminal_closes_when_permission_is_revoked() {
     let target = format!("{ECS_TARGET}.ExecuteCommand");
     let headers = ("application/x-amz-json-1.1", target.as_str());
     let request = signed_in_session(key, Some(&credentials.session_token), headers, execute.into_bytes());
-    let (status, _, response) = send(&master.gateway, request).await;
+    let (status, _, response) = send(master.gateway.router(), request).await;
     assert_eq!(status, 200, "{response}");
     let session = serde_json::from_str::<Value>(&response).unwrap()["session"].clone();
     let mut plugin = Plugin::connect(address, &session).await;

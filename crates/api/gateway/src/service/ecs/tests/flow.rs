@@ -1,10 +1,10 @@
 //! Tests of ECS call sequences and their errors.
 
+use barque_test_support::aws::{lines, recorded_at};
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use crate::testing::{lines, recorded_at};
 
 async fn master() -> Master {
     Master::start(recorded_at).await

@@ -14,13 +14,13 @@ use barque_replica::Replica;
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
 use barque_streams::Streams;
+use barque_test_support::aws::{ACCOUNT, KEY, SECRET, send, signed};
 use barque_test_support::master::{NoAgents, start_single};
 use serde_json::Value;
 
 use crate::credentials::{StaticKey, UserKeys};
 use crate::gateway::Gateway;
 use crate::limits::Limits;
-use crate::testing::{ACCOUNT, KEY, SECRET, send, signed};
 
 /// An initialized master with a gateway.
 pub(crate) struct Master {
@@ -126,7 +126,7 @@ impl Master {
     }
 
     pub(super) async fn call(&self, operation: &str, input: Value) -> (u16, Value) {
-        let (status, _, body) = send(&self.gateway, signed(operation, input.to_string())).await;
+        let (status, _, body) = send(self.gateway.router(), signed(operation, input.to_string())).await;
         (status, serde_json::from_str(&body).expect("the body is JSON"))
     }
 

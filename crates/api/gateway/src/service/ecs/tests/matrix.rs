@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use barque_test_support::aws::{KEY, SECRET, recorded_at};
 use expect_test::expect_file;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -11,7 +12,6 @@ use serde_json::json;
 use super::access::request;
 use super::master::Master;
 use super::*;
-use crate::testing::{KEY, SECRET, recorded_at};
 
 /// The error prefixes of authentication and authorization failures.
 const AUTH_ERRORS: [&str; 4] = [

@@ -1,10 +1,10 @@
 //! Tests of tags, account settings, task protection, and agents that use only the AWS API.
 
+use barque_test_support::aws::{lines, recorded_at};
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use crate::testing::{lines, recorded_at};
 
 const ARN: &str = "arn:aws:ecs:us-east-1:123456789012:";
 

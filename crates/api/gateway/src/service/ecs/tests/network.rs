@@ -3,11 +3,11 @@
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, SecurityGroupId, Verbatim};
 use barque_state::Command;
 use barque_state::command::{CreateSecurityGroup, RegisterInstance};
+use barque_test_support::aws::{lines, recorded_at};
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use crate::testing::{lines, recorded_at};
 
 /// Starts a master with an `awsvpc` definition `own`, and an instance in `us-east-1b` that can run it.
 async fn master() -> Master {

@@ -1,11 +1,11 @@
 //! Tests that permissions for one cluster reveal nothing about other clusters.
 
+use barque_test_support::aws::{recorded_at, send};
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::access::request;
 use super::master::{INSTANCE, Master};
-use crate::testing::{recorded_at, send};
 
 /// A tag value that exists only in the other clusters.
 const SECRET_TAG: &str = "confidential";
@@ -71,7 +71,7 @@ async fn cluster_permission_reveals_nothing_of_other_clusters() {
     let mut table = String::new();
     for (operation, input) in calls(&task, &instance, &service) {
         let (status, _, body) =
-            send(&master.gateway, request((&ann.id, &ann.secret), operation, &input)).await;
+            send(master.gateway.router(), request((&ann.id, &ann.secret), operation, &input)).await;
         assert!(!body.contains(SECRET_TAG), "{operation} {input}: {body}");
         let error = || serde_json::from_str::<Value>(&body).unwrap()["__type"].clone();
         let body = if status == 200 { body } else { error().as_str().unwrap().to_owned() };

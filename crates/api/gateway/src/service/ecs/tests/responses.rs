@@ -1,10 +1,10 @@
 //! Tests of response members that Barque derives, and of errors whose form or wording ECS defines.
 
+use barque_test_support::aws::recorded_at;
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use crate::testing::recorded_at;
 
 const ROLE: &str = "arn:aws:iam::123456789012:role/aws-service-role/ecs.amazonaws.com/AWSServiceRoleForECS";
 

@@ -13,17 +13,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use barque_model::{ClusterName, SecurityGroupId};
 use barque_state::Command;
 use barque_state::command::{CreateCluster, CreateSecurityGroup};
+use barque_test_support::aws::recorded_at;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use variation::Variation;
 
 use super::master::Master;
 use super::{OPERATIONS, routing, schema};
 use crate::schema::{Schema, ShapeId};
-use crate::testing::recorded_at;
-use variation::Variation;
 
 /// Returns whether to vary each member in every example, and to try more combinations. The full tier asks
 /// for longer property tests through this variable.

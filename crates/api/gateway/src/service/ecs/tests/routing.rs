@@ -1,11 +1,11 @@
 //! Load balancers, service registries and Service Connect on services and task sets.
 
 use barque_model::TaskStatus;
+use barque_test_support::aws::recorded_at;
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use crate::testing::recorded_at;
 
 const ELB: &str = "arn:aws:elasticloadbalancing:r:0";
 
@@ -63,7 +63,7 @@ async fn members_are_returned_as_given_and_changes_start_deployments() {
     let given = merged(lists, connect(offered));
     let created = master.ok("CreateService", service(merged(given.clone(), json!({"role": "ecs"})))).await;
     let created = &created["service"];
-    assert_eq!(created["roleArn"], format!("arn:aws:iam::{}:role/ecs", crate::testing::ACCOUNT));
+    assert_eq!(created["roleArn"], format!("arn:aws:iam::{}:role/ecs", barque_test_support::aws::ACCOUNT));
     let arns = json!({"serviceRevisionArns": [created["currentServiceRevisions"][0]["arn"]]});
     let revision = &master.ok("DescribeServiceRevisions", arns).await["serviceRevisions"][0];
     for (name, value) in given.as_object().unwrap() {

@@ -3,10 +3,10 @@
 use barque_model::{TaskStatus, attribute};
 use barque_operations::Consistency;
 use barque_operations::placement::PlanRequest;
+use barque_test_support::aws::recorded_at;
 use serde_json::{Value, json};
 
 use super::master::{INSTANCE, Master};
-use crate::testing::recorded_at;
 
 #[tokio::test]
 async fn stop_task_returns_resources_and_ports() {

@@ -1,10 +1,10 @@
 //! Tests of task sets, as an external deployment controller uses them.
 
+use barque_test_support::aws::recorded_at;
 use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::master::Master;
-use crate::testing::recorded_at;
 
 const ARN: &str = "arn:aws:ecs:us-east-1:123456789012:";
 

@@ -7,11 +7,11 @@ use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{Output, StreamEnd, StreamFrame};
 use barque_streams::{AgentStream, NotConnected, Streams};
+use barque_test_support::aws::recorded_at;
 use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::master::{INSTANCE, Master};
-use crate::testing::recorded_at;
 
 /// A fake agent that accepts any binary that arrives complete.
 struct FakeAgent;

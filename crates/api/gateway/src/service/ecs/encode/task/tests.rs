@@ -6,10 +6,10 @@ use barque_model::{
     DeploymentId, DesiredStatus, HealthStatus, LaunchType, PlacementRules, Protocol, Resources, StopCode,
     Tag, TargetHealth, TaskStatus,
 };
+use barque_test_support::aws::lines;
 use expect_test::expect;
 
 use super::*;
-use crate::testing::lines;
 
 fn container(name: &str) -> ContainerState {
     ContainerState {
