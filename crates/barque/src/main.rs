@@ -66,8 +66,7 @@ fn main() -> ExitCode {
         Command::ManualPages(options) => options.run(),
         Command::Doctor(options) => return barque_doctor::run(options),
         Command::Client(command) => {
-            let decode: barque_cli::DefinitionDecoder =
-                |text| Ok(barque_gateway::decode_definition_file(text)?);
+            let decode: barque_cli::DefinitionDecoder = |text| Ok(barque_ecs::decode_definition_file(text)?);
             return client::run(barque_cli::run(*command, decode));
         }
     };

@@ -6,7 +6,7 @@ use super::operations::{self, Operation};
 use serde_json::{Map, Value, json};
 
 /// The ECS service model that the server uses.
-const TABLE: &str = include_str!("../../../../crates/api/gateway/model/ecs.json");
+const TABLE: &str = include_str!("../../../../crates/services/ecs/model/ecs.json");
 
 const MALFORMED: &str = "SerializationException";
 const INVALID: &str = "InvalidParameterException";

@@ -9,6 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
+use barque_aws_protocol::{Code, Error};
 use barque_identity::{CallerLimiter, CallerPermit, Peer};
 use barque_service_kit::OperationLimits;
 use bytes::Bytes;
@@ -16,7 +17,6 @@ use http::request::Parts;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use crate::body;
-use crate::error::{ApiError, Code};
 use crate::limits::Limits;
 
 /// The additional time for each MiB by which an operation's body limit exceeds the endpoint's.
@@ -53,7 +53,7 @@ impl Admission {
         parts: &Parts,
         body: Body,
         own: OperationLimits,
-    ) -> Result<(Bytes, Vec<CallerPermit>), ApiError> {
+    ) -> Result<(Bytes, Vec<CallerPermit>), Error> {
         let sender = parts.extensions.get::<Peer>().and_then(|peer| peer.address).map(|sender| sender.ip());
         let acquire = || self.pending_bodies.try_acquire(sender).ok_or_else(overloaded);
         let unit = self.limits.body_bytes_max.max(1);
@@ -71,7 +71,7 @@ impl Admission {
         } else {
             let _permit = acquire()?;
             let timed_out =
-                |_| Err(ApiError::new(Code::Serialization, "Timed out waiting for the request body."));
+                |_| Err(Error::new(Code::Serialization, "Timed out waiting for the request body."));
             let timeout = self.limits.body_timeout + self.upload_time(own);
             tokio::time::timeout(timeout, &mut reading).await.unwrap_or_else(timed_out)
         };
@@ -80,17 +80,17 @@ impl Admission {
     }
 
     /// Admits a request for processing.
-    pub(crate) fn request(&self) -> Result<SemaphorePermit<'_>, ApiError> {
+    pub(crate) fn request(&self) -> Result<SemaphorePermit<'_>, Error> {
         self.requests.try_acquire().map_err(|_| overloaded())
     }
 
     /// Admits an event stream, or a call with a timeout of its own.
-    pub(crate) fn long_request(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+    pub(crate) fn long_request(&self) -> Result<OwnedSemaphorePermit, Error> {
         Arc::clone(&self.long_requests).try_acquire_owned().map_err(|_| overloaded())
     }
 
     /// Admits an authenticated body of `size` bytes for processing.
-    pub(crate) fn body(&self, size: usize) -> Result<SemaphorePermit<'_>, ApiError> {
+    pub(crate) fn body(&self, size: usize) -> Result<SemaphorePermit<'_>, Error> {
         let charged =
             if size > self.limits.body_bytes_max { u32::try_from(size).unwrap_or(u32::MAX) } else { 0 };
         self.large_bodies.try_acquire_many(charged).map_err(|_| overloaded())
@@ -103,8 +103,8 @@ impl Admission {
     }
 }
 
-fn overloaded() -> ApiError {
-    ApiError::new(Code::Overloaded, "Too many concurrent requests. Try again in a moment.")
+fn overloaded() -> Error {
+    Error::new(Code::Overloaded, "Too many concurrent requests. Try again in a moment.")
 }
 
 #[cfg(test)]

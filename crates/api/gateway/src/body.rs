@@ -3,11 +3,10 @@
 use std::io::Read as _;
 
 use axum::body::Body;
+use barque_aws_protocol::{Code, Error};
 use bytes::Bytes;
 use http::{HeaderMap, header};
 use http_body_util::BodyExt as _;
-
-use crate::error::{ApiError, Code};
 
 /// An oversized body up to this declared length is read and discarded, so that a client that writes before it
 /// reads receives the error instead of a connection reset. Above it, the connection is closed.
@@ -20,8 +19,8 @@ pub(crate) async fn read(
     headers: &HeaderMap,
     mut body: Body,
     bytes_max: usize,
-    mut reserve: impl FnMut(usize) -> Result<(), ApiError>,
-) -> Result<Bytes, ApiError> {
+    mut reserve: impl FnMut(usize) -> Result<(), Error>,
+) -> Result<Bytes, Error> {
     let declared_length =
         headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     if declared_length.is_some_and(|length: u64| length > bytes_max as u64) {
@@ -33,8 +32,7 @@ pub(crate) async fn read(
     }
     let mut buffer = Vec::new();
     while let Some(frame) = body.frame().await {
-        let frame =
-            frame.map_err(|_| ApiError::new(Code::Serialization, "The request body is incomplete."))?;
+        let frame = frame.map_err(|_| Error::new(Code::Serialization, "The request body is incomplete."))?;
         let Some(data) = frame.data_ref() else { continue };
         let size = buffer.len() + data.len();
         if size > bytes_max {
@@ -47,7 +45,7 @@ pub(crate) async fn read(
 }
 
 /// Decompresses a body whose `Content-Encoding` is gzip, which SDKs use for `PutMetricData`, up to `bytes_max`.
-pub(crate) fn decompress(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, ApiError> {
+pub(crate) fn decompress(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, Error> {
     let encoding = headers.get(header::CONTENT_ENCODING);
     if !encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip")) {
         return Ok(body);
@@ -56,12 +54,12 @@ pub(crate) fn decompress(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> 
     flate2::bufread::MultiGzDecoder::new(body.as_ref())
         .take(bytes_max as u64 + 1)
         .read_to_end(&mut buffer)
-        .map_err(|_| ApiError::new(Code::Serialization, "The request body is not valid gzip."))?;
+        .map_err(|_| Error::new(Code::Serialization, "The request body is not valid gzip."))?;
     if buffer.len() > bytes_max { Err(too_large(bytes_max)) } else { Ok(buffer.into()) }
 }
 
-fn too_large(bytes_max: usize) -> ApiError {
-    ApiError::new(Code::TooLarge, format!("The request body exceeds {bytes_max} bytes."))
+fn too_large(bytes_max: usize) -> Error {
+    Error::new(Code::TooLarge, format!("The request body exceeds {bytes_max} bytes."))
 }
 
 #[cfg(test)]

@@ -4,4 +4,4 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 /// Returns the wall-clock time. Replaced in tests.
-pub(crate) type Clock = Arc<dyn Fn() -> SystemTime + Send + Sync>;
+pub type Clock = Arc<dyn Fn() -> SystemTime + Send + Sync>;

@@ -7,7 +7,7 @@ use http::Extensions;
 
 /// Marks requests that arrived over TLS.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct OverTls;
+pub struct OverTls;
 
 /// Returns the origin of a request. Headers, which the client controls, do not affect it.
 pub(crate) fn origin(extensions: &Extensions) -> Origin {

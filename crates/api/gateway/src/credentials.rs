@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use async_trait::async_trait;
-use barque_operations::Operations;
-use barque_operations::access::{Principal, Requester};
+use barque_context::MasterContext;
+use barque_context::access::{Principal, Requester};
 pub(crate) use barque_service_kit::Caller;
 use barque_service_kit::Origin;
 
@@ -38,23 +38,23 @@ pub struct AccessKey {
 
 /// The signer of a request and the properties of its connection.
 #[derive(Debug, Clone)]
-pub(crate) struct Signer {
+pub struct Signer {
     /// The caller that the key authenticates.
-    pub(crate) caller: Caller,
+    pub caller: Caller,
     /// The access key ID, which is empty for an unsigned request.
-    pub(crate) access_key_id: String,
+    pub access_key_id: String,
     /// The session token, for temporary credentials.
-    pub(crate) session_token: Option<String>,
+    pub session_token: Option<String>,
     /// The host that the request was signed for, which is this endpoint's name as the client sees it through
     /// any proxy.
-    pub(crate) host: String,
+    pub host: String,
     /// Whether the client uses TLS, either to this endpoint or to a TLS-terminating proxy.
-    pub(crate) is_tls: bool,
+    pub is_tls: bool,
     /// The source address of the connection, if known.
-    pub(crate) source: Option<IpAddr>,
+    pub source: Option<IpAddr>,
     /// Whether the connection to this endpoint itself is encrypted. Client-supplied headers do not affect
     /// this.
-    pub(crate) is_encrypted: bool,
+    pub is_encrypted: bool,
 }
 
 impl Signer {
@@ -68,7 +68,7 @@ impl Signer {
     }
 
     /// Returns the identity used for authorization.
-    pub(crate) fn requester(&self) -> Requester {
+    pub fn requester(&self) -> Requester {
         Requester {
             principal: self.caller.principal.clone(),
             access_key_id: Some(self.access_key_id.clone()).filter(|id| !id.is_empty()),
@@ -134,14 +134,14 @@ impl Credentials for StaticKey {
 
 /// The users' access keys, plus the optional administrator key.
 pub struct UserKeys {
-    operations: Operations,
+    operations: MasterContext,
     administrator: Option<StaticKey>,
 }
 
 impl UserKeys {
     /// Creates a lookup backed by the state of `operations`.
     #[must_use]
-    pub fn new(operations: Operations, administrator: Option<StaticKey>) -> Self {
+    pub fn new(operations: MasterContext, administrator: Option<StaticKey>) -> Self {
         Self { operations, administrator }
     }
 }

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use barque_aws_protocol::Code;
 use barque_service_kit::Events;
 use futures::{StreamExt as _, stream};
 use http::header::CONTENT_TYPE;
@@ -11,7 +12,6 @@ use serde_json::Value;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
-use crate::error::Code;
 use crate::protocol::event_stream;
 
 /// Returns a response that holds `permit` until the events end, the client leaves or `closing` is cancelled.

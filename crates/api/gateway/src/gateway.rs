@@ -6,16 +6,15 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::handler::Handler as _;
 use axum::response::Response;
+use barque_aws_protocol::{Code, Error};
+use barque_context::access::Requester;
 use barque_identity::ConnectionSlot;
-use barque_operations::Operations;
-use barque_operations::access::Requester;
 use barque_service_kit::Output;
 use barque_telemetry::{ApiRequest, Outcome, UNKNOWN_OPERATION};
 use http::HeaderValue;
@@ -24,15 +23,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::Admission;
 use crate::clock::Clock;
+use crate::config::Config;
 use crate::connection::{add_origin, origin};
 use crate::credentials::{Credentials, Signer};
-use crate::data_channel::{self, Sessions, Tickets};
-use crate::error::{ApiError, Code};
 use crate::limits::Limits;
 use crate::presigned::Verifier;
 use crate::protocol::Protocol;
-use crate::service::ecs::Ecs;
-use crate::service::{Head, KitService, Reply, Service, Services, built_in};
+use crate::service::{Channel, Head, Reply, Service, Services};
 use crate::{body, event_stream, query_string, sigv4};
 
 /// The AWS endpoint, which serves all services on one port.
@@ -41,8 +38,7 @@ pub struct Gateway(Arc<Inner>, Router);
 
 struct Inner {
     services: Services,
-    /// `ExecuteCommand` terminal sessions.
-    sessions: Option<Sessions>,
+    channels: Vec<Arc<dyn Channel>>,
     verifier: Arc<Verifier>,
     limits: Limits,
     admission: Admission,
@@ -57,53 +53,30 @@ impl fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// Creates an endpoint for the region and account of `operations`, which serves ECS and `services`.
-    pub fn new(
-        operations: Operations,
-        services: Vec<barque_service_kit::Service>,
-        credentials: Arc<dyn Credentials>,
-        limits: Limits,
-    ) -> Self {
-        let replica = operations.replica().clone();
-        let clock = move || SystemTime::UNIX_EPOCH + Duration::from_millis(replica.wall_clock().0);
+    /// Creates an endpoint that serves `services`.
+    pub fn new(config: &Config, services: Vec<Box<dyn Service>>) -> Self {
+        let Config { master, credentials, limits, clock } = config;
+        let region = master.scope().region.clone();
+        let gateway =
+            Self::with_services(services, Arc::clone(credentials), region, *limits, Arc::clone(clock));
 
-        Self::with_clock(operations, services, credentials, limits, Arc::new(clock))
-    }
-
-    pub(crate) fn with_clock(
-        operations: Operations,
-        services: Vec<barque_service_kit::Service>,
-        credentials: Arc<dyn Credentials>,
-        limits: Limits,
-        clock: Clock,
-    ) -> Self {
-        let region = operations.scope().region.clone();
-        let tickets = Tickets::new(Arc::clone(&credentials), Arc::clone(&clock));
-        let sessions = Sessions::new(operations.clone(), tickets.clone(), limits);
-        let terminals = sessions.clone();
-        let others = services.into_iter().chain(built_in(move |id, caller| terminals.end(id, caller)));
-        let mut services: Vec<Box<dyn Service>> = vec![Box::new(Ecs::new(operations.clone(), tickets))];
-        for service in others {
-            services.push(Box::new(KitService { service, operations: operations.clone() }));
-        }
-        let gateway = Self::with_services(services, Some(sessions), credentials, region, limits, clock);
-        operations.set_presigned_url_verifier(Arc::<Verifier>::downgrade(&gateway.0.verifier));
+        master.set_presigned_url_verifier(Arc::<Verifier>::downgrade(&gateway.0.verifier));
         gateway
     }
 
     pub(crate) fn with_services(
         services: Vec<Box<dyn Service>>,
-        sessions: Option<Sessions>,
         credentials: Arc<dyn Credentials>,
         region: String,
         limits: Limits,
         clock: Clock,
     ) -> Self {
+        let channels = services.iter().filter_map(|service| service.channel()).collect();
         let services = Services::new(services);
         let admission = Admission::new(limits);
         let closing = CancellationToken::new();
         let verifier = Arc::new(Verifier { credentials, region, clock });
-        let inner = Inner { services, sessions, verifier, limits, admission, closing };
+        let inner = Inner { services, channels, verifier, limits, admission, closing };
         Self(Arc::new(inner), Router::new())
     }
 
@@ -140,10 +113,10 @@ impl Gateway {
         self.0.closing.cancel();
     }
 
-    /// Ends the terminal sessions, which outlive their requests.
+    /// Closes the connections of channels, which outlive their requests.
     pub(crate) async fn shutdown(&self) {
-        if let Some(sessions) = &self.0.sessions {
-            sessions.shutdown().await;
+        for channel in &self.0.channels {
+            channel.shutdown().await;
         }
     }
 
@@ -151,10 +124,10 @@ impl Gateway {
         &self,
         parts: &Parts,
         body: Body,
-        scope: Result<Option<sigv4::Scope>, ApiError>,
+        scope: Result<Option<sigv4::Scope>, Error>,
         head: &Head<'_>,
         request: &mut ApiRequest,
-    ) -> Result<Response, ApiError> {
+    ) -> Result<Response, Error> {
         let Inner { services, verifier, limits, admission, closing, .. } = self.0.as_ref();
         let Verifier { credentials, region, clock } = verifier.as_ref();
         let scope = scope?;
@@ -231,15 +204,14 @@ async fn verify_signature(State(gateway): State<Gateway>, request: Request) -> R
     Ok(Request::from_parts(parts, Body::empty()))
 }
 
-fn missing_signature() -> ApiError {
-    ApiError::new(Code::MissingAuthenticationToken, "Missing Authentication Token")
+fn missing_signature() -> Error {
+    Error::new(Code::MissingAuthenticationToken, "Missing Authentication Token")
 }
 
 async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Response {
-    if let Some(sessions) = &gateway.0.sessions
-        && request.uri().path().starts_with(data_channel::PATH)
-    {
-        return sessions.accept(request);
+    let path = request.uri().path();
+    if let Some(channel) = gateway.0.channels.iter().find(|channel| path.starts_with(channel.path_prefix())) {
+        return channel.accept(request);
     }
     let (parts, body) = request.into_parts();
     let scope = sigv4::scope(&parts);
@@ -251,7 +223,7 @@ async fn handle_request(State(gateway): State<Gateway>, request: Request) -> Res
     let response =
         tokio::time::timeout(gateway.0.admission.timeout(head.limits), call).await.unwrap_or_else(|_| {
             tracing::warn!(request_id = %id, "timed out serving an AWS call");
-            Err(ApiError::new(Code::TimedOut, "The request timed out and may or may not have taken effect."))
+            Err(Error::new(Code::TimedOut, "The request timed out and may or may not have taken effect."))
         });
     match &response {
         Ok(_) => request.end(Outcome::Success, "OK"),

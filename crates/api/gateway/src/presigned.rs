@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use barque_operations::access::Requester;
-use barque_operations::webhook::PresignedUrlVerifier;
-use barque_operations::{ErrorKind, OperationError};
+use barque_aws_protocol::Error;
+use barque_context::access::Requester;
+use barque_context::webhook::PresignedUrlVerifier;
+use barque_context::{ErrorKind, OperationError};
 use bytes::Bytes;
 use http::Request;
 
 use crate::clock::Clock;
 use crate::credentials::Credentials;
-use crate::error::ApiError;
 use crate::query_string::parameter;
 use crate::sigv4;
 
@@ -46,7 +46,7 @@ fn denied(message: String) -> OperationError {
     OperationError::new(ErrorKind::AccessDenied, message)
 }
 
-fn to_operation_error(error: ApiError) -> OperationError {
+fn to_operation_error(error: Error) -> OperationError {
     let kind = if error.code.is_fault() { ErrorKind::Server } else { ErrorKind::AccessDenied };
-    OperationError::new(kind, error.0.message)
+    OperationError::new(kind, error.message)
 }

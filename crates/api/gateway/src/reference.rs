@@ -6,14 +6,11 @@ use std::fmt::Write as _;
 use barque_aws_protocol::reference::{HEADER, row};
 use barque_service_kit::Service;
 
-use crate::service::built_in;
-
-/// Returns one Markdown section for each API that a gateway with `services` serves, other than ECS.
+/// Returns one Markdown section for each API of `services`.
 #[must_use]
-pub fn services_reference(services: Vec<Service>) -> String {
-    let services: Vec<Service> = services.into_iter().chain(built_in(|_, _| false)).collect();
+pub fn services_reference(services: &[Service]) -> String {
     let mut apis: BTreeMap<(&str, &str), Vec<&Service>> = BTreeMap::new();
-    for service in &services {
+    for service in services {
         apis.entry((service.schema().signing_name(), service.schema().version())).or_default().push(service);
     }
     let mut text = String::new();

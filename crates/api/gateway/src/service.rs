@@ -1,22 +1,21 @@
 //! The AWS services behind the endpoint. A call is routed by the signing name in its credential scope, and then
 //! by its API version, because different APIs can share a signing name.
 
-pub(crate) mod ecs;
-mod ssm;
-
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use axum::body::Body;
+use barque_aws_protocol::{Code, Error};
+use barque_context::MasterContext;
 use barque_identity::Peer;
-use barque_operations::Operations;
-use barque_service_kit::{self as kit, Caller, OperationLimits, Output, Request};
+use barque_service_kit::{self as kit, OperationLimits, Output, Request};
 use http::Method;
 use http::request::Parts;
 use serde_json::Value;
 
 use crate::credentials::Signer;
-use crate::error::{ApiError, Code};
 use crate::protocol::{Call, Protocol, operation_name, shorten};
 use crate::query_string;
 use crate::schema::Schema;
@@ -25,7 +24,7 @@ use crate::schema::Schema;
 const UNSIGNED_BYTES_MAX: usize = 64 * 1024;
 
 /// The successful result of a call.
-pub(crate) enum Reply {
+pub enum Reply {
     /// Documents that the protocol of the call has yet to encode.
     Output(Output),
     /// The encoded output of a service that speaks only awsJson.
@@ -34,7 +33,7 @@ pub(crate) enum Reply {
 
 /// An AWS service, or a part of one, which maps input documents to output documents.
 #[async_trait]
-pub(crate) trait Service: Send + Sync + 'static {
+pub trait Service: Send + Sync + 'static {
     /// Returns the service's model.
     fn schema(&self) -> &Schema;
 
@@ -49,7 +48,7 @@ pub(crate) trait Service: Send + Sync + 'static {
     }
 
     /// Executes a call.
-    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, ApiError>;
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, Error>;
 
     /// Returns the limits of an operation that differ from those of the endpoint.
     fn limits(&self, _operation: &str) -> OperationLimits {
@@ -57,13 +56,38 @@ pub(crate) trait Service: Send + Sync + 'static {
     }
 
     /// Called when a request for `operation` fails authentication.
-    fn on_rejected(&self, _operation: &str, _source: Option<IpAddr>, _error: &ApiError) {}
+    fn on_rejected(&self, _operation: &str, _source: Option<IpAddr>, _error: &Error) {}
+
+    /// Returns the service's channel. The gateway calls this method once.
+    fn channel(&self) -> Option<Arc<dyn Channel>> {
+        None
+    }
+}
+
+/// Connections that outlive their requests, such as WebSockets. A channel authenticates and limits them itself.
+#[async_trait]
+pub trait Channel: Send + Sync {
+    /// Returns the prefix of the URL paths that the channel serves.
+    fn path_prefix(&self) -> &'static str;
+
+    /// Responds to a request for a connection.
+    fn accept(&self, request: http::Request<Body>) -> http::Response<Body>;
+
+    /// Closes all connections.
+    async fn shutdown(&self);
+}
+
+/// Adapts the services that are built with the service kit.
+#[must_use]
+pub fn kit_services(operations: &MasterContext, services: &kit::Services) -> Vec<Box<dyn Service>> {
+    let adapt = |service| KitService { service, operations: operations.clone() };
+    services.iter().cloned().map(|service| Box::new(adapt(service)) as _).collect()
 }
 
 /// A service that is built with the service kit.
-pub(crate) struct KitService {
-    pub(crate) service: kit::Service,
-    pub(crate) operations: Operations,
+struct KitService {
+    service: Arc<kit::Service>,
+    operations: MasterContext,
 }
 
 #[async_trait]
@@ -80,7 +104,7 @@ impl Service for KitService {
         self.service.accepts_unsigned(operation)
     }
 
-    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, ApiError> {
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, Error> {
         let request = Request { operation, caller: &signer.caller, requester: &signer.requester() };
         Ok(Reply::Output(self.service.open(&self.operations, request, input).await?))
     }
@@ -89,20 +113,12 @@ impl Service for KitService {
         self.service.limits(operation)
     }
 
-    fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &ApiError) {
+    fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &Error) {
         if self.service.is_audited(operation) {
             let action = format!("{}:{operation}", self.schema().action_prefix());
             self.operations.audit_non_principal_call("", source, &action, error.code.json_name());
         }
     }
-}
-
-/// Returns the services that every gateway has besides ECS. `end_session` ends an `ExecuteCommand` session for a
-/// caller, and returns whether it existed.
-pub(crate) fn built_in(
-    end_session: impl Fn(&str, &Caller) -> bool + Send + Sync + 'static,
-) -> [kit::Service; 1] {
-    [ssm::service(end_session)]
 }
 
 /// What is known about a request before its body is read.
@@ -135,12 +151,7 @@ impl Services {
     }
 
     /// Checks that some service has this signing name. `body` is used to name the operation otherwise.
-    pub(crate) fn check_served(
-        &self,
-        signing_name: &str,
-        parts: &Parts,
-        body: &[u8],
-    ) -> Result<(), ApiError> {
+    pub(crate) fn check_served(&self, signing_name: &str, parts: &Parts, body: &[u8]) -> Result<(), Error> {
         if self.signed_as(signing_name).next().is_some() {
             return Ok(());
         }
@@ -170,7 +181,7 @@ impl Services {
         protocol: Option<Protocol>,
         parts: &Parts,
         body: &[u8],
-    ) -> Result<(&dyn Service, Protocol, Call), ApiError> {
+    ) -> Result<(&dyn Service, Protocol, Call), Error> {
         let unsupported = |reason: &str| {
             let operation = operation_name(parts, body);
             unknown(format!(
@@ -199,7 +210,7 @@ impl Services {
 
     /// Notifies the service of a request that failed authentication. Only the JSON protocols name the operation
     /// in a header.
-    pub(crate) fn on_rejected(&self, parts: &Parts, error: &ApiError) {
+    pub(crate) fn on_rejected(&self, parts: &Parts, error: &Error) {
         let target =
             parts.headers.get("x-amz-target").and_then(|target| target.to_str().ok()?.split_once('.'));
         let Some((prefix, operation)) = target.filter(|_| error.code.is_authentication_failure()) else {
@@ -224,6 +235,6 @@ impl Services {
     }
 }
 
-fn unknown(message: String) -> ApiError {
-    ApiError::new(Code::UnknownOperation, message)
+fn unknown(message: String) -> Error {
+    Error::new(Code::UnknownOperation, message)
 }

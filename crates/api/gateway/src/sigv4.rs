@@ -15,6 +15,7 @@ use std::future::ready;
 use std::sync::{Arc, LazyLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use barque_aws_protocol::{Code, Error};
 use barque_service_kit::Origin;
 use bytes::Bytes;
 use chrono::{DateTime, TimeDelta, Utc};
@@ -28,7 +29,6 @@ use scratchstack_aws_signature::{
 
 use crate::connection::origin;
 use crate::credentials::{Credentials, Signer};
-use crate::error::{ApiError, Code};
 use crate::query_string::parameter;
 use crate::signing_key::{KeyScope, SigningKeys};
 
@@ -49,12 +49,12 @@ pub(crate) struct Scope {
 }
 
 /// Parses the credential scope without verifying it. Returns `None` for an unsigned request.
-pub(crate) fn scope(parts: &request::Parts) -> Result<Option<Scope>, ApiError> {
+pub(crate) fn scope(parts: &request::Parts) -> Result<Option<Scope>, Error> {
     let presigned = parameter(parts, "X-Amz-Credential").map(String::from);
     let credential = match (parts.headers.get(header::AUTHORIZATION), &presigned) {
         (None, None) => return Ok(None),
         (None, Some(credential)) => credential,
-        (Some(_), Some(_)) => return Err(ApiError::new(Code::InvalidSignature, TWO_SIGNATURES)),
+        (Some(_), Some(_)) => return Err(Error::new(Code::InvalidSignature, TWO_SIGNATURES)),
         (Some(authorization), None) => authorization
             .to_str()
             .map_err(|_| incomplete("The Authorization header is not printable text."))?
@@ -79,7 +79,7 @@ pub(crate) async fn verify(
     region: &str,
     credentials: &Arc<dyn Credentials>,
     now: SystemTime,
-) -> Result<Signer, ApiError> {
+) -> Result<Signer, Error> {
     let (signer, age) = verify_signature(parts, body, scope, region, credentials, now).await?;
     check_expiry(parts, age)?;
     Ok(signer)
@@ -93,7 +93,7 @@ pub(crate) async fn verify_signature(
     region: &str,
     credentials: &Arc<dyn Credentials>,
     now: SystemTime,
-) -> Result<(Signer, TimeDelta), ApiError> {
+) -> Result<(Signer, TimeDelta), Error> {
     let is_global = scope.region == GLOBAL_REGION && GLOBAL_SERVICES.contains(&scope.service.as_str());
     if scope.region != region && !is_global {
         return Err(wrong_region(&scope.region, region));
@@ -110,7 +110,7 @@ pub(crate) async fn verify_signature(
         Some(token) => credentials.find_session(id, token),
         None => credentials.find(id).await.map_err(|error| {
             tracing::warn!(%error, "failed to look up the access key of a request");
-            ApiError::new(Code::Internal, error.to_string())
+            Error::new(Code::Internal, error.to_string())
         })?,
     };
     let caller = key.as_ref().map(|key| key.caller.clone());
@@ -125,7 +125,7 @@ pub(crate) async fn verify_signature(
     authenticator
         .validate_signature(&scope.region, &scope.service, now, VALIDITY, &mut signing_key)
         .now_or_never()
-        .ok_or_else(|| ApiError::new(Code::Internal, "The signature could not be verified."))?
+        .ok_or_else(|| Error::new(Code::Internal, "The signature could not be verified."))?
         .map_err(to_api_error)?;
     let caller = caller.ok_or_else(unknown_key)?;
     let signer =
@@ -148,7 +148,7 @@ fn authenticator(
 }
 
 /// Checks the age of a signature against `X-Amz-Expires`.
-fn check_expiry(parts: &request::Parts, age: TimeDelta) -> Result<(), ApiError> {
+fn check_expiry(parts: &request::Parts, age: TimeDelta) -> Result<(), Error> {
     let Some(expires) = parameter(parts, "X-Amz-Expires") else { return Ok(()) };
     let expires_s: u32 =
         expires.parse().map_err(|_| incomplete("X-Amz-Expires must be a number of seconds."))?;
@@ -156,11 +156,11 @@ fn check_expiry(parts: &request::Parts, age: TimeDelta) -> Result<(), ApiError> 
         return Ok(());
     }
     let message = format!("Signature expired: the request was valid for {expires_s} seconds.");
-    Err(ApiError::new(Code::InvalidSignature, message))
+    Err(Error::new(Code::InvalidSignature, message))
 }
 
-fn incomplete(message: &str) -> ApiError {
-    ApiError::new(Code::IncompleteSignature, message)
+fn incomplete(message: &str) -> Error {
+    Error::new(Code::IncompleteSignature, message)
 }
 
 /// Requires all `x-amz-*` headers to be signed. The library itself requires `host`.
@@ -212,18 +212,18 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Returns AWS's error, followed by the two ways to resolve it. Other regions are not served, because every ARN
 /// contains the region.
-fn wrong_region(signed: &str, served: &str) -> ApiError {
-    let signed = crate::validate::path::truncate(signed, REGION_BYTES_MAX);
+fn wrong_region(signed: &str, served: &str) -> Error {
+    let signed = barque_aws_protocol::validate::path::truncate(signed, REGION_BYTES_MAX);
     let message = format!(
         "Credential should be scoped to a valid region, not '{signed}'. This endpoint serves '{served}': set \
          the client's region to it (AWS_REGION={served}), or start a new installation with \
          `barque dev --region {signed} --data-dir DIR`."
     );
-    ApiError::new(Code::InvalidSignature, message)
+    Error::new(Code::InvalidSignature, message)
 }
 
-fn unknown_key() -> ApiError {
-    ApiError::new(Code::UnrecognizedClient, UNKNOWN_KEY)
+fn unknown_key() -> Error {
+    Error::new(Code::UnrecognizedClient, UNKNOWN_KEY)
 }
 
 /// The credentials that were looked up for a request.
@@ -258,7 +258,7 @@ const TWO_SIGNATURES: &str = "The request carries more than one signature.";
 const UNKNOWN_KEY: &str = "The security token included in the request is invalid.";
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the library's enum is non-exhaustive")]
-fn to_api_error(error: SignatureError) -> ApiError {
+fn to_api_error(error: SignatureError) -> Error {
     let message = match error.to_string() {
         message if message.is_empty() => TWO_SIGNATURES.to_owned(),
         message => message,
@@ -274,9 +274,9 @@ fn to_api_error(error: SignatureError) -> ApiError {
         | SignatureError::InvalidContentType(_)
         | SignatureError::InvalidRequestMethod(_) => Code::InvalidSignature,
         // Treat any other variant, including future ones, as a server fault.
-        _ => return ApiError::new(Code::Internal, "The signature could not be verified."),
+        _ => return Error::new(Code::Internal, "The signature could not be verified."),
     };
-    ApiError::new(code, message)
+    Error::new(code, message)
 }
 
 fn to_datetime(now: SystemTime) -> DateTime<Utc> {

@@ -5,13 +5,13 @@ use std::time::SystemTime;
 
 use async_trait::async_trait;
 use axum::body::Body;
+use barque_aws_protocol::Error;
 use barque_test_support::aws::{ACCOUNT, ECS_TARGET, KEY, SECRET};
 use http::Request;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::credentials::{Signer, StaticKey};
-use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::limits::Limits;
 use crate::schema::Schema;
@@ -30,7 +30,7 @@ impl Service for Echo {
         operation == "AssumeRoleWithWebIdentity" && self.0.signing_name() == "sts"
     }
 
-    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, ApiError> {
+    async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, Error> {
         if operation == "Hang" {
             std::future::pending::<()>().await;
         }
@@ -63,7 +63,7 @@ pub(crate) fn echo_gateway_in(region: &str, tables: &[&str], now: SystemTime, li
     let services =
         tables.iter().map(|table| Box::new(Echo(Schema::from_table(table).unwrap())) as _).collect();
     let clock = Arc::new(move || now);
-    Gateway::with_services(services, None, Arc::new(credentials), region.to_owned(), limits, clock)
+    Gateway::with_services(services, Arc::new(credentials), region.to_owned(), limits, clock)
 }
 
 /// A request recorded from botocore.

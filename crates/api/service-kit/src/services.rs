@@ -14,13 +14,18 @@ use std::sync::Arc;
 
 /// All services of a master. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Services(Arc<Vec<Service>>);
+pub struct Services(Arc<[Arc<Service>]>);
 
 impl Services {
     /// Creates the set. Several parts of one AWS service may share a signing name.
     #[must_use]
     pub fn new(services: Vec<Service>) -> Self {
-        Self(Arc::new(services))
+        Self(services.into_iter().map(Arc::new).collect())
+    }
+
+    /// Iterates over the services that are built with the kit.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<Service>> {
+        self.0.iter()
     }
 
     /// Returns the resource kinds of all services.
@@ -29,7 +34,7 @@ impl Services {
     ///
     /// Returns an error if a kind is malformed or defined twice.
     pub fn catalog(&self) -> Result<Catalog, CatalogError> {
-        Catalog::new(self.0.iter().flat_map(Service::kinds).copied())
+        Catalog::new(self.0.iter().flat_map(|service| service.kinds()).copied())
     }
 
     /// Runs `action`, such as `ssm:GetParameters` or `ecs:RunTask`, exactly like a call to the AWS endpoint. The
@@ -52,7 +57,7 @@ impl Services {
                 Error::new(Code::Declared { name: error.name, status: error.status }, error.message)
             });
         }
-        let implements = |service: &&Service| service.implements(name, operation);
+        let implements = |service: &&Arc<Service>| service.implements(name, operation);
         let service = self.0.iter().find(implements).ok_or_else(|| {
             let message = format!("The action '{}' is not supported by this server.", shorten(action));
             Error::new(Code::UnknownOperation, message)

@@ -7,7 +7,7 @@
 //!   depends on other values.
 //! - Status values form lattices: [`TaskStatus`] is ordered, and a task's status never decreases.
 //!
-//! **Not here**: encoding (`barque-codec`), the AWS wire format (`barque-gateway`) and state transitions
+//! **Not here**: encoding (`barque-codec`), the AWS wire format (`barque-ecs`) and state transitions
 //! (`barque-state`).
 //!
 //! **Modules**

@@ -49,7 +49,7 @@
 //!
 //! # Not here
 //! The queried state (callers implement [`Subject`]), placement (`barque-placement`), and the wording of
-//! errors in the AWS API (`barque-gateway`).
+//! errors in the AWS API (`barque-ecs`).
 //!
 //! # Modules
 //! `expr` defines the syntax tree and its canonical text; `lexer`, `vocabulary` and `parser` build it; `eval`

@@ -60,8 +60,7 @@ struct Run<W> {
 impl<W: Workload> Scenario for Run<W> {
     fn start_master(self: Arc<Self>, parts: MasterParts) -> Routes {
         let MasterParts { replica, dispatcher, security, scope, oracle } = parts;
-        let operations =
-            Operations::new(replica.clone(), scope, Arc::new(dispatcher)).configure(barque_gateway::install);
+        let operations = Operations::new(replica.clone(), scope, Arc::new(dispatcher));
         let operations = operations.configure(barque_services::install).configure(|master| {
             master
                 .with_sealer(Sealer::from_secret(b"simulated").expect("any secret is accepted"))

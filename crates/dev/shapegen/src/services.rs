@@ -94,8 +94,8 @@ pub const SERVICES: &[Service] = &[
     logs::SERVICE,
     Service {
         name: "ecs",
-        table_path: "crates/api/gateway/model/ecs.json",
-        rust_path: "crates/api/gateway/src/service/ecs/shapes.rs",
+        table_path: "crates/services/ecs/model/ecs.json",
+        rust_path: "crates/services/ecs/src/shapes.rs",
         style: Style::Optional,
         served: &[
             "ContinueServiceDeployment",
@@ -421,8 +421,8 @@ pub const SERVICES: &[Service] = &[
     },
     Service {
         name: "ssm-sessions",
-        table_path: "crates/api/gateway/model/ssm.json",
-        rust_path: "crates/api/gateway/src/service/ssm/shapes.rs",
+        table_path: "crates/services/ecs/model/ssm.json",
+        rust_path: "crates/services/ecs/src/ssm/shapes.rs",
         style: Style::Typed,
         served: &["ResumeSession", "TerminateSession"],
     },

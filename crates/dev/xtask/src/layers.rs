@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 92] = [
+pub const LAYERS: [(&str, u8); 93] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -94,6 +94,7 @@ pub const LAYERS: [(&str, u8); 92] = [
     ("barque-eks", 8),
     ("barque-compose", 7),
     ("barque-console", 9),
+    ("barque-ecs", 9),
     ("barque-services", 9),
     ("barque-daemon", 9),
     ("barque-doctor", 9),
@@ -224,7 +225,9 @@ pub fn check(crates: &[Crate]) -> Vec<Finding> {
         }
         for import in &member.imports {
             let violation = if let Some(imported) = crates.iter().find(|other| other.name == import.name) {
-                check_workspace_dependency(layer, import).or_else(|| check_groups(member, imported, import))
+                check_workspace_dependency(layer, import)
+                    .or_else(|| check_groups(member, imported, import))
+                    .or_else(|| check_service(member, import))
             } else {
                 check_third_party_dependency(&member.name, layer, import)
             };
@@ -275,6 +278,15 @@ fn check_groups(importer: &Crate, imported: &Crate, import: &Import) -> Option<S
             importer.group, imported.name, imported.group
         )
     })
+}
+
+/// Checks that a change to an ECS operation rebuilds no other service.
+fn check_service(importer: &Crate, import: &Import) -> Option<String> {
+    let is_service = importer.group == "services" || importer.name == "barque-service-kit";
+    let imports_operations = import.name == "barque-operations" && !import.is_dev_dependency;
+
+    (is_service && imports_operations && importer.name != "barque-ecs")
+        .then(|| "depends on barque-operations: use barque-context or Services::invoke".to_owned())
 }
 
 fn check_workspace_dependency(layer: u8, import: &Import) -> Option<String> {

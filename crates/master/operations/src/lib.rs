@@ -11,7 +11,7 @@
 //! - Surfaces check authorization ([`access`]) and rate limits ([`rate`]) before they call anything else in
 //!   this crate.
 //!
-//! **Not here**: authorization and audit (`barque-context`), wire formats (`barque-gateway`, `barque-control`),
+//! **Not here**: authorization and audit (`barque-context`), wire formats (`barque-ecs`, `barque-control`),
 //! state transition rules (`barque-state`), and service reconciliation (`barque-reconcile`).
 
 pub mod account_setting;

@@ -39,7 +39,7 @@ use barque_consensus::{ConsensusConfig, ReadMode, current_cluster_id};
 use barque_console::Console;
 use barque_control::NodeIdentity;
 use barque_dispatcher::{Dispatcher, DispatcherConfig};
-use barque_gateway::{Gateway, Limits, UserKeys, serve_with_monitoring};
+use barque_gateway::{Gateway, UserKeys, serve_with_monitoring};
 use barque_identity::authorization::AWS_PATH;
 use barque_identity::{CertificateAuthority, CertificateIssuer, Clients, Security};
 use barque_model::Scope;
@@ -197,7 +197,7 @@ async fn serve(
         !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
     let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
     let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()));
-    let operations = operations.with_binary(Arc::new(binary)).configure(barque_gateway::install);
+    let operations = operations.with_binary(Arc::new(binary));
     let operations =
         operations.configure(|master| barque_services::install(blobs.install(master).with_sealer(sealer)));
     let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
@@ -207,7 +207,7 @@ async fn serve(
     let is_unattended = !is_on_trial && !config.encryption.needs_manual_unlock();
     let has_key = administrator.is_some();
     let listeners_stop = stop.child_token();
-    let credentials = UserKeys::new(operations.clone(), administrator);
+    let credentials = UserKeys::new(operations.to_context(), administrator);
     let (api, gateway) = front_ends(&operations, cluster_id, credentials, listeners_stop.clone());
     let grpc =
         routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
@@ -282,7 +282,7 @@ fn front_ends(
     let console = Console::new(operations.clone(), api.clone(), &cluster_id, stop);
     let credentials = Arc::new(credentials);
     let gateway =
-        Gateway::new(operations.clone(), barque_services::all(), credentials.clone(), Limits::default())
+        barque_services::gateway(&barque_gateway::Config::new(operations.to_context(), credentials.clone()))
             .with_routes(barque_services::routes(operations))
             .with_routes(cloudwatch_export::router(operations, credentials))
             .with_routes(console.routes())

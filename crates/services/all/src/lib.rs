@@ -1,11 +1,8 @@
-//! The list of the AWS services that are built with the service kit. The binary, the fuzzer and the generic
-//! tests all take their services from here.
+//! The list of the AWS services. The binary, the fuzzer and the generic tests all
+//! take their services from here.
 //!
 //! # Invariants
 //! - Services never import each other. Only this crate imports them.
-//!
-//! # Not here
-//! ECS, and the few operations of other services that the gateway implements itself (`barque-gateway`).
 
 pub use barque_acm::first_certificate_expiry;
 pub use barque_cloud_map::ZoneServer;
@@ -14,10 +11,11 @@ pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks}
 pub use barque_logs::LogServer;
 
 use barque_context::MasterContext;
+use barque_gateway::{Config, Gateway, kit_services};
 use barque_service_kit::{Catalog, Service, Services};
 use std::sync::LazyLock;
 
-/// Returns all services.
+/// Returns the services that are built with the service kit.
 #[must_use]
 pub fn all() -> Vec<Service> {
     vec![
@@ -51,6 +49,14 @@ pub fn shared() -> Services {
     SERVICES.clone()
 }
 
+/// Returns an AWS endpoint that serves all services.
+#[must_use]
+pub fn gateway(config: &Config) -> Gateway {
+    let mut served = kit_services(&config.master, &Services::new(all()));
+    served.extend(barque_ecs::services(config));
+    Gateway::new(config, served)
+}
+
 /// Returns the routes of the protocols that services speak besides their AWS API.
 pub fn routes(operations: &MasterContext) -> axum::Router {
     barque_ecr::registry::router(operations.clone(), shared())
@@ -60,7 +66,7 @@ pub fn routes(operations: &MasterContext) -> axum::Router {
 /// the routing of ECS services is checked against load balancers and Cloud Map.
 #[must_use]
 pub fn install(operations: MasterContext) -> MasterContext {
-    let operations = barque_eks::install(barque_lambda::install(operations));
+    let operations = barque_eks::install(barque_lambda::install(barque_ecs::install(operations)));
     barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 

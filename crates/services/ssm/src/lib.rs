@@ -7,7 +7,7 @@
 //!
 //! # Not here
 //! Validation against the model, authorization, audit and throttling (`barque-service-kit`), and the sessions of
-//! `ExecuteCommand` (`barque-gateway`).
+//! `ExecuteCommand` (`barque-ecs`).
 
 mod parameter;
 #[rustfmt::skip]

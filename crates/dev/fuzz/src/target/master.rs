@@ -7,7 +7,7 @@ use super::request::send;
 use crate::corpus::artifact_dir;
 use crate::mutate::split_name;
 use barque_control::NodeIdentity;
-use barque_gateway::{Gateway, Limits, StaticKey};
+use barque_gateway::{Config, Gateway, StaticKey};
 use barque_identity::{Caller, Peer, Sealer};
 use barque_model::Scope;
 use barque_operations::Operations;
@@ -103,8 +103,7 @@ impl Master {
         .await;
         let scope = Scope { region: "us-east-1".into(), account: "000000000000".into() };
         let sealer = Sealer::from_secret(SECRET.as_bytes()).expect("any secret should be accepted");
-        let operations =
-            Operations::new(replica, scope, Arc::new(NoAgents)).configure(barque_gateway::install);
+        let operations = Operations::new(replica, scope, Arc::new(NoAgents));
         let operations = operations.configure(barque_services::install).configure(|master| {
             master
                 .with_sealer(sealer)
@@ -112,8 +111,7 @@ impl Master {
                 .with_rate_limits(RateLimits { users: 0, administrators: 0 })
         });
         let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret should have a valid length");
-        let gateway =
-            Gateway::new(operations.clone(), barque_services::all(), Arc::new(key), Limits::default());
+        let gateway = barque_services::gateway(&Config::new(operations.to_context(), Arc::new(key)));
         (operations, gateway)
     }
 

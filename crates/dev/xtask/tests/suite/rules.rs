@@ -120,7 +120,7 @@ fn reports_trailing_whitespace() {
             README.md:2: trailing whitespace: remove it (`cargo xtask fix`)
         "#]],
     );
-    check("crates/api/gateway/model/ecs.json", "a \n", expect![""]);
+    check("crates/services/ecs/model/ecs.json", "a \n", expect![""]);
 }
 
 #[test]

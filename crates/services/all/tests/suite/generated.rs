@@ -18,7 +18,10 @@ This page lists every operation of the AWS services that Barque serves besides [
 
 #[test]
 fn operations_table_is_up_to_date() {
-    let table = barque_gateway::services_reference(barque_services::all());
+    let mut services = barque_services::all();
+    services.push(barque_ecs::session_service(|_, _| false));
+
+    let table = barque_gateway::services_reference(&services);
     expect_file!["../../../../../deploy/docs/reference/aws-services.md"]
         .assert_eq(&format!("{PREAMBLE}{table}"));
 }

@@ -40,7 +40,7 @@ impl Master {
         let data = tempfile::tempdir().expect("the temporary directory is created");
         let replica = start_single(data.path(), |_| {}).await;
         let scope = Scope { region: "us-east-1".to_owned(), account: "000000000000".to_owned() };
-        let operations = Operations::new(replica, scope, agents).configure(barque_gateway::install);
+        let operations = Operations::new(replica, scope, agents);
         let operations = operations.configure(barque_services::install).configure(|master| {
             master
                 .with_sealer(Sealer::from_secret(b"test").expect("any secret is accepted"))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use barque_eks::stored::ControlPlane;
-use barque_gateway::{Gateway, Limits, UserKeys};
+use barque_gateway::{Config, Gateway, UserKeys};
 use barque_model::Task;
 use barque_operations::access::Requester;
 use barque_operations::{ErrorKind, OperationError, managed};
@@ -81,8 +81,8 @@ impl Fixture {
         write(&master, |tx| tx.put(&row)).await;
         master.register_host(1, "host-1", "red").await;
         let api_server = run_task(&master, &managed::requester(), "barque-eks-0a-api-1").await;
-        let keys = Arc::new(UserKeys::new(master.operations.clone(), None));
-        let gateway = Gateway::new(master.operations.clone(), Vec::new(), keys, Limits::default());
+        let keys = Arc::new(UserKeys::new(master.operations.to_context(), None));
+        let gateway = barque_services::gateway(&Config::new(master.operations.to_context(), keys));
         let mut fixture = Self { master, api_server, key: Value::Null, _gateway: gateway };
         fixture.create_user().await;
         fixture.eks("CreateAccessEntry", json!({"kubernetesGroups": ["readers"]})).await;

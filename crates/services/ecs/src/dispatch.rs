@@ -1,0 +1,137 @@
+//! Authorizes and validates an ECS request, runs its operation and checks the response.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use barque_aws_protocol::protocol::shorten;
+use barque_aws_protocol::schema::{OperationSchema, Schema};
+use barque_aws_protocol::{Code, Error, validate};
+use barque_gateway::{Channel, Reply, Service, Signer};
+use barque_operations::Consistency;
+use barque_operations::access::{Attempt, Effect, Requester};
+use serde_json::Value;
+
+use super::operation::{Operation, table};
+use super::shapes::ErrorKind;
+use super::{Ecs, access, always_sent, attempt, error};
+use crate::error::ApiError;
+
+impl Ecs {
+    /// Executes a call and returns its output as JSON text.
+    pub(super) async fn dispatch(
+        &self,
+        name: &str,
+        input: Value,
+        signer: Signer,
+    ) -> Result<Vec<u8>, ApiError> {
+        let Some(schema) = self.schema.operation(name) else {
+            return Err(ApiError::new(
+                Code::UnknownOperation,
+                format!("ECS has no operation '{}'.", shorten(name)),
+            ));
+        };
+        match table::find(name) {
+            Some(operation) => {
+                let requester = signer.requester();
+                let attempt = attempt(name, &requester, &input);
+                let audited = self.operations.begin(attempt.as_slice());
+                let result = match self.admit(&audited, name, &requester, attempt).await {
+                    Ok(()) => audited.execute(self.serve(schema, operation, input, signer)).await,
+                    Err(rejection) => Err(rejection),
+                };
+                audited.end(result.as_ref().err().map(|error| error.code.json_name()));
+                result
+            }
+            None => Err(declared(
+                schema,
+                error::declared_error(
+                    ErrorKind::UnsupportedFeature,
+                    format!("{name} is not supported by this server yet."),
+                ),
+            )),
+        }
+    }
+
+    /// Validates and executes an operation for an authorized caller.
+    async fn serve(
+        &self,
+        schema: &OperationSchema,
+        operation: &Operation,
+        input: Value,
+        signer: Signer,
+    ) -> Result<Vec<u8>, ApiError> {
+        validate_input(self.schema, schema, operation.supported, &input)?;
+        let result = (operation.run)(self, input, signer).await;
+        let output = result.map_err(|error| declared(schema, error))?;
+        if cfg!(debug_assertions) {
+            validate::output(self.schema, schema, always_sent::is_always_sent, &to_document(&output)?)?;
+        }
+        Ok(output)
+    }
+
+    /// Applies the rate limit and authorizes the call. `attempt` is `None` if the operation has no rule.
+    async fn admit(
+        &self,
+        call: &barque_operations::call::Call,
+        operation: &str,
+        requester: &Requester,
+        attempt: Option<Attempt<'_>>,
+    ) -> Result<(), ApiError> {
+        let action = attempt.map_or(operation, |attempt| attempt.rule.action);
+        self.operations.check_rate_limit(&requester.principal, action)?;
+        if attempt.is_none() && self.operations.is_limited(&requester.principal) {
+            let message = format!("{operation} is for administrators only.");
+            return Err(ApiError::new(Code::AccessDenied, message));
+        }
+        Ok(call.admit(attempt.as_slice(), Consistency::Linearizable).await?)
+    }
+}
+
+#[async_trait]
+impl Service for Ecs {
+    fn schema(&self) -> &Schema {
+        self.schema
+    }
+
+    async fn call(&self, name: &str, input: Value, signer: Signer) -> Result<Reply, Error> {
+        self.dispatch(name, input, signer).await.map(Reply::Json).map_err(|error| error.0)
+    }
+
+    fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &Error) {
+        let rule = access::rule(operation).filter(|rule| rule.effect == Effect::Changes);
+        if let Some(rule) = rule {
+            self.operations.audit_non_principal_call("", source, rule.action, error.code.json_name());
+        }
+    }
+
+    fn channel(&self) -> Option<Arc<dyn Channel>> {
+        Some(Arc::new(self.sessions.clone()?))
+    }
+}
+
+/// Parses the output of an operation.
+pub(super) fn to_document(output: &[u8]) -> Result<Value, ApiError> {
+    serde_json::from_slice(output).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+}
+
+/// Validates an input before it is deserialized. See [`barque_aws_protocol::validate`].
+pub(super) fn validate_input(
+    schema: &Schema,
+    operation: &OperationSchema,
+    supported: &[&str],
+    input: &Value,
+) -> Result<(), ApiError> {
+    Ok(validate::input(schema, operation, supported, input, error::code(ErrorKind::InvalidParameter))?)
+}
+
+/// Replaces an error that the operation does not declare with `ClientException` or `ServerException`, which
+/// every operation declares. Clients have types only for declared errors.
+pub(super) fn declared(operation: &OperationSchema, error: ApiError) -> ApiError {
+    let Code::Declared { name, .. } = error.code else { return error };
+    if operation.errors.iter().any(|declared| declared == name) {
+        return error;
+    }
+    let kind = if error.code.is_fault() { ErrorKind::Server } else { ErrorKind::Client };
+    error::declared_error(kind, error.0.message)
+}

@@ -1,0 +1,74 @@
+//! ECS for the other services of this master, which call it without HTTP and embed its shapes in events.
+
+use std::sync::Arc;
+
+use barque_aws_protocol::Code;
+use barque_gateway::{Caller, Signer};
+use barque_model::{ContainerInstance, Task};
+use barque_operations::MasterContext;
+use barque_operations::access::Requester;
+use barque_operations::ecs_api::{EcsApi, EcsError};
+use futures::future::BoxFuture;
+use serde_json::Value;
+
+use super::dispatch::{to_document, validate_input};
+use super::operation::table;
+use super::{Ecs, encode};
+use crate::error::ApiError;
+
+/// Makes ECS's JSON API available as [`MasterContext::ecs_api`].
+#[must_use]
+pub fn install(master: MasterContext) -> MasterContext {
+    master.with_ecs_api(|master| Box::new(Ecs::new(master.into(), None)))
+}
+
+impl EcsApi for Ecs {
+    fn call<'a>(
+        &'a self,
+        requester: &'a Requester,
+        operation: &'a str,
+        input: Value,
+    ) -> BoxFuture<'a, Result<Value, EcsError>> {
+        let signer = Signer {
+            caller: Caller::new(&self.operations, requester.principal.clone()),
+            access_key_id: requester.access_key_id.clone().unwrap_or_default(),
+            session_token: None,
+            host: String::new(),
+            is_tls: requester.is_tls,
+            source: requester.source,
+            is_encrypted: requester.is_tls,
+        };
+        Box::pin(async move {
+            let output = self.dispatch(operation, input, signer).await;
+            output.and_then(|output| to_document(&output)).map_err(to_ecs_error)
+        })
+    }
+
+    fn validate(&self, operation: &str, input: &Value) -> Result<(), EcsError> {
+        let unknown =
+            || ApiError::new(Code::UnknownOperation, format!("ECS has no operation '{operation}'."));
+        let found = self.schema.operation(operation).zip(table::find(operation)).ok_or_else(unknown);
+        found
+            .and_then(|(schema, handler)| validate_input(self.schema, schema, handler.supported, input))
+            .map_err(to_ecs_error)
+    }
+
+    fn task(&self, task: &Arc<Task>) -> Value {
+        let view = self.operations.replica().with_state(|state| self.operations.task_view(state, task));
+        serde_json::to_value(encode::task::tasks(&self.operations, &[view], false).pop()).unwrap_or_default()
+    }
+
+    fn container_instance(&self, instance: &Arc<ContainerInstance>) -> Value {
+        let view =
+            self.operations.replica().with_state(|state| self.operations.instance_view(state, instance));
+        serde_json::to_value(encode::container_instance::container_instance(&view, false)).unwrap_or_default()
+    }
+}
+
+fn to_ecs_error(error: ApiError) -> EcsError {
+    EcsError {
+        name: error.code.json_name(),
+        status: error.code.json_status().as_u16(),
+        message: error.0.message,
+    }
+}

@@ -1,0 +1,26 @@
+//! PutAccountSetting.
+
+use barque_gateway::Caller;
+
+use super::{operation, principal};
+use crate::Ecs;
+use crate::decode::account_setting::name;
+use crate::encode::account_setting::setting;
+use crate::error::ApiError;
+use crate::shapes::{PutAccountSettingRequest, PutAccountSettingResponse};
+
+operation!("PutAccountSetting", ["name", "value", "principalArn"]);
+
+async fn run(
+    ecs: &Ecs,
+    input: PutAccountSettingRequest,
+    caller: Caller,
+) -> Result<PutAccountSettingResponse, ApiError> {
+    let name = name(input.name.as_deref())?;
+    let caller = principal(caller);
+    let set = ecs
+        .operations
+        .set_account_setting(&caller, input.principal_arn.as_deref(), name, input.value)
+        .await?;
+    Ok(PutAccountSettingResponse { setting: Some(setting(set)) })
+}
