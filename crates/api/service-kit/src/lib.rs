@@ -68,7 +68,7 @@ pub use pipeline::{Output, Request};
 pub use resource::{Resource, Sealed, Stored};
 pub use runner::{read, transact};
 pub use service::{OperationLimits, Service};
-pub use services::Services;
+pub use services::{Dispatcher, Services};
 pub use store_error::StoreError;
 pub use transaction::Transaction;
 pub use view::View;

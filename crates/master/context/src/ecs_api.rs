@@ -1,40 +1,19 @@
-//! ECS's JSON API, for the services that call it or embed its shapes. The gateway implements it.
+//! ECS's JSON API, for the services that embed its shapes. `barque-ecs` implements it.
 
 use crate::MasterContext;
-use crate::access::Requester;
 use crate::error::{ErrorKind, OperationError};
 use barque_model::{ContainerInstance, Task};
 use serde_json::Value;
-use std::pin::Pin;
 use std::sync::Arc;
 
-/// An error response of ECS.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EcsError {
-    /// The error type, such as `ClusterNotFoundException`.
-    pub name: &'static str,
-    /// The HTTP status.
-    pub status: u16,
-    /// The message.
-    pub message: String,
-}
-
-/// ECS's operations and shapes as awsJson documents.
+/// ECS's shapes as awsJson documents.
 pub trait EcsApi: Send + Sync {
-    /// Throttles, authorizes, audits and runs an operation such as `RunTask`, as the AWS endpoint does.
-    fn call<'a>(
-        &'a self,
-        requester: &'a Requester,
-        operation: &'a str,
-        input: Value,
-    ) -> Pin<Box<dyn Future<Output = Result<Value, EcsError>> + Send + 'a>>;
-
     /// Checks an operation's input against the model and the supported fields.
     ///
     /// # Errors
     ///
-    /// Returns the error that a call would get.
-    fn validate(&self, operation: &str, input: &Value) -> Result<(), EcsError>;
+    /// Returns `InvalidParameterException` with the message that a call would get.
+    fn validate(&self, operation: &str, input: &Value) -> Result<(), OperationError>;
 
     /// Encodes a task as `DescribeTasks` does.
     fn task(&self, task: &Arc<Task>) -> Value;

@@ -45,7 +45,8 @@ pub fn all() -> Vec<Service> {
 /// Returns all services, for callers that name an operation at run time.
 #[must_use]
 pub fn shared() -> Services {
-    static SERVICES: LazyLock<Services> = LazyLock::new(|| Services::new(all()));
+    static SERVICES: LazyLock<Services> =
+        LazyLock::new(|| Services::new(all()).with_dispatcher(barque_ecs::EcsDispatcher));
     SERVICES.clone()
 }
 

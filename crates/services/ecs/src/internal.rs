@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use barque_aws_protocol::Code;
-use barque_gateway::{Caller, Signer};
+use barque_aws_protocol::{Code, Error};
+use barque_gateway::Signer;
 use barque_model::{ContainerInstance, Task};
-use barque_operations::MasterContext;
-use barque_operations::access::Requester;
-use barque_operations::ecs_api::{EcsApi, EcsError};
+use barque_operations::ecs_api::EcsApi;
+use barque_operations::{MasterContext, OperationError};
+use barque_service_kit::{Dispatcher, Request};
 use futures::future::BoxFuture;
 use serde_json::Value;
 
@@ -16,21 +16,30 @@ use super::operation::table;
 use super::{Ecs, encode};
 use crate::error::ApiError;
 
-/// Makes ECS's JSON API available as [`MasterContext::ecs_api`].
+/// Makes the shapes of ECS available as [`MasterContext::ecs_api`].
 #[must_use]
 pub fn install(master: MasterContext) -> MasterContext {
     master.with_ecs_api(|master| Box::new(Ecs::new(master.into(), None)))
 }
 
-impl EcsApi for Ecs {
+/// Runs the calls that other services make to ECS.
+#[derive(Debug)]
+pub struct EcsDispatcher;
+
+impl Dispatcher for EcsDispatcher {
+    fn action_prefix(&self) -> &'static str {
+        "ecs"
+    }
+
     fn call<'a>(
-        &'a self,
-        requester: &'a Requester,
-        operation: &'a str,
+        &self,
+        operations: &'a MasterContext,
+        request: Request<'a>,
         input: Value,
-    ) -> BoxFuture<'a, Result<Value, EcsError>> {
+    ) -> BoxFuture<'a, Result<Value, Error>> {
+        let Request { operation, caller, requester } = request;
         let signer = Signer {
-            caller: Caller::new(&self.operations, requester.principal.clone()),
+            caller: caller.clone(),
             access_key_id: requester.access_key_id.clone().unwrap_or_default(),
             session_token: None,
             host: String::new(),
@@ -39,18 +48,21 @@ impl EcsApi for Ecs {
             is_encrypted: requester.is_tls,
         };
         Box::pin(async move {
-            let output = self.dispatch(operation, input, signer).await;
-            output.and_then(|output| to_document(&output)).map_err(to_ecs_error)
+            let ecs = Ecs::new(operations.clone().into(), None);
+            let output = ecs.dispatch(operation, input, signer).await;
+            output.and_then(|output| to_document(&output)).map_err(to_declared)
         })
     }
+}
 
-    fn validate(&self, operation: &str, input: &Value) -> Result<(), EcsError> {
+impl EcsApi for Ecs {
+    fn validate(&self, operation: &str, input: &Value) -> Result<(), OperationError> {
         let unknown =
             || ApiError::new(Code::UnknownOperation, format!("ECS has no operation '{operation}'."));
         let found = self.schema.operation(operation).zip(table::find(operation)).ok_or_else(unknown);
         found
             .and_then(|(schema, handler)| validate_input(self.schema, schema, handler.supported, input))
-            .map_err(to_ecs_error)
+            .map_err(|error| OperationError::invalid(error.0.message))
     }
 
     fn task(&self, task: &Arc<Task>) -> Value {
@@ -65,10 +77,8 @@ impl EcsApi for Ecs {
     }
 }
 
-fn to_ecs_error(error: ApiError) -> EcsError {
-    EcsError {
-        name: error.code.json_name(),
-        status: error.code.json_status().as_u16(),
-        message: error.0.message,
-    }
+/// Returns the error as a client of ECS sees it, so that the calling service does not rename it.
+fn to_declared(error: ApiError) -> Error {
+    let code = Code::Declared { name: error.code.json_name(), status: error.code.json_status().as_u16() };
+    Error::new(code, error.0.message)
 }

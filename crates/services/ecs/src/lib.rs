@@ -46,7 +46,7 @@ use serde_json::Value;
 use crate::data_channel::{Sessions, Tickets};
 
 pub use definition_file::{DefinitionFileError, decode_definition_file};
-pub use internal::install;
+pub use internal::{EcsDispatcher, install};
 pub use ssm::service as session_service;
 
 /// The reduced table that the shapes are generated from.
