@@ -80,13 +80,14 @@ pub trait Channel: Send + Sync {
 /// Adapts the services that are built with the service kit.
 #[must_use]
 pub fn kit_services(operations: &MasterContext, services: &kit::Services) -> Vec<Box<dyn Service>> {
-    let adapt = |service| KitService { service, operations: operations.clone() };
+    let adapt = |service| KitService { service, services: services.clone(), operations: operations.clone() };
     services.iter().cloned().map(|service| Box::new(adapt(service)) as _).collect()
 }
 
 /// A service that is built with the service kit.
 struct KitService {
     service: Arc<kit::Service>,
+    services: kit::Services,
     operations: MasterContext,
 }
 
@@ -105,7 +106,12 @@ impl Service for KitService {
     }
 
     async fn call(&self, operation: &str, input: Value, signer: Signer) -> Result<Reply, Error> {
-        let request = Request { operation, caller: &signer.caller, requester: &signer.requester() };
+        let request = Request {
+            operation,
+            caller: &signer.caller,
+            requester: &signer.requester(),
+            services: &self.services,
+        };
         Ok(Reply::Output(self.service.open(&self.operations, request, input).await?))
     }
 

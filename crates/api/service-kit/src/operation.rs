@@ -5,6 +5,7 @@
 //! runs before authorization, so its errors must depend only on the input, never on what exists.
 
 use crate::access::Access;
+use crate::services::Services;
 use crate::transaction::Transaction;
 use crate::view::View;
 use barque_aws_protocol::Error;
@@ -39,6 +40,8 @@ impl Caller {
 pub struct Context {
     /// The master that serves the call, for [`read`](crate::read) and [`transact`](crate::transact).
     pub operations: MasterContext,
+    /// The services of that master.
+    pub services: Services,
     /// The sender.
     pub caller: Caller,
     /// The sender's credentials and connection.

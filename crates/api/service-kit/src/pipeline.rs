@@ -13,6 +13,7 @@ use crate::handler::{Bound, Handler, Run};
 use crate::operation::{Caller, Context, Events};
 use crate::runner::{read, transact};
 use crate::service::Service;
+use crate::services::Services;
 use crate::view::View;
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::schema::OperationSchema;
@@ -33,6 +34,8 @@ pub struct Request<'a> {
     pub caller: &'a Caller,
     /// The sender's credentials and connection, for authorization.
     pub requester: &'a Requester,
+    /// The services that the operation can call.
+    pub services: &'a Services,
 }
 
 /// The response to a call.
@@ -198,7 +201,8 @@ async fn execute(
             Run::Action(run) => {
                 let caller = request.caller.clone();
                 let requester = request.requester.clone();
-                run(Context { operations: operations.clone(), caller, requester }).await
+                let services = request.services.clone();
+                run(Context { operations: operations.clone(), services, caller, requester }).await
             }
         }
     })

@@ -4,6 +4,7 @@ use crate::catalog::Kind;
 use crate::control::{Loop, Periodic, Reconciler, drive, repeat};
 use crate::handler::Handler;
 use crate::operation::{Action, Caller, Mutation, Query, Streaming};
+use crate::services::Services;
 use barque_aws_protocol::reference::Support;
 use barque_aws_protocol::schema::Schema;
 use barque_aws_protocol::shape::Operation;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-type Worker = Box<dyn Fn(MasterContext) -> Loop + Send + Sync>;
+type Worker = Box<dyn Fn(MasterContext, &Services) -> Loop + Send + Sync>;
 
 type CompleteInput = fn(&str, &Caller, &mut Value) -> Result<(), Error>;
 
@@ -35,7 +36,7 @@ pub struct Service {
     /// Pairs of a generic error code and the service's own.
     pub(crate) codes: Vec<(Code, Code)>,
     kinds: Vec<Kind>,
-    pub(crate) workers: Vec<Worker>,
+    workers: Vec<Worker>,
     pub(crate) complete_input: CompleteInput,
 }
 
@@ -117,6 +118,18 @@ impl Service {
         self.worker(move |operations| drive(operations.replica(), new(operations.clone())))
     }
 
+    /// Adds a control loop that calls other services.
+    #[must_use]
+    pub fn reconciler_with_services<R: Reconciler>(
+        mut self,
+        new: impl Fn(MasterContext, Services) -> R + Send + Sync + 'static,
+    ) -> Self {
+        self.workers.push(Box::new(move |operations, services| {
+            drive(operations.replica(), new(operations.clone(), services.clone()))
+        }));
+        self
+    }
+
     /// Adds work that the leader repeats.
     #[must_use]
     pub fn periodic<P: Periodic>(self, new: impl Fn(MasterContext) -> P + Send + Sync + 'static) -> Self {
@@ -132,7 +145,7 @@ impl Service {
         mut self,
         run: impl Fn(MasterContext) -> F + Send + Sync + 'static,
     ) -> Self {
-        self.workers.push(Box::new(move |operations| Box::pin(run(operations))));
+        self.workers.push(Box::new(move |operations, _| Box::pin(run(operations))));
         self
     }
 
@@ -148,6 +161,12 @@ impl Service {
     pub fn rename(mut self, generic: Code, own: Code) -> Self {
         self.codes.push((generic, own));
         self
+    }
+
+    /// Returns the service's loops, for the caller to run. They can call `services`.
+    #[must_use]
+    pub fn loops(&self, operations: &MasterContext, services: &Services) -> Vec<Loop> {
+        self.workers.iter().map(|start| start(operations.clone(), services)).collect()
     }
 
     /// Returns the service's model.

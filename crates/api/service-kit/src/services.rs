@@ -77,7 +77,7 @@ impl Services {
     ) -> Result<Value, Error> {
         let (name, operation) = action.split_once(':').unwrap_or_default();
         let caller = Caller::new(operations, requester.principal.clone());
-        let request = Request { operation, caller: &caller, requester };
+        let request = Request { operation, caller: &caller, requester, services: self };
 
         if let Some(dispatcher) = self.dispatchers.iter().find(|each| each.action_prefix() == name) {
             return dispatcher.call(operations, request, input).await;
@@ -94,7 +94,6 @@ impl Services {
     /// Returns the control loops and background loops of all services, for the caller to run.
     #[must_use]
     pub fn loops(&self, operations: &MasterContext) -> Vec<Loop> {
-        let workers = self.services.iter().flat_map(|service| &service.workers);
-        workers.map(|start| start(operations.clone())).collect()
+        self.iter().flat_map(|service| service.loops(operations, self)).collect()
     }
 }

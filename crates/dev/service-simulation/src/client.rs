@@ -1,12 +1,12 @@
 //! A user of one master's AWS API.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
-use barque_service_kit::Error;
+use barque_service_kit::{Error, Services};
 use barque_simulation::Oracle;
 use barque_state::State;
 use parking_lot::Mutex;
@@ -16,6 +16,9 @@ use serde_json::{Value, json};
 pub(crate) const ROLE: &str = "arn:aws:iam::000000000000:role/anything";
 /// A cluster without instances.
 pub(crate) const EMPTY_CLUSTER: &str = "empty";
+
+/// All simulated masters share the handlers, because a debug build loads every model to create them.
+pub(crate) static SERVICES: LazyLock<Services> = LazyLock::new(barque_services::build);
 
 /// The distinct occurrences of each kind that any master has seen.
 pub(crate) type Occurrences = Arc<Mutex<BTreeMap<&'static str, BTreeSet<String>>>>;
@@ -31,7 +34,7 @@ impl Client {
     /// Makes a call. Under faults it may fail, with or without effect.
     pub(crate) async fn call(&self, action: &str, input: Value) -> Result<Value, Error> {
         let root = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
-        Box::pin(barque_services::shared().invoke(&self.operations, &root, action, input)).await
+        Box::pin(SERVICES.invoke(&self.operations, &root, action, input)).await
     }
 
     /// Makes a call before the faults begin.

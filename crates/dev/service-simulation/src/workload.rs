@@ -8,14 +8,14 @@ use barque_controller::{Controller, MachineProvisioner};
 use barque_identity::Sealer;
 use barque_operations::Operations;
 use barque_operations::rate::RateLimits;
-use barque_service_kit::{Error, Services};
+use barque_service_kit::Error;
 use barque_simulation::{MasterParts, Oracle, Scenario, SharedScenario};
 use barque_state::{Event, State};
 use barque_traffic::Traffic;
 use parking_lot::Mutex;
 use tonic::service::Routes;
 
-use crate::client::{Client, Occurrences, pause};
+use crate::client::{Client, Occurrences, SERVICES, pause};
 
 /// The users of a service, and what they expect of it.
 pub(crate) trait Workload: Send + Sync + 'static {
@@ -68,10 +68,9 @@ impl<W: Workload> Scenario for Run<W> {
         });
 
         let traffic = Traffic::new(operations.to_context(), security);
-        let services =
-            vec![barque_application_autoscaling::service(), barque_events::service(barque_services::shared)];
         let loops = [
-            Services::new(services).loops(&operations),
+            barque_application_autoscaling::service().loops(&operations, &SERVICES),
+            barque_events::service().loops(&operations, &SERVICES),
             barque_autoscaling::loops(&operations, self.workload.machine_driver()),
             traffic.loops(),
         ];

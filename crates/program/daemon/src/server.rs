@@ -47,6 +47,7 @@ use barque_operations::Operations;
 use barque_proto::peer::v1::settings_service_server::SettingsServiceServer;
 use barque_replica::{Replica, ReplicaConfig};
 use barque_seal::Sealer;
+use barque_service_kit::Services;
 use barque_traffic::Traffic;
 use binary::InstalledBinary;
 use blobs::BlobStores;
@@ -203,12 +204,13 @@ async fn serve(
     let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
     let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
     let traffic = Traffic::new(operations.to_context(), security.clone());
-    let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &traffic)?;
+    let services = barque_services::build();
+    let mut leading = LeaderTasks::start(&settings.subscribe().borrow(), &operations, &services, &traffic)?;
     let is_unattended = !is_on_trial && !config.encryption.needs_manual_unlock();
     let has_key = administrator.is_some();
     let listeners_stop = stop.child_token();
     let credentials = UserKeys::new(operations.to_context(), administrator);
-    let (api, gateway) = front_ends(&operations, cluster_id, credentials, listeners_stop.clone());
+    let (api, gateway) = front_ends(&operations, &services, cluster_id, credentials, listeners_stop.clone());
     let grpc =
         routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
     let grpc = traffic.add_services(grpc).add_service(SettingsServiceServer::from_arc(settings.clone()));
@@ -268,6 +270,7 @@ async fn unlock(
 /// Builds the native API, and the AWS endpoint with the console.
 fn front_ends(
     operations: &Operations,
+    services: &Services,
     cluster_id: String,
     credentials: UserKeys,
     stop: CancellationToken,
@@ -276,17 +279,17 @@ fn front_ends(
     let api = barque_control::routes(
         operations.clone(),
         node,
-        barque_services::catalog(),
-        barque_services::shared(),
+        barque_services::catalog(services),
+        services.clone(),
     );
     let console = Console::new(operations.clone(), api.clone(), &cluster_id, stop);
     let credentials = Arc::new(credentials);
-    let gateway =
-        barque_services::gateway(&barque_gateway::Config::new(operations.to_context(), credentials.clone()))
-            .with_routes(barque_services::routes(operations))
-            .with_routes(cloudwatch_export::router(operations, credentials))
-            .with_routes(console.routes())
-            .with_signed_routes(console.signed_routes());
+    let config = barque_gateway::Config::new(operations.to_context(), credentials.clone());
+    let gateway = barque_services::gateway(&config, services)
+        .with_routes(barque_services::routes(operations, services))
+        .with_routes(cloudwatch_export::router(operations, credentials))
+        .with_routes(console.routes())
+        .with_signed_routes(console.signed_routes());
     (api, gateway)
 }
 

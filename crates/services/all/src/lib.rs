@@ -13,7 +13,6 @@ pub use barque_logs::LogServer;
 use barque_context::MasterContext;
 use barque_gateway::{Config, Gateway, kit_services};
 use barque_service_kit::{Catalog, Service, Services};
-use std::sync::LazyLock;
 
 /// Returns the services that are built with the service kit.
 #[must_use]
@@ -24,7 +23,7 @@ pub fn all() -> Vec<Service> {
         barque_sts::service(),
         barque_run_command::service(),
         barque_secrets_manager::service(),
-        barque_ecr::service(shared),
+        barque_ecr::service(),
         barque_ec2::service(),
         barque_acm::service(),
         barque_elb::service(),
@@ -33,34 +32,32 @@ pub fn all() -> Vec<Service> {
         barque_application_autoscaling::service(),
         barque_cloudwatch::service(),
         barque_autoscaling::service(),
-        barque_logs::service(shared),
-        barque_lambda::service(shared),
-        barque_eks::service(shared),
+        barque_logs::service(),
+        barque_lambda::service(),
+        barque_eks::service(),
         barque_eks::snapshot_service(),
-        barque_events::service(shared),
+        barque_events::service(),
         barque_events::scheduler_service(),
     ]
 }
 
-/// Returns all services, for callers that name an operation at run time.
+/// Creates all services of a master. Its front ends and loops share the result.
 #[must_use]
-pub fn shared() -> Services {
-    static SERVICES: LazyLock<Services> =
-        LazyLock::new(|| Services::new(all()).with_dispatcher(barque_ecs::EcsDispatcher));
-    SERVICES.clone()
+pub fn build() -> Services {
+    Services::new(all()).with_dispatcher(barque_ecs::EcsDispatcher)
 }
 
-/// Returns an AWS endpoint that serves all services.
+/// Returns an AWS endpoint that serves ECS and `services`.
 #[must_use]
-pub fn gateway(config: &Config) -> Gateway {
-    let mut served = kit_services(&config.master, &Services::new(all()));
+pub fn gateway(config: &Config, services: &Services) -> Gateway {
+    let mut served = kit_services(&config.master, services);
     served.extend(barque_ecs::services(config));
     Gateway::new(config, served)
 }
 
 /// Returns the routes of the protocols that services speak besides their AWS API.
-pub fn routes(operations: &MasterContext) -> axum::Router {
-    barque_ecr::registry::router(operations.clone(), shared())
+pub fn routes(operations: &MasterContext, services: &Services) -> axum::Router {
+    barque_ecr::registry::router(operations.clone(), services.clone())
 }
 
 /// Connects `operations` to the services that it depends on: IAM provides its users, roles and policies, and
@@ -71,12 +68,12 @@ pub fn install(operations: MasterContext) -> MasterContext {
     barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 
-/// Returns the resource kinds of all services.
+/// Returns the resource kinds of `services`.
 ///
 /// # Panics
 ///
 /// Panics if a kind is malformed or defined twice, which is a build defect that a test detects.
 #[must_use]
-pub fn catalog() -> Catalog {
-    shared().catalog().expect("the list of kinds is valid")
+pub fn catalog(services: &Services) -> Catalog {
+    services.catalog().expect("the list of kinds is valid")
 }

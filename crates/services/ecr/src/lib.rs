@@ -43,7 +43,7 @@ mod stored {
     include!(concat!(env!("OUT_DIR"), "/barque.ecr.v1.rs"));
 }
 
-use barque_service_kit::{Code, Kind, Service, Services, code as generic};
+use barque_service_kit::{Code, Kind, Service, code as generic};
 
 use api::{Api, Rules};
 pub use error::EcrError;
@@ -55,9 +55,9 @@ use shapes::{code, op};
 const HOUR_MS: u64 = 3_600_000;
 const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// Returns the `ecr` service. It calls `services` to read the secret of a pull-through cache rule.
+/// Returns the `ecr` service.
 #[must_use]
-pub fn service(services: fn() -> Services) -> Service {
+pub fn service() -> Service {
     Service::new(include_str!("../model/ecr.json"))
         .rename(Code::Internal, code::SERVER)
         .rename(Code::Validation, code::INVALID_PARAMETER)
@@ -106,6 +106,6 @@ pub fn service(services: fn() -> Services) -> Service {
         .action::<op::PutImage>(Api)
         .action::<op::BatchGetImage>(Api)
         .action::<op::GetLifecyclePolicyPreview>(Api)
-        .action::<op::CreatePullThroughCacheRule>(Rules(services))
-        .action::<op::UpdatePullThroughCacheRule>(Rules(services))
+        .action::<op::CreatePullThroughCacheRule>(Rules)
+        .action::<op::UpdatePullThroughCacheRule>(Rules)
 }

@@ -37,7 +37,7 @@ impl Dispatcher for EcsDispatcher {
         request: Request<'a>,
         input: Value,
     ) -> BoxFuture<'a, Result<Value, Error>> {
-        let Request { operation, caller, requester } = request;
+        let Request { operation, caller, requester, .. } = request;
         let signer = Signer {
             caller: caller.clone(),
             access_key_id: requester.access_key_id.clone().unwrap_or_default(),

@@ -67,7 +67,7 @@ impl fmt::Display for Part {
 
 pub(crate) struct Clusters {
     operations: MasterContext,
-    services: fn() -> Services,
+    services: Services,
     /// By cluster, a lock with which the deletion waits for the hooks, so that nothing is created after the deletion has
     /// looked for it.
     locks: Mutex<BTreeMap<String, Weak<RwLock<()>>>>,
@@ -118,7 +118,7 @@ impl Reconciler for Clusters {
 }
 
 impl Clusters {
-    pub(crate) fn new(operations: MasterContext, services: fn() -> Services) -> Self {
+    pub(crate) fn new(operations: MasterContext, services: Services) -> Self {
         Self { operations, services, locks: Mutex::default() }
     }
 
@@ -132,7 +132,7 @@ impl Clusters {
     }
 
     async fn context(&self, name: &str) -> Result<Option<ClusterContext>, DriverError> {
-        ClusterContext::load(&self.operations, (self.services)(), name).await
+        ClusterContext::load(&self.operations, self.services.clone(), name).await
     }
 
     async fn run_control_plane(

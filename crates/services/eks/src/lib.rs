@@ -44,15 +44,15 @@ pub use settings::{Settings, configure};
 pub use snapshot_api::service as snapshot_service;
 
 use barque_context::MasterContext;
-use barque_service_kit::{Code, Kind, Service, Services, code as generic};
+use barque_service_kit::{Code, Kind, Service, code as generic};
 use shapes::{code as errors, op};
 use std::sync::Arc;
 
 const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// Returns the `eks` service. Its leader calls `services` to run the clusters.
+/// Returns the `eks` service.
 #[must_use]
-pub fn service(services: fn() -> Services) -> Service {
+pub fn service() -> Service {
     Service::new(include_str!("../model/eks.json"))
         .rename(Code::Internal, errors::SERVER)
         .rename(Code::Validation, errors::INVALID_PARAMETER)
@@ -66,7 +66,7 @@ pub fn service(services: fn() -> Services) -> Service {
         .kind(Kind::of::<stored::AccessEntry>(DESCRIPTORS))
         .kind(Kind::of::<stored::ControlPlane>(DESCRIPTORS))
         .kind(Kind::of::<stored::ServiceLoadBalancer>(DESCRIPTORS))
-        .reconciler(move |operations| driver::Clusters::new(operations, services))
+        .reconciler_with_services(driver::Clusters::new)
         .mutation::<op::CreateCluster>()
         .mutation::<op::UpdateClusterConfig>()
         .mutation::<op::UpdateClusterVersion>()

@@ -50,15 +50,15 @@ pub use pattern::{Pattern, PatternError};
 pub use scheduler::service as scheduler_service;
 pub use transformer::{TransformError, Transformer};
 
-use barque_service_kit::{Code, Kind, Service, Services, code as generic};
+use barque_service_kit::{Code, Kind, Service, code as generic};
 use shapes::{code, op};
 
 const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// Returns the `events` service. Its loops call targets through `services`.
+/// Returns the `events` service.
 #[must_use]
-pub fn service(services: fn() -> Services) -> Service {
-    let service = worker::add_to(Service::new(include_str!("../model/events.json")), services);
+pub fn service() -> Service {
+    let service = worker::add_to(Service::new(include_str!("../model/events.json")));
     barque_outbox::KINDS
         .into_iter()
         .fold(service, Service::kind)

@@ -7,17 +7,17 @@ mod sweeper;
 mod timers;
 
 use barque_context::{Caller, MasterContext};
-use barque_service_kit::{Service, Services, StoreError, Transaction, transact};
+use barque_service_kit::{Service, StoreError, Transaction, transact};
 
 use crate::report::Reporter;
 
-/// Adds the loops to the service. They call targets through `services`.
-pub(crate) fn add_to(service: Service, services: fn() -> Services) -> Service {
+/// Adds the loops to the service.
+pub(crate) fn add_to(service: Service) -> Service {
     service
         .reconciler(router::Router)
         .reconciler(rules::Rules)
         .reconciler(timers::Timers)
-        .reconciler(move |operations| dispatcher::Dispatcher::new(operations, services))
+        .reconciler_with_services(dispatcher::Dispatcher::new)
         .periodic(sweeper::Sweeper)
         .worker(router::trim_feed)
         .worker(|operations| async move { Reporter::run(&operations).await })

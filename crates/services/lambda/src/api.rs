@@ -7,7 +7,5 @@ mod settings;
 mod tags;
 mod write;
 
-use barque_service_kit::Services;
-
-/// Implements the operations that perform I/O. It holds the way to call other services.
-pub(crate) struct Api(pub(crate) fn() -> Services);
+/// Implements the operations that perform I/O.
+pub(crate) struct Api;

@@ -9,7 +9,7 @@ use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::TaskDefinition;
 use barque_model::function::{NAME_LABEL, REVISION_LABEL, label};
 use barque_service_kit::code::from_operation;
-use barque_service_kit::{Context, Error, Services, View, read};
+use barque_service_kit::{Context, Error, View, read};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectStoreExt;
@@ -34,13 +34,13 @@ fn path(code: &Code) -> Path {
 
 /// Stores the zip file or resolves the image of a request.
 pub(crate) async fn prepare(
-    (context, services): (&Context, &Services),
+    context: &Context,
     zip_file: Option<&Blob>,
     image: Option<&str>,
 ) -> Result<Code, Error> {
     match (zip_file, image) {
         (Some(zip_file), None) => store_zip(&context.operations, Bytes::from(zip_file.0.clone())).await,
-        (None, Some(image)) => resolve_image(context, services, image).await,
+        (None, Some(image)) => resolve_image(context, image).await,
         _ => Err(invalid("Specify exactly one of ZipFile and ImageUri.")),
     }
 }
@@ -116,7 +116,7 @@ pub(crate) fn parse_builtin<'a>(operations: &MasterContext, image: &'a str) -> O
 }
 
 /// Pins an image of the built-in registry, which the caller must be allowed to pull.
-async fn resolve_image(context: &Context, services: &Services, image: &str) -> Result<Code, Error> {
+async fn resolve_image(context: &Context, image: &str) -> Result<Code, Error> {
     if image.is_empty() || image.len() > 255 || !image.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(invalid("ImageUri is not a valid image reference."));
     }
@@ -131,7 +131,8 @@ async fn resolve_image(context: &Context, services: &Services, image: &str) -> R
     };
     let key = if reference.contains(':') { "imageDigest" } else { "imageTag" };
     let input = json!({"repositoryName": repository, "imageIds": [{key: reference}]});
-    let found = services.invoke(&context.operations, &context.requester, "ecr:BatchGetImage", input).await;
+    let found =
+        context.services.invoke(&context.operations, &context.requester, "ecr:BatchGetImage", input).await;
     let missing = || invalid(format!("Source image {image} does not exist. Provide a valid source image."));
     let is_final =
         |error: &Error| error.code.is_fault() || error.code == barque_service_kit::Code::AccessDenied;

@@ -13,7 +13,7 @@ use call::Hook;
 
 pub(crate) struct Hooks {
     pub(crate) operations: MasterContext,
-    pub(crate) services: fn() -> Services,
+    pub(crate) services: Services,
 }
 
 impl Reconciler for Hooks {
@@ -46,7 +46,7 @@ impl Reconciler for Hooks {
         // The pause also ends by its timeout, and with the deployment.
         let ended = async { while changes.changed().await.is_ok() && current().as_ref() == Some(&hook) {} };
         tokio::select! {
-            () = hook.clone().decide(self.operations.clone(), (self.services)()) => {}
+            () = hook.clone().decide(self.operations.clone(), self.services.clone()) => {}
             () = ended => {}
         }
         Ok(None)

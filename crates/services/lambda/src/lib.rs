@@ -35,7 +35,7 @@ mod stored {
 use api::Api;
 use barque_context::MasterContext;
 use barque_model::function::PAYLOAD_BYTES_MAX;
-use barque_service_kit::{Code, Kind, Service, Services, code as generic};
+use barque_service_kit::{Code, Kind, Service, code as generic};
 use shapes::{code as errors, op};
 use std::sync::Arc;
 
@@ -43,9 +43,9 @@ const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors
 /// Maximum size of a request that carries a zip file in base64.
 const UPLOAD_BYTES_MAX: usize = code::ZIP_BYTES_MAX / 3 * 4 + (1 << 20);
 
-/// Returns the `lambda` service. It calls `services` to resolve images and to invoke lifecycle hooks.
+/// Returns the `lambda` service.
 #[must_use]
-pub fn service(services: fn() -> Services) -> Service {
+pub fn service() -> Service {
     Service::new(include_str!("../model/lambda.json"))
         .rename(Code::Internal, errors::SERVICE)
         .rename(generic::CONFLICT, errors::RESOURCE_CONFLICT)
@@ -54,12 +54,12 @@ pub fn service(services: fn() -> Services) -> Service {
         .rename(generic::TOO_MANY_TAGS, errors::INVALID_PARAMETER_VALUE)
         .kind(Kind::of::<stored::Function>(DESCRIPTORS))
         .worker(metrics::run)
-        .reconciler(move |operations| hooks::Hooks { operations, services })
-        .action::<op::CreateFunction>(Api(services))
-        .action::<op::UpdateFunctionCode>(Api(services))
-        .action::<op::UpdateFunctionConfiguration>(Api(services))
-        .action::<op::DeleteFunction>(Api(services))
-        .action::<op::Invoke>(Api(services))
+        .reconciler_with_services(|operations, services| hooks::Hooks { operations, services })
+        .action::<op::CreateFunction>(Api)
+        .action::<op::UpdateFunctionCode>(Api)
+        .action::<op::UpdateFunctionConfiguration>(Api)
+        .action::<op::DeleteFunction>(Api)
+        .action::<op::Invoke>(Api)
         .mutation::<op::AddPermission>()
         .mutation::<op::RemovePermission>()
         .mutation::<op::PutFunctionConcurrency>()

@@ -51,7 +51,7 @@ pub use status::{Counter, counters};
 pub use stream::upkeep::remove_streams;
 
 use barque_chunks::Family;
-use barque_service_kit::{Code, Error, Kind, Service, Services, code as generic};
+use barque_service_kit::{Code, Error, Kind, Service, code as generic};
 
 use shapes::{code, op};
 
@@ -72,9 +72,9 @@ const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors
 /// Performs the operations that access chunks or this master's memory.
 struct Api;
 
-/// Returns the `logs` service. It calls `services` to check that a subscription may invoke its function.
+/// Returns the `logs` service.
 #[must_use]
-pub fn service(services: fn() -> Services) -> Service {
+pub fn service() -> Service {
     barque_chunks::kinds()
         .into_iter()
         .fold(Service::new(include_str!("../model/logs.json")), Service::kind)
@@ -121,7 +121,7 @@ pub fn service(services: fn() -> Services) -> Service {
         .action::<op::PutLogEvents>(Api)
         .action::<op::GetLogEvents>(Api)
         .action::<op::FilterLogEvents>(Api)
-        .action::<op::PutSubscriptionFilter>(filter::subscription::Subscriber(services))
+        .action::<op::PutSubscriptionFilter>(filter::subscription::Subscriber)
         .streaming::<op::StartLiveTail>(Api)
         // JSON can escape each byte of a full batch as six.
         .body_limit::<op::PutLogEvents>(7 << 20)

@@ -14,7 +14,7 @@ use barque_operations::Operations;
 use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_proto::DESCRIPTORS;
-use barque_service_kit::Service;
+use barque_service_kit::{Service, Services};
 use barque_test_support::master::{NoAgents, start_single};
 use chaos_tests::wire::Wire;
 use http::{Request, Response};
@@ -52,7 +52,7 @@ const SETUP_CALLS: [(&str, &str); 4] = [
 ];
 
 static MASTER: LazyLock<Master> = LazyLock::new(Master::start);
-static SERVICES: LazyLock<Vec<Service>> = LazyLock::new(barque_services::all);
+static SERVICES: LazyLock<Services> = LazyLock::new(barque_services::build);
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the built-in descriptors should decode"));
 
@@ -80,8 +80,8 @@ impl Master {
         let grpc = barque_control::routes(
             operations.clone(),
             node,
-            barque_services::catalog(),
-            barque_services::shared(),
+            barque_services::catalog(&SERVICES),
+            SERVICES.clone(),
         )
         .into_axum_router();
         let wire = Wire::from_parts(HOST, KEY, SECRET, "us-east-1");
@@ -111,7 +111,8 @@ impl Master {
                 .with_rate_limits(RateLimits { users: 0, administrators: 0 })
         });
         let key = StaticKey::new(KEY, SECRET, "000000000000").expect("the secret should have a valid length");
-        let gateway = barque_services::gateway(&Config::new(operations.to_context(), Arc::new(key)));
+        let gateway =
+            barque_services::gateway(&Config::new(operations.to_context(), Arc::new(key)), &SERVICES);
         (operations, gateway)
     }
 
@@ -126,9 +127,8 @@ impl Master {
             "Principal": {"Service": "ecs-tasks.amazonaws.com"}, "Action": "sts:AssumeRole"}]}"#;
         let input = serde_json::json!({"RoleName": name, "AssumeRolePolicyDocument": trust});
 
-        let services = barque_services::shared();
         let created =
-            self.runtime.block_on(services.invoke(&self.operations, &ROOT, "iam:CreateRole", input));
+            self.runtime.block_on(SERVICES.invoke(&self.operations, &ROOT, "iam:CreateRole", input));
         created.expect("the role should be created");
     }
 
@@ -177,7 +177,7 @@ pub fn services(data: &[u8]) {
     else {
         return;
     };
-    let serves = |service: &&Service| service.implements(name, operation);
+    let serves = |service: &&Arc<Service>| service.implements(name, operation);
     let Some(service) = SERVICES.iter().find(serves) else { return };
     let body = &placeholder::replace(body);
     if service.schema().target_prefix().is_empty() {
@@ -195,8 +195,7 @@ pub fn services(data: &[u8]) {
 /// Calls an operation of an awsQuery service with a decoded input, because the seeds are JSON.
 fn invoke(action: &str, body: &[u8]) {
     let Ok(input) = serde_json::from_slice(body) else { return };
-    let services = barque_services::shared();
-    match MASTER.runtime.block_on(services.invoke(&MASTER.operations, &ROOT, action, input)) {
+    match MASTER.runtime.block_on(SERVICES.invoke(&MASTER.operations, &ROOT, action, input)) {
         Ok(output) => placeholder::record(&output),
         Err(error) => assert!(!error.code.is_fault() && !error.message.is_empty(), "{error}"),
     }

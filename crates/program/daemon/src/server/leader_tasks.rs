@@ -5,6 +5,7 @@ use super::{MachinesConfig, ServerConfig};
 use barque_cloudwatch::DeploymentAlarms;
 use barque_controller::{Autopilot, Controller, Fleets, repeat};
 use barque_operations::Operations;
+use barque_service_kit::Services;
 use barque_traffic::Traffic;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -40,10 +41,11 @@ impl LeaderTasks {
     pub(super) fn start(
         config: &ServerConfig,
         operations: &Operations,
+        services: &Services,
         traffic: &Traffic,
     ) -> std::io::Result<Self> {
         let threads = ServiceThreads::start()?;
-        let mut loops = barque_services::shared().loops(operations);
+        let mut loops = services.loops(operations);
         loops.extend(traffic.loops());
 
         let mut tasks = Self {

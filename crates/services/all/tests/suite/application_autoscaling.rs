@@ -30,7 +30,7 @@ fn key() -> ServiceKey {
 
 async fn ecs(master: &Master, operation: &str, input: Value) -> Result<Value, barque_service_kit::Error> {
     let root = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: false };
-    barque_services::shared().invoke(&master.operations, &root, &format!("ecs:{operation}"), input).await
+    master.services.invoke(&master.operations, &root, &format!("ecs:{operation}"), input).await
 }
 
 /// Creates the service of [`RESOURCE_ID`].

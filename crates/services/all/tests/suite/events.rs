@@ -52,15 +52,13 @@ impl Fixture {
     }
 
     fn start_workers(&mut self) {
-        let operations = self.master.operations.clone();
-        self.workers.spawn(async move {
-            match crate::master::run(barque_services::shared().loops(&operations)).await {}
-        });
+        let loops = self.master.services.loops(&self.master.operations);
+        self.workers.spawn(async move { match crate::master::run(loops).await {} });
     }
 
     async fn ok(&self, action: &str, input: Value) -> Value {
         let root = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
-        let output = barque_services::shared().invoke(&self.master.operations, &root, action, input).await;
+        let output = self.master.services.invoke(&self.master.operations, &root, action, input).await;
         output.unwrap_or_else(|error| panic!("{action}: {error}"))
     }
 
@@ -94,7 +92,7 @@ impl Fixture {
     /// Returns the rows of a kind as JSON.
     fn rows(&self, kind: &str) -> Vec<Value> {
         static CATALOG: std::sync::LazyLock<barque_service_kit::Catalog> =
-            std::sync::LazyLock::new(barque_services::catalog);
+            std::sync::LazyLock::new(|| barque_services::catalog(&barque_services::build()));
         let store = self.master.operations.replica().with_state(|state| state.store().clone());
         let rows = store.rows().filter(|each| each.row.key.kind == kind);
         rows.map(|each| CATALOG.to_json(&each.row).unwrap().parse().unwrap()).collect()

@@ -30,7 +30,7 @@ fn operations_table_is_up_to_date() {
 #[test]
 fn stored_formats_are_only_extended() {
     let locked = expect_file!["../../../../../proto/resources.txt"];
-    let schema = barque_services::catalog().schema();
+    let schema = barque_services::catalog(&barque_services::build()).schema();
     for line in locked.data().lines() {
         assert!(schema.contains(line), "stored resources depend on `{line}`: add a new field instead");
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use barque_identity::Security;
 use barque_model::ClusterName;
 use barque_operations::Operations;
+use barque_service_kit::Services;
 use barque_state::Command;
 use barque_state::command::CreateCluster;
 use barque_traffic::Traffic;
@@ -37,11 +38,11 @@ struct Loops {
 }
 
 impl Loops {
-    fn new(operations: Operations) -> Self {
+    fn new(operations: Operations, services: Services) -> Self {
         let all = Box::pin(async move {
             let traffic = Traffic::new(operations.to_context(), Security::plain());
             tokio::select! {
-                never = crate::master::run(barque_services::shared().loops(&operations)) => never,
+                never = crate::master::run(services.loops(&operations)) => never,
                 never = crate::master::run(barque_autoscaling::loops(&operations, None)) => never,
                 never = crate::master::run(traffic.loops()) => never,
             }
@@ -74,7 +75,7 @@ impl Loops {
 fn unused_services_arm_no_timer_and_ignore_other_writes() {
     let runtime = Runtime::new().unwrap();
     let master = runtime.block_on(Master::start());
-    let mut loops = Loops::new(master.operations.clone());
+    let mut loops = Loops::new(master.operations.clone(), master.services.clone());
 
     // A new leader checks once whether each loop is needed.
     let reports = || master.operations.replica().control_loops().local();

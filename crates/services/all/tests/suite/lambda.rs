@@ -101,7 +101,7 @@ pub(crate) async fn invoke(master: &Master) -> Arc<Task> {
 }
 
 async fn ecs(master: &Master, requester: &Requester, operation: &str, input: Value) -> Result<Value, Error> {
-    barque_services::shared().invoke(&master.operations, requester, &format!("ecs:{operation}"), input).await
+    master.services.invoke(&master.operations, requester, &format!("ecs:{operation}"), input).await
 }
 
 fn requester(principal: barque_operations::access::Principal) -> Requester {
@@ -227,7 +227,7 @@ async fn resource_policy_admits_a_service_for_one_source() {
     let is_allowed = async |service: &'static str, name: &str| {
         let requester = Requester::service(service, &rule(name));
         let input = json!({"FunctionName": FUNCTION, "InvocationType": "DryRun"});
-        barque_services::shared().invoke(&master.operations, &requester, "lambda:Invoke", input).await.is_ok()
+        master.services.invoke(&master.operations, &requester, "lambda:Invoke", input).await.is_ok()
     };
     let events = "events.amazonaws.com";
     assert!(!is_allowed(events, "orders").await);

@@ -76,8 +76,8 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
         ..Default::default()
     };
     let node = barque_control::NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-    let catalog = barque_services::catalog();
-    let services = barque_services::shared();
+    let catalog = barque_services::catalog(&master.services);
+    let services = master.services.clone();
     let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
     let register = from(Role::Operator, "admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
     TaskDefinitionsClient::new(routes).register_task_definition(register).await.unwrap();

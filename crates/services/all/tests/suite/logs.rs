@@ -229,7 +229,7 @@ async fn resource_policy_lets_only_its_service_write() {
     let (master, now_ms) = start().await;
     let call = async |service: &str, action: &str, input: Value| {
         let requester = Requester::service(service, "arn:aws:events:us-east-1:000000000000:rule/r");
-        barque_services::shared().invoke(&master.operations, &requester, action, input).await.is_ok()
+        master.services.invoke(&master.operations, &requester, action, input).await.is_ok()
     };
     let policy = |name: &str, principal: Value| {
         let resource = format!("{GROUP_ARN}:*");

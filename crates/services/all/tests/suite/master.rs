@@ -10,7 +10,7 @@ use barque_operations::access::{Principal, Requester};
 use barque_operations::rate::RateLimits;
 use barque_replica::Consistency;
 use barque_service_kit::control::Loop;
-use barque_service_kit::{Caller, Error, Request, Service};
+use barque_service_kit::{Caller, Error, Request, Service, Services};
 use barque_state::Command;
 use barque_streams::Streams;
 use barque_test_support::master::{NoAgents, start_single};
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 pub(crate) struct Master {
     pub(crate) operations: Operations,
-    pub(crate) services: Vec<Service>,
+    pub(crate) services: Services,
     pub(crate) data: tempfile::TempDir,
 }
 
@@ -47,7 +47,7 @@ impl Master {
                 .with_blobs(Arc::new(object_store::memory::InMemory::new()))
                 .with_rate_limits(RateLimits { users: 0, administrators: 0 })
         });
-        Self { operations, services: barque_services::all(), data }
+        Self { operations, services: barque_services::build(), data }
     }
 
     /// Creates a user whose policy has these statements. Without statements, the user has no policy.
@@ -66,7 +66,7 @@ impl Master {
     /// Returns the service and the operation of an action such as `ssm:GetParameter`.
     pub(crate) fn find<'a>(&self, action: &'a str) -> (&Service, &'a str) {
         let (name, operation) = action.split_once(':').expect("the action names its service");
-        let serves = |service: &&Service| service.implements(name, operation);
+        let serves = |service: &&Arc<Service>| service.implements(name, operation);
         (self.services.iter().find(serves).expect("the action is implemented"), operation)
     }
 
@@ -85,7 +85,11 @@ impl Master {
             Requester { principal: principal.clone(), access_key_id: None, source: None, is_tls: false };
         let caller = Caller { account, arn, user_id: String::new(), principal };
         service
-            .call(&self.operations, Request { operation, caller: &caller, requester: &requester }, input)
+            .call(
+                &self.operations,
+                Request { operation, caller: &caller, requester: &requester, services: &self.services },
+                input,
+            )
             .await
     }
 

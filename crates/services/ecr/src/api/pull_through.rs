@@ -2,8 +2,7 @@
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_service_kit::{
-    Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Services, Transaction, View,
-    transact,
+    Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Transaction, View, transact,
 };
 use reqwest::Url;
 use serde_json::{Value, json};
@@ -22,17 +21,20 @@ use crate::stored::PullThroughRule;
 /// Maximum length of an upstream URL: a scheme, a DNS name and a port.
 const URL_BYTES_MAX: usize = 270;
 
-/// Performs the operations that read a rule's secret from the services that it holds.
-pub(crate) struct Rules(pub(crate) fn() -> Services);
+/// Performs the operations that read a rule's secret from Secrets Manager.
+pub(crate) struct Rules;
 
 impl Rules {
     /// Checks that the caller can read the secret, because the rule sends it to a host that the caller chooses.
     async fn check_secret(&self, context: &Context, arn: Option<&str>) -> Result<(), Error> {
         let Some(arn) = arn else { return Ok(()) };
-        let services = self.0();
         let input = json!({"SecretId": arn});
-        let secret =
-            services.invoke(&context.operations, &context.requester, "secretsmanager:GetSecretValue", input);
+        let secret = context.services.invoke(
+            &context.operations,
+            &context.requester,
+            "secretsmanager:GetSecretValue",
+            input,
+        );
         let secret = secret.await.map_err(|error| {
             let code = match error.code.json_name() {
                 _ if error.code.is_fault() || error.code == Code::Throttled => error.code,

@@ -29,7 +29,7 @@ const BACKOFF_MS_MAX: u64 = 300_000;
 
 pub(super) struct Dispatcher {
     operations: MasterContext,
-    services: fn() -> Services,
+    services: Services,
     /// The queues that have due deliveries, by name.
     queues: Mutex<HashMap<String, Weak<Queue>>>,
     shared_slots: Semaphore,
@@ -42,7 +42,7 @@ struct Queue {
 }
 
 impl Dispatcher {
-    pub(super) fn new(operations: MasterContext, services: fn() -> Services) -> Self {
+    pub(super) fn new(operations: MasterContext, services: Services) -> Self {
         Self {
             operations,
             services,
@@ -111,8 +111,7 @@ impl Reconciler for Dispatcher {
         };
 
         // Thousands of passes may wait above, so the large state of an attempt is allocated only here.
-        let services = (self.services)();
-        let attempt = Box::pin(attempt(&self.operations, &services, &key.id));
+        let attempt = Box::pin(attempt(&self.operations, &self.services, &key.id));
         let (result, ()) = tokio::join!(attempt, tokio::time::sleep(ATTEMPT_DURATION_MIN));
 
         // A retry changes the delivery, which causes the next pass.

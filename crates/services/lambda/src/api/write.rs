@@ -80,7 +80,7 @@ impl Action<op::CreateFunction> for Api {
         if image.is_some() != (input.package_type == Some(PackageType::Image)) {
             return Err(invalid("Specify ImageUri if and only if PackageType is Image."));
         }
-        let code = code::prepare((context, &self.0()), input.code.zip_file.as_ref(), image).await?;
+        let code = code::prepare(context, input.code.zip_file.as_ref(), image).await?;
         let created = change(context, |tx| {
             let name = parse_name(tx, &input.function_name, None)?;
             if tx.get::<Function>(name)?.is_some() {
@@ -143,7 +143,7 @@ impl Action<op::UpdateFunctionCode> for Api {
     ) -> Result<FunctionConfiguration, Error> {
         let operations = &context.operations;
         let image = input.image_uri.as_deref();
-        let code = code::prepare((context, &self.0()), input.zip_file.as_ref(), image).await?;
+        let code = code::prepare(context, input.zip_file.as_ref(), image).await?;
         let updated = change(context, |tx| {
             let before = find(tx, &input.function_name, None)?.value;
             check_revision(&before.revision, input.revision_id.as_deref())?;

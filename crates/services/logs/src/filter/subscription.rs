@@ -4,8 +4,8 @@ use barque_aws_protocol::shape::Empty;
 use barque_context::Consistency;
 use barque_context::access::Requester;
 use barque_service_kit::{
-    Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Reference, Resource, Services,
-    Transaction, View, read, transact,
+    Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Reference, Resource, Transaction,
+    View, read, transact,
 };
 use serde_json::json;
 
@@ -38,7 +38,7 @@ pub(super) fn source_arn(view: &View<'_>, group: &str) -> String {
     format!("{}:*", arn(view, group))
 }
 
-pub(crate) struct Subscriber(pub(crate) fn() -> Services);
+pub(crate) struct Subscriber;
 
 impl Subscriber {
     /// Returns the service principal that may invoke the function. AWS has a global and a regional one.
@@ -47,7 +47,7 @@ impl Subscriber {
         for principal in ["logs.amazonaws.com".to_owned(), regional] {
             let requester = Requester::service(&principal, source_arn);
             let input = json!({"FunctionName": function, "InvocationType": "DryRun"});
-            match self.0().invoke(&context.operations, &requester, "lambda:Invoke", input).await {
+            match context.services.invoke(&context.operations, &requester, "lambda:Invoke", input).await {
                 Ok(_) => return Ok(principal),
                 Err(error) if error.code.is_fault() => return Err(Error::new(Code::Internal, error.message)),
                 Err(error) if error.code == Code::Throttled => return Err(error),

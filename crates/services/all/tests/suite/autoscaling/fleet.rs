@@ -139,7 +139,7 @@ impl Fleet {
     pub(super) async fn ecs(&self, operation: &str, input: Value) {
         let root = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
         let action = format!("ecs:{operation}");
-        barque_services::shared().invoke(&self.master.operations, &root, &action, input).await.unwrap();
+        self.master.services.invoke(&self.master.operations, &root, &action, input).await.unwrap();
     }
 
     /// Returns the group, or null.

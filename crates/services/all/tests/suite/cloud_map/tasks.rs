@@ -64,8 +64,8 @@ impl World {
         };
         master.propose(Command::RegisterInstance(instance)).await;
         let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-        let catalog = barque_services::catalog();
-        let services = barque_services::shared();
+        let catalog = barque_services::catalog(&master.services);
+        let services = master.services.clone();
         let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
         let name = "http".into();
         let protocol = "tcp".into();

@@ -25,8 +25,8 @@ fn request<T>(user: &str, message: T) -> Request<T> {
 async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
     let master = Master::start().await;
     let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-    let catalog = barque_services::catalog();
-    let services = barque_services::shared();
+    let catalog = barque_services::catalog(&master.services);
+    let services = master.services.clone();
     let client =
         SecurityGroupsClient::new(barque_control::routes(master.operations.clone(), node, catalog, services));
     let create = async |name: &str| {

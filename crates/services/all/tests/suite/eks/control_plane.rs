@@ -14,7 +14,7 @@ async fn lead_until(master: &Master, action: &str, input: Value, is_done: impl F
     });
     tokio::select! {
         output = poll => output,
-        never = crate::master::run(barque_services::shared().loops(&master.operations)) => match never {},
+        never = crate::master::run(master.services.loops(&master.operations)) => match never {},
     }
 }
 

@@ -33,7 +33,7 @@ struct Fixture {
 
 /// Starts a task of a new definition.
 async fn run_task(master: &Master, requester: &Requester, family: &str) -> Arc<Task> {
-    let services = barque_services::shared();
+    let services = master.services.clone();
     let operations = &master.operations;
     let input =
         json!({"family": family, "containerDefinitions": [{"name": "main", "image": "main:1", "memory": 8}]});
@@ -82,7 +82,8 @@ impl Fixture {
         master.register_host(1, "host-1", "red").await;
         let api_server = run_task(&master, &managed::requester(), "barque-eks-0a-api-1").await;
         let keys = Arc::new(UserKeys::new(master.operations.to_context(), None));
-        let gateway = barque_services::gateway(&Config::new(master.operations.to_context(), keys));
+        let gateway =
+            barque_services::gateway(&Config::new(master.operations.to_context(), keys), &master.services);
         let mut fixture = Self { master, api_server, key: Value::Null, _gateway: gateway };
         fixture.create_user().await;
         fixture.eks("CreateAccessEntry", json!({"kubernetesGroups": ["readers"]})).await;

@@ -172,8 +172,12 @@ async fn live_tail_returns_new_matches_once_and_samples_floods() {
     put(&master, "s", &[(now_ms, "1 before")]).await;
     let (service, operation) = master.find("logs:StartLiveTail");
     let root = requester(Principal::Root);
-    let request =
-        Request { operation, caller: &Caller::new(&master.operations, Principal::Root), requester: &root };
+    let request = Request {
+        operation,
+        caller: &Caller::new(&master.operations, Principal::Root),
+        requester: &root,
+        services: &master.services,
+    };
     let input = json!({"logGroupIdentifiers": [GROUP_ARN], "logEventFilterPattern": "1"});
     let Ok(Output::Events(mut events)) = service.open(&master.operations, request, input).await else {
         panic!()
@@ -205,7 +209,7 @@ async fn live_tail_sessions_have_a_quota() {
     let root = requester(Principal::Root);
     let caller = Caller::new(&master.operations, Principal::Root);
     let open = async || {
-        let request = Request { operation, caller: &caller, requester: &root };
+        let request = Request { operation, caller: &caller, requester: &root, services: &master.services };
         service.open(&master.operations, request, json!({"logGroupIdentifiers": [GROUP_ARN]})).await
     };
     let mut sessions = Vec::new();

@@ -4,7 +4,7 @@ use barque_aws_protocol::shape::Blob;
 use barque_monitoring::{Metric, Selection, Statistic};
 use barque_operations::Consistency;
 use barque_outbox::stored::Delivery;
-use barque_service_kit::{Services, StoreError, read};
+use barque_service_kit::{StoreError, read};
 use barque_test_support::master::until_applied;
 use serde_json::{Value, json};
 
@@ -13,12 +13,12 @@ use crate::master::Master;
 
 /// Runs the workers of this service alone until `observe` returns a value.
 async fn work_until<T>(master: &Master, observe: impl AsyncFn() -> Option<T>) -> T {
-    let services = Services::new(vec![barque_logs::service(barque_services::shared)]);
+    let (service, _) = master.find("logs:PutLogEvents");
     let observed = until_applied(master.operations.replica(), "the workers have a result", async || {
         observe().await.ok_or("none")
     });
     tokio::select! {
-        never = crate::master::run(services.loops(&master.operations)) => match never {},
+        never = crate::master::run(service.loops(&master.operations, &master.services)) => match never {},
         value = observed => value,
     }
 }

@@ -77,7 +77,10 @@ impl Client {
         let output = master.call_as(principal, "ecr:GetAuthorizationToken", json!({})).await;
         let output = output.expect("the principal may log in");
         let token = output["authorizationData"][0]["authorizationToken"].as_str().expect("there is a token");
-        Self { routes: barque_services::routes(&master.operations), authorization: format!("Basic {token}") }
+        Self {
+            routes: barque_services::routes(&master.operations, &master.services),
+            authorization: format!("Basic {token}"),
+        }
     }
 
     /// Sends a request. `path` is relative to `/v2/` unless it begins with a slash.

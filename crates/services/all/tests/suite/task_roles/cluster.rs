@@ -107,8 +107,8 @@ impl Cluster {
             master.propose(Command::RegisterInstance(instance)).await;
         }
         let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
-        let catalog = barque_services::catalog();
-        let services = barque_services::shared();
+        let catalog = barque_services::catalog(&master.services);
+        let services = master.services.clone();
         Self { routes: barque_control::routes(master.operations.clone(), node, catalog, services), master }
     }
 

@@ -41,7 +41,7 @@ fn root() -> Requester {
 }
 
 async fn call(cluster: &Cluster, requester: &Requester, action: &str, input: Value) -> Result<Value, Error> {
-    barque_services::shared().invoke(&cluster.master.operations, requester, action, input).await
+    cluster.master.services.invoke(&cluster.master.operations, requester, action, input).await
 }
 
 fn container() -> Value {
