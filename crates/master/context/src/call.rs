@@ -252,7 +252,7 @@ impl MasterContext {
         {
             self.authorize_pass_roles(requester, facts, &command)?;
         }
-        let command = crate::store::attach_pending_commit(command);
+        let command = self.attach_pending_commit(command);
         let records = context
             .as_ref()
             .map(|context| context.claim_records(self.replica().wall_clock()))

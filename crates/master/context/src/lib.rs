@@ -46,6 +46,7 @@ use barque_identity::Sealer;
 use barque_model::Scope;
 use barque_replica::Replica;
 use barque_state::State;
+use barque_state::store::Commit;
 use barque_streams::Streams;
 use rate::RateLimiter;
 use std::sync::Arc;
@@ -75,6 +76,7 @@ pub struct MasterContext {
     ecs_api: Option<ecs_api::EcsApiFactory>,
     package_source: Option<Arc<dyn function::PackageSource>>,
     secret_source: Option<Arc<dyn managed::SecretSource>>,
+    pending_commit: Option<Arc<Commit>>,
     locals: Arc<local::Locals>,
 }
 
@@ -108,6 +110,7 @@ impl MasterContext {
             ecs_api: None,
             package_source: None,
             secret_source: None,
+            pending_commit: None,
             locals: Arc::default(),
         }
     }

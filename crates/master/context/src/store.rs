@@ -6,25 +6,21 @@ use barque_state::Command;
 use barque_state::command::CommitWith;
 use barque_state::store::Commit;
 
-tokio::task_local! {
-    /// The commit of [`MasterContext::with_commit`].
-    static PENDING_COMMIT: Commit;
-}
-
-/// Combines a command with the commit that the current task is to attach, if there is one.
-pub(crate) fn attach_pending_commit(command: Command) -> Command {
-    match PENDING_COMMIT.try_with(Commit::clone) {
-        Ok(commit) => Command::CommitWith(CommitWith { commit, command: command.into() }),
-        Err(_) => command,
-    }
-}
-
 impl MasterContext {
-    /// Runs `work`, an operation that proposes one command, and applies `commit` atomically with that command. If
-    /// the commit changes a row that it has a condition on, the operation takes effect at most once, however often
-    /// and on whichever master it is repeated.
-    pub async fn with_commit<F: Future>(&self, commit: Commit, work: F) -> F::Output {
-        PENDING_COMMIT.scope(commit, work).await
+    /// Returns a context for one operation that proposes one command. It applies `commit` atomically with that
+    /// command. If the commit changes a row that it has a condition on, the operation takes effect at most once,
+    /// however often and on whichever master it is repeated.
+    #[must_use]
+    pub fn with_commit(self, commit: Commit) -> Self {
+        Self { pending_commit: Some(commit.into()), ..self }
+    }
+
+    /// Combines a command with the commit of [`MasterContext::with_commit`], if there is one.
+    pub(crate) fn attach_pending_commit(&self, command: Command) -> Command {
+        match self.pending_commit.as_deref().cloned() {
+            Some(commit) => Command::CommitWith(CommitWith { commit, command: command.into() }),
+            None => command,
+        }
     }
 
     /// Proposes a commit together with the audit record of the current call. Services use the transactions

@@ -151,7 +151,9 @@ impl Call<'_> {
             }
             tx.into_commit().ok_or_else(|| Failure::transient("The delivery could not be updated."))?
         };
-        let output = self.operations.with_commit(commit, self.invoke("ecs:RunTask", request)).await?;
+
+        let committing = self.operations.clone().with_commit(commit);
+        let output = self.services.invoke(&committing, &self.requester, "ecs:RunTask", request).await?;
         if output["tasks"].get(0).is_some() {
             return Ok(());
         }
