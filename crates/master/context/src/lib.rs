@@ -77,6 +77,7 @@ pub struct MasterContext {
     package_source: Option<Arc<dyn function::PackageSource>>,
     secret_source: Option<Arc<dyn managed::SecretSource>>,
     pending_commit: Option<Arc<Commit>>,
+    webhooks: Arc<webhook::Implementations>,
     locals: Arc<local::Locals>,
 }
 
@@ -111,6 +112,7 @@ impl MasterContext {
             package_source: None,
             secret_source: None,
             pending_commit: None,
+            webhooks: Arc::default(),
             locals: Arc::default(),
         }
     }

@@ -38,9 +38,9 @@ pub trait PresignedUrlVerifier: Send + Sync {
 }
 
 #[derive(Default)]
-struct Implementations {
+pub(crate) struct Implementations {
     reviewer: OnceLock<Arc<dyn Reviewer>>,
-    /// The reference is weak because the verifier holds the operations.
+    /// The reference is weak because the verifier holds the context.
     verifier: Mutex<Option<Weak<dyn PresignedUrlVerifier>>>,
 }
 
@@ -52,13 +52,13 @@ impl MasterContext {
     /// Sets the reviewer, unless this master has one.
     #[must_use]
     pub fn with_reviewer(self, reviewer: Arc<dyn Reviewer>) -> Self {
-        self.local::<Implementations>().reviewer.get_or_init(|| reviewer);
+        self.webhooks.reviewer.get_or_init(|| reviewer);
         self
     }
 
     /// Sets the verifier of presigned URLs, which is used for as long as it exists.
     pub fn set_presigned_url_verifier(&self, verifier: Weak<dyn PresignedUrlVerifier>) {
-        *self.local::<Implementations>().verifier.lock() = Some(verifier);
+        *self.webhooks.verifier.lock() = Some(verifier);
     }
 
     /// Returns the reviewer.
@@ -67,7 +67,7 @@ impl MasterContext {
     ///
     /// Returns an error if this master has none.
     pub fn reviewer(&self) -> Result<Arc<dyn Reviewer>, OperationError> {
-        self.local::<Implementations>().reviewer.get().cloned().ok_or_else(unsupported)
+        self.webhooks.reviewer.get().cloned().ok_or_else(unsupported)
     }
 
     /// Returns the verifier of presigned URLs.
@@ -76,11 +76,6 @@ impl MasterContext {
     ///
     /// Returns an error if this master has none.
     pub fn presigned_url_verifier(&self) -> Result<Arc<dyn PresignedUrlVerifier>, OperationError> {
-        self.local::<Implementations>()
-            .verifier
-            .lock()
-            .as_ref()
-            .and_then(Weak::upgrade)
-            .ok_or_else(unsupported)
+        self.webhooks.verifier.lock().as_ref().and_then(Weak::upgrade).ok_or_else(unsupported)
     }
 }

@@ -7,5 +7,11 @@ mod settings;
 mod tags;
 mod write;
 
+use crate::pool::Pool;
+use std::sync::Arc;
+
 /// Implements the operations that perform I/O.
-pub(crate) struct Api;
+#[derive(Clone, Default)]
+pub(crate) struct Api {
+    pub(crate) pool: Arc<Pool>,
+}

@@ -46,6 +46,9 @@ const UPLOAD_BYTES_MAX: usize = code::ZIP_BYTES_MAX / 3 * 4 + (1 << 20);
 /// Returns the `lambda` service.
 #[must_use]
 pub fn service() -> Service {
+    let api = Api::default();
+    let pending = Arc::clone(&api.pool.metrics);
+
     Service::new(include_str!("../model/lambda.json"))
         .rename(Code::Internal, errors::SERVICE)
         .rename(generic::CONFLICT, errors::RESOURCE_CONFLICT)
@@ -53,13 +56,13 @@ pub fn service() -> Service {
         .rename(generic::LIMIT_EXCEEDED, errors::CODE_STORAGE_EXCEEDED)
         .rename(generic::TOO_MANY_TAGS, errors::INVALID_PARAMETER_VALUE)
         .kind(Kind::of::<stored::Function>(DESCRIPTORS))
-        .worker(metrics::run)
+        .worker(move |operations| metrics::run(operations, Arc::clone(&pending)))
         .reconciler_with_services(|operations, services| hooks::Hooks { operations, services })
-        .action::<op::CreateFunction>(Api)
-        .action::<op::UpdateFunctionCode>(Api)
-        .action::<op::UpdateFunctionConfiguration>(Api)
-        .action::<op::DeleteFunction>(Api)
-        .action::<op::Invoke>(Api)
+        .action::<op::CreateFunction>(api.clone())
+        .action::<op::UpdateFunctionCode>(api.clone())
+        .action::<op::UpdateFunctionConfiguration>(api.clone())
+        .action::<op::DeleteFunction>(api.clone())
+        .action::<op::Invoke>(api)
         .mutation::<op::AddPermission>()
         .mutation::<op::RemovePermission>()
         .mutation::<op::PutFunctionConcurrency>()

@@ -9,6 +9,7 @@ use barque_service_kit::Error;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -20,13 +21,18 @@ const MINUTE_MS: u64 = 60_000;
 
 /// The values that have not been written, by function, metric and minute.
 #[derive(Default)]
-struct Pending {
+pub(crate) struct Pending {
     values: Mutex<BTreeMap<(String, &'static str, u64), Statistics>>,
     added: Notify,
 }
 
 /// Records the outcome of a synchronous invocation.
-pub(crate) fn record(operations: &MasterContext, function: &str, outcome: &Result<FunctionResult, Error>) {
+pub(crate) fn record(
+    operations: &MasterContext,
+    pending: &Pending,
+    function: &str,
+    outcome: &Result<FunctionResult, Error>,
+) {
     let values = match outcome {
         Ok(result) => vec![
             ("Invocations", 1.0),
@@ -37,7 +43,6 @@ pub(crate) fn record(operations: &MasterContext, function: &str, outcome: &Resul
         Err(error) if error.code == code::TOO_MANY_REQUESTS => vec![("Throttles", 1.0)],
         Err(_) => vec![("Invocations", 1.0), ("Errors", 1.0)],
     };
-    let pending = operations.local::<Pending>();
     let minute_ms = operations.replica().now().0 / MINUTE_MS * MINUTE_MS;
     for (metric, value) in values {
         pending.values.lock().entry((function.to_owned(), metric, minute_ms)).or_default().add(value, 1.0);
@@ -46,8 +51,7 @@ pub(crate) fn record(operations: &MasterContext, function: &str, outcome: &Resul
 }
 
 /// Writes the recorded values, for each function and for all functions together.
-pub(crate) async fn run(operations: MasterContext) -> Infallible {
-    let pending = operations.local::<Pending>();
+pub(crate) async fn run(operations: MasterContext, pending: Arc<Pending>) -> Infallible {
     loop {
         pending.added.notified().await;
         tokio::time::sleep(BATCH_INTERVAL).await;

@@ -49,7 +49,9 @@ pub(crate) struct Invocation {
 
 /// What one master knows about the tasks of functions.
 #[derive(Default)]
-struct Pool {
+pub(crate) struct Pool {
+    /// The outcomes of invocations that have not been written.
+    pub(crate) metrics: Arc<metrics::Pending>,
     /// The tasks to which this master has sent an invocation.
     busy: Mutex<BTreeSet<TaskId>>,
     /// The tasks of each function when the state was last searched, which takes time in a large cluster.
@@ -73,16 +75,16 @@ impl Drop for Lease {
 /// Runs an invocation. The result's status is `SUCCEEDED` or `FAILED`.
 pub(crate) async fn invoke(
     operations: &MasterContext,
+    pool: Arc<Pool>,
     invocation: Invocation,
 ) -> Result<FunctionResult, Error> {
     let operations = operations.clone();
     // A task of its own completes the invocation even if the caller disconnects. It is also outside the caller's
     // context, in which starting a task would require `iam:PassRole`.
     let invoked = tokio::spawn(async move {
-        let mut search =
-            Search { pool: operations.local(), operations, tried: BTreeSet::new(), gone: BTreeSet::new() };
+        let mut search = Search { pool, operations, tried: BTreeSet::new(), gone: BTreeSet::new() };
         let result = search.run(&invocation).await;
-        metrics::record(&search.operations, &invocation.name, &result);
+        metrics::record(&search.operations, &search.pool.metrics, &invocation.name, &result);
         result
     });
     invoked

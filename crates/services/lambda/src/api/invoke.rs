@@ -44,7 +44,7 @@ impl Action<op::Invoke> for Api {
             InvocationType::RequestResponse => {
                 let wants_log = input.log_type == Some(LogType::Tail);
                 let invocation = Invocation { name, payload: payload.into(), client_context, wants_log };
-                let result = pool::invoke(operations, invocation).await?;
+                let result = pool::invoke(operations, self.pool.clone(), invocation).await?;
                 Ok(InvocationResponse {
                     executed_version: Some(LATEST.to_owned()),
                     function_error: (result.status() != Status::Succeeded).then(|| "Unhandled".to_owned()),

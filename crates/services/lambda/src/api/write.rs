@@ -123,7 +123,7 @@ impl Action<op::UpdateFunctionConfiguration> for Api {
             configuration(tx, &find(tx, &name, None)?).map(|updated| (name, updated))
         })
         .await?;
-        pool::remove_outdated(&context.operations, &name).await;
+        pool::remove_outdated(&context.operations, &self.pool, &name).await;
         Ok(updated)
     }
 }
@@ -157,7 +157,7 @@ impl Action<op::UpdateFunctionCode> for Api {
         });
         let (before, updated) = code::discard_if_rejected(operations, &code, updated.await).await?;
         code::discard(operations, &before.code()).await;
-        pool::remove_outdated(operations, &before.name).await;
+        pool::remove_outdated(operations, &self.pool, &before.name).await;
         Ok(updated)
     }
 }
@@ -181,7 +181,7 @@ impl Action<op::DeleteFunction> for Api {
         });
         let function = deleted.await?;
         code::discard(&context.operations, &function.code()).await;
-        pool::remove_outdated(&context.operations, &function.name).await;
+        pool::remove_outdated(&context.operations, &self.pool, &function.name).await;
         Ok(DeleteFunctionResponse { status_code: Some(204) })
     }
 }

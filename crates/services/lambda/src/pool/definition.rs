@@ -144,13 +144,17 @@ fn map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
 
 /// Removes the definitions and tasks of a function's earlier revisions, or all of them if it has been deleted. A
 /// task that this misses receives no more invocations, and stops after its idle timeout.
-pub(crate) async fn remove_outdated(operations: &MasterContext, name: &str) {
-    if let Err(error) = try_remove_outdated(operations, name).await {
+pub(crate) async fn remove_outdated(operations: &MasterContext, pool: &Pool, name: &str) {
+    if let Err(error) = try_remove_outdated(operations, pool, name).await {
         tracing::warn!(function = name, %error, "failed to remove the tasks of a function's earlier revisions");
     }
 }
 
-async fn try_remove_outdated(operations: &MasterContext, name: &str) -> Result<(), OperationError> {
+async fn try_remove_outdated(
+    operations: &MasterContext,
+    pool: &Pool,
+    name: &str,
+) -> Result<(), OperationError> {
     // The revision is read last, so that nothing newer than it is taken for outdated.
     let (mut definitions, mut tasks) = operations
         .replica()
@@ -160,7 +164,7 @@ async fn try_remove_outdated(operations: &MasterContext, name: &str) -> Result<(
     let current = definitions.extract_if(.., |definition| label(definition, REVISION_LABEL) == revision);
     let current: Vec<_> = current.map(|definition| definition.id.clone()).collect();
     tasks.retain(|task| !current.contains(&task.definition) && !task.is_terminating());
-    operations.local::<Pool>().known.lock().remove(name);
+    pool.known.lock().remove(name);
     for task in tasks {
         if function.is_none() {
             stop(operations, &task, "The function was deleted").await;
