@@ -134,15 +134,15 @@ impl Credentials for StaticKey {
 
 /// The users' access keys, plus the optional administrator key.
 pub struct UserKeys {
-    operations: MasterContext,
+    master: MasterContext,
     administrator: Option<StaticKey>,
 }
 
 impl UserKeys {
-    /// Creates a lookup backed by the state of `operations`.
+    /// Creates a lookup backed by the state of `master`.
     #[must_use]
-    pub fn new(operations: MasterContext, administrator: Option<StaticKey>) -> Self {
-        Self { operations, administrator }
+    pub fn new(master: MasterContext, administrator: Option<StaticKey>) -> Self {
+        Self { master, administrator }
     }
 }
 
@@ -154,15 +154,15 @@ impl Credentials for UserKeys {
         {
             return Ok(Some(key));
         }
-        let found = self.operations.access_key_secret(access_key_id);
+        let found = self.master.access_key_secret(access_key_id);
         Ok(found.map(|(user, secret)| AccessKey {
             secret,
-            caller: Caller::new(&self.operations, Principal::User(user)),
+            caller: Caller::new(&self.master, Principal::User(user)),
         }))
     }
 
     fn find_session(&self, access_key_id: &str, session_token: &str) -> Option<AccessKey> {
-        let (principal, secret) = self.operations.role_session(access_key_id, session_token)?;
-        Some(AccessKey { secret, caller: Caller::new(&self.operations, principal) })
+        let (principal, secret) = self.master.role_session(access_key_id, session_token)?;
+        Some(AccessKey { secret, caller: Caller::new(&self.master, principal) })
     }
 }

@@ -79,8 +79,8 @@ pub trait Channel: Send + Sync {
 
 /// Adapts the services that are built with the service kit.
 #[must_use]
-pub fn kit_services(operations: &MasterContext, services: &kit::Services) -> Vec<Box<dyn Service>> {
-    let adapt = |service| KitService { service, services: services.clone(), operations: operations.clone() };
+pub fn kit_services(master: &MasterContext, services: &kit::Services) -> Vec<Box<dyn Service>> {
+    let adapt = |service| KitService { service, services: services.clone(), master: master.clone() };
     services.iter().cloned().map(|service| Box::new(adapt(service)) as _).collect()
 }
 
@@ -88,7 +88,7 @@ pub fn kit_services(operations: &MasterContext, services: &kit::Services) -> Vec
 struct KitService {
     service: Arc<kit::Service>,
     services: kit::Services,
-    operations: MasterContext,
+    master: MasterContext,
 }
 
 #[async_trait]
@@ -112,7 +112,7 @@ impl Service for KitService {
             requester: &signer.requester(),
             services: &self.services,
         };
-        Ok(Reply::Output(self.service.open(&self.operations, request, input).await?))
+        Ok(Reply::Output(self.service.open(&self.master, request, input).await?))
     }
 
     fn limits(&self, operation: &str) -> OperationLimits {
@@ -122,7 +122,7 @@ impl Service for KitService {
     fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &Error) {
         if self.service.is_audited(operation) {
             let action = format!("{}:{operation}", self.schema().action_prefix());
-            self.operations.audit_non_principal_call("", source, &action, error.code.json_name());
+            self.master.audit_non_principal_call("", source, &action, error.code.json_name());
         }
     }
 }

@@ -35,9 +35,9 @@ impl Access {
     pub fn pass_role(view: &crate::View<'_>, role: &str, service: &str) -> Self {
         // A role is looked up by its path and name, whichever account the reference has.
         let path = role.split_once(":role/").map_or(role, |(_, path)| path);
-        let found = view.operations.and_then(|operations| {
-            operations.replica().with_state(|state| operations.find_role(state, role)).ok()?
-        });
+        let found = view
+            .master
+            .and_then(|master| master.replica().with_state(|state| master.find_role(state, role)).ok()?);
         Self::on(view.scope().global_arn("iam", format_args!("role/{path}")))
             .action("iam:PassRole")
             .key("iam:PassedToService", service)

@@ -31,7 +31,7 @@ pub struct Origin {
 #[derive(Debug, Clone, Copy)]
 pub struct Guard<'a> {
     /// The master that serves the request.
-    pub operations: &'a MasterContext,
+    pub master: &'a MasterContext,
     /// The sender's credentials and connection.
     pub requester: &'a Requester,
     /// The IAM action, such as `ecr:PutImage`.
@@ -52,20 +52,20 @@ impl Guard<'_> {
         access: impl Fn(&View<'_>) -> Result<Vec<Access>, Error>,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let Self { operations, requester, action, is_audited } = self;
+        let Self { master, requester, action, is_audited } = self;
         let throttled = self.wait_for_rate_limit().await;
         let call = if is_audited {
-            let required = read(operations, Consistency::Stale, &access).await.unwrap_or_default();
+            let required = read(master, Consistency::Stale, &access).await.unwrap_or_default();
             let arns = required.into_iter().filter_map(|access| access.resource).collect();
-            operations.begin_action(requester, action, arns)
+            master.begin_action(requester, action, arns)
         } else {
-            operations.begin(&[])
+            master.begin(&[])
         };
         let result = async {
             throttled?;
             // Loading the authorizer includes a read barrier.
             let authorizer = call.authorizer(requester).await.map_err(from_operation)?;
-            read(operations, Consistency::Stale, |view| authorize(&authorizer, action, access(view))).await?;
+            read(master, Consistency::Stale, |view| authorize(&authorizer, action, access(view))).await?;
             call.execute(work).await
         }
         .await;
@@ -77,7 +77,7 @@ impl Guard<'_> {
         let deadline = Instant::now() + THROTTLE_TIMEOUT;
         let mut backoff_ms = 16;
         loop {
-            let checked = self.operations.check_rate_limit(&self.requester.principal, self.action);
+            let checked = self.master.check_rate_limit(&self.requester.principal, self.action);
             if checked.is_ok() || Instant::now() >= deadline {
                 return checked.map_err(from_operation);
             }

@@ -5,7 +5,7 @@
 //! [`View`] or a [`Transaction`], which [`read`] or [`transact`] runs:
 //!
 //! ```text
-//! transact(&operations, &caller, |tx| {
+//! transact(&master, &caller, |tx| {
 //!     if tx.get::<Parameter>(name)?.is_some() {
 //!         return Err(already_exists(name));
 //!     }

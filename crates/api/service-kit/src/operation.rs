@@ -29,9 +29,9 @@ pub struct Caller {
 impl Caller {
     /// Describes a principal, from the local state.
     #[must_use]
-    pub fn new(operations: &MasterContext, principal: Principal) -> Self {
-        let (arn, user_id) = operations.identify(&principal);
-        Self { account: operations.scope().account.clone(), arn, user_id, principal }
+    pub fn new(master: &MasterContext, principal: Principal) -> Self {
+        let (arn, user_id) = master.identify(&principal);
+        Self { account: master.scope().account.clone(), arn, user_id, principal }
     }
 }
 
@@ -39,7 +39,7 @@ impl Caller {
 #[derive(Debug, Clone)]
 pub struct Context {
     /// The master that serves the call, for [`read`](crate::read) and [`transact`](crate::transact).
-    pub operations: MasterContext,
+    pub master: MasterContext,
     /// The services of that master.
     pub services: Services,
     /// The sender.

@@ -61,11 +61,11 @@ impl Service {
     /// Returns the error for the caller, under the service's name for it.
     pub async fn call(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         request: Request<'_>,
         input: Value,
     ) -> Result<Value, Error> {
-        match self.open(operations, request, input).await? {
+        match self.open(master, request, input).await? {
             Output::Document(document) => Ok(document),
             Output::Events(mut events) => events
                 .next()
@@ -81,7 +81,7 @@ impl Service {
     /// Returns the error for the caller, under the service's name for it.
     pub async fn open(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         request: Request<'_>,
         mut input: Value,
     ) -> Result<Output, Error> {
@@ -92,7 +92,7 @@ impl Service {
         };
         let action = format!("{service}:{name}");
         let throttled =
-            operations.check_rate_limit(&request.requester.principal, &action).map_err(from_operation);
+            master.check_rate_limit(&request.requester.principal, &action).map_err(from_operation);
         let is_dry_run = input.get("DryRun") == Some(&Value::Bool(true));
         let bound = throttled
             .and_then(|()| self.validate(schema, handler, &input))
@@ -100,16 +100,12 @@ impl Service {
             .and_then(|()| (handler.bind)(input))
             .map(|bound| if is_dry_run { without_effect(bound) } else { bound });
         let call = if handler.is_audited {
-            operations.begin_action(
-                request.requester,
-                &action,
-                resources(operations, bound.as_ref().ok()).await,
-            )
+            master.begin_action(request.requester, &action, resources(master, bound.as_ref().ok()).await)
         } else {
-            operations.begin(&[])
+            master.begin(&[])
         };
         let result = match bound {
-            Ok(bound) => execute(operations, &call, request, (&action, handler), &bound).await,
+            Ok(bound) => execute(master, &call, request, (&action, handler), &bound).await,
             Err(error) => Err(error),
         };
         let result = result.map_err(|error| {
@@ -158,17 +154,16 @@ fn without_effect(bound: Bound) -> Bound {
 }
 
 /// Returns the ARNs for the audit record. No other part of the input reaches the audit trail.
-async fn resources(operations: &MasterContext, bound: Option<&Bound>) -> Vec<String> {
+async fn resources(master: &MasterContext, bound: Option<&Bound>) -> Vec<String> {
     let Some(bound) = bound else { return Vec::new() };
-    let required =
-        read(operations, Consistency::Stale, |view| (bound.access)(view)).await.unwrap_or_default();
+    let required = read(master, Consistency::Stale, |view| (bound.access)(view)).await.unwrap_or_default();
     let mut arns: Vec<String> = required.iter().filter_map(Access::shown).collect();
     arns.dedup();
     arns
 }
 
 async fn execute(
-    operations: &MasterContext,
+    master: &MasterContext,
     call: &Call,
     request: Request<'_>,
     (action, handler): (&str, &Handler),
@@ -186,23 +181,23 @@ async fn execute(
     // A call is denied before it is admitted, so that denials count against the caller's audit budget. Loading
     // a restricted caller's authorizer included a read barrier.
     if authorizer.is_some() && !matches!(bound.run, Run::Query(_)) {
-        read(operations, Consistency::Stale, check).await?;
+        read(master, Consistency::Stale, check).await?;
     }
     let caller = barque_context::Caller { principal: request.caller.arn.clone() };
     call.execute(async {
         match &bound.run {
             Run::Query(run) => {
-                read(operations, Consistency::Linearizable, |view| check(view).and_then(|()| run(view))).await
+                read(master, Consistency::Linearizable, |view| check(view).and_then(|()| run(view))).await
             }
             // The check is repeated in the transaction, so that the tags it read cannot change before the commit.
             Run::Mutation(run) => {
-                transact(operations, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
+                transact(master, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
             }
             Run::Action(run) => {
                 let caller = request.caller.clone();
                 let requester = request.requester.clone();
                 let services = request.services.clone();
-                run(Context { operations: operations.clone(), services, caller, requester }).await
+                run(Context { master: master.clone(), services, caller, requester }).await
             }
         }
     })

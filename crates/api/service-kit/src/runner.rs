@@ -21,12 +21,12 @@ const BACKOFF_MS_MAX: u64 = 200;
 ///
 /// Returns the error of `query`, or [`StoreError::Operation`] if no leader confirms the read.
 pub async fn read<T, E: From<StoreError>>(
-    operations: &MasterContext,
+    master: &MasterContext,
     consistency: Consistency,
     query: impl FnOnce(&View<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
-    read_barrier(operations, consistency).await?;
-    query(&snapshot(operations))
+    read_barrier(master, consistency).await?;
+    query(&snapshot(master))
 }
 
 /// Runs `mutation` in a transaction after a read barrier, and commits its writes together with the audit
@@ -37,21 +37,21 @@ pub async fn read<T, E: From<StoreError>>(
 /// Returns the error of `mutation`, [`StoreRejection::Conflict`] if every attempt was invalidated, or
 /// [`StoreError::Operation`] if the commit failed. Only a timeout leaves the outcome unknown.
 pub async fn transact<T, E: From<StoreError>>(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     mut mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
-    read_barrier(operations, Consistency::Linearizable).await?;
+    read_barrier(master, Consistency::Linearizable).await?;
     // A retry needs no barrier: this master has applied the rejected commit and everything before it.
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
             let delay_ms = rand::random_range(0..BACKOFF_MS_MAX.min(1 << attempt));
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
-        let mut transaction = Transaction::new(snapshot(operations), rand::random());
+        let mut transaction = Transaction::new(snapshot(master), rand::random());
         let output = mutation(&mut transaction)?;
         let Some(command) = transaction.into_command() else { return Ok(output) };
-        let Err(error) = operations.commit_transaction(caller, command).await else { return Ok(output) };
+        let Err(error) = master.commit_transaction(caller, command).await else { return Ok(output) };
         match error.rejection {
             // A constraint that held in the snapshot fails only after a concurrent write. The next attempt
             // reports it to the service, at the write that violates it.
@@ -72,15 +72,15 @@ pub async fn transact<T, E: From<StoreError>>(
     Err(StoreError::Rejected(StoreRejection::Conflict).into())
 }
 
-async fn read_barrier(operations: &MasterContext, consistency: Consistency) -> Result<(), StoreError> {
-    operations.ready(consistency).await.map_err(OperationError::from)?;
+async fn read_barrier(master: &MasterContext, consistency: Consistency) -> Result<(), StoreError> {
+    master.ready(consistency).await.map_err(OperationError::from)?;
     Ok(())
 }
 
-fn snapshot(operations: &MasterContext) -> View<'_> {
-    let now = operations.replica().now();
-    let sealer = operations.sealer().ok();
-    let mut view = operations.replica().with_state(|state| View::new(state, now, operations.scope(), sealer));
-    view.operations = Some(operations);
+fn snapshot(master: &MasterContext) -> View<'_> {
+    let now = master.replica().now();
+    let sealer = master.sealer().ok();
+    let mut view = master.replica().with_state(|state| View::new(state, now, master.scope(), sealer));
+    view.master = Some(master);
     view
 }

@@ -115,7 +115,7 @@ impl Service {
     /// Adds a control loop, which the leader runs.
     #[must_use]
     pub fn reconciler<R: Reconciler>(self, new: impl Fn(MasterContext) -> R + Send + Sync + 'static) -> Self {
-        self.worker(move |operations| drive(operations.replica(), new(operations.clone())))
+        self.worker(move |master| drive(master.replica(), new(master.clone())))
     }
 
     /// Adds a control loop that calls other services.
@@ -124,8 +124,8 @@ impl Service {
         mut self,
         new: impl Fn(MasterContext, Services) -> R + Send + Sync + 'static,
     ) -> Self {
-        self.workers.push(Box::new(move |operations, services| {
-            drive(operations.replica(), new(operations.clone(), services.clone()))
+        self.workers.push(Box::new(move |master, services| {
+            drive(master.replica(), new(master.clone(), services.clone()))
         }));
         self
     }
@@ -133,7 +133,7 @@ impl Service {
     /// Adds work that the leader repeats.
     #[must_use]
     pub fn periodic<P: Periodic>(self, new: impl Fn(MasterContext) -> P + Send + Sync + 'static) -> Self {
-        self.worker(move |operations| repeat(operations.replica(), new(operations.clone())))
+        self.worker(move |master| repeat(master.replica(), new(master.clone())))
     }
 
     /// Adds a background loop that every master runs, such as one that ingests or exports data.
@@ -145,7 +145,7 @@ impl Service {
         mut self,
         run: impl Fn(MasterContext) -> F + Send + Sync + 'static,
     ) -> Self {
-        self.workers.push(Box::new(move |operations, _| Box::pin(run(operations))));
+        self.workers.push(Box::new(move |master, _| Box::pin(run(master))));
         self
     }
 
@@ -165,8 +165,8 @@ impl Service {
 
     /// Returns the service's loops, for the caller to run. They can call `services`.
     #[must_use]
-    pub fn loops(&self, operations: &MasterContext, services: &Services) -> Vec<Loop> {
-        self.workers.iter().map(|start| start(operations.clone(), services)).collect()
+    pub fn loops(&self, master: &MasterContext, services: &Services) -> Vec<Loop> {
+        self.workers.iter().map(|start| start(master.clone(), services)).collect()
     }
 
     /// Returns the service's model.

@@ -21,7 +21,7 @@ pub trait Dispatcher: std::fmt::Debug + Send + Sync {
     /// Runs an operation for [`Services::invoke`].
     fn call<'a>(
         &self,
-        operations: &'a MasterContext,
+        master: &'a MasterContext,
         request: Request<'a>,
         input: Value,
     ) -> BoxFuture<'a, Result<Value, Error>>;
@@ -70,17 +70,17 @@ impl Services {
     /// Returns the operation's error, or `UnknownOperationException` if no service implements the action.
     pub async fn invoke(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         requester: &Requester,
         action: &str,
         input: Value,
     ) -> Result<Value, Error> {
         let (name, operation) = action.split_once(':').unwrap_or_default();
-        let caller = Caller::new(operations, requester.principal.clone());
+        let caller = Caller::new(master, requester.principal.clone());
         let request = Request { operation, caller: &caller, requester, services: self };
 
         if let Some(dispatcher) = self.dispatchers.iter().find(|each| each.action_prefix() == name) {
-            return dispatcher.call(operations, request, input).await;
+            return dispatcher.call(master, request, input).await;
         }
 
         let implements = |service: &&Arc<Service>| service.implements(name, operation);
@@ -88,12 +88,12 @@ impl Services {
             let message = format!("The action '{}' is not supported by this server.", shorten(action));
             Error::new(Code::UnknownOperation, message)
         })?;
-        service.call(operations, request, input).await
+        service.call(master, request, input).await
     }
 
     /// Returns the control loops and background loops of all services, for the caller to run.
     #[must_use]
-    pub fn loops(&self, operations: &MasterContext) -> Vec<Loop> {
-        self.iter().flat_map(|service| service.loops(operations, self)).collect()
+    pub fn loops(&self, master: &MasterContext) -> Vec<Loop> {
+        self.iter().flat_map(|service| service.loops(master, self)).collect()
     }
 }

@@ -142,10 +142,8 @@ impl<'a> Transaction<'a> {
     pub fn change_network(&mut self, mut change: NetworkChange) -> Result<(), StoreError> {
         let now = self.view.now();
         let tables = &mut self.view.network;
-        let outcome = match self.view.operations {
-            Some(operations) => {
-                operations.replica().with_state(|state| tables.apply(&change, Some(state), now))
-            }
+        let outcome = match self.view.master {
+            Some(master) => master.replica().with_state(|state| tables.apply(&change, Some(state), now)),
             None => tables.apply(&change, None, now),
         };
         // The service may handle the error and continue, which makes the cause a read.

@@ -22,7 +22,7 @@ pub struct View<'a> {
     scope: &'a Scope,
     sealer: Option<&'a Sealer>,
     /// The master, from which `instances` is loaded on first use.
-    pub(crate) operations: Option<&'a MasterContext>,
+    pub(crate) master: Option<&'a MasterContext>,
     instances: OnceLock<Vec<Arc<ContainerInstance>>>,
     /// Everything that was read, from which a transaction derives its conditions.
     pub(crate) reads: Mutex<BTreeSet<Selector>>,
@@ -55,7 +55,7 @@ impl<'a> View<'a> {
             now,
             scope,
             sealer,
-            operations: None,
+            master: None,
             instances,
             reads,
             network,
@@ -80,24 +80,24 @@ impl<'a> View<'a> {
     /// them. A view from [`View::new`] has none.
     #[must_use]
     pub fn instances(&self) -> &[Arc<ContainerInstance>] {
-        let load = |operations: &MasterContext| {
-            operations.replica().with_state(|state| state.instances().cloned().collect())
+        let load = |master: &MasterContext| {
+            master.replica().with_state(|state| state.instances().cloned().collect())
         };
-        self.instances.get_or_init(|| self.operations.map(load).unwrap_or_default())
+        self.instances.get_or_init(|| self.master.map(load).unwrap_or_default())
     }
 
     /// Runs `query` on the current state, which is at least as recent as the snapshot. A transaction does not
     /// conflict with changes to what it reads. `query` blocks the state machine, so it must be short. A view from
     /// [`View::new`] returns `None`.
     pub fn with_state<T>(&self, query: impl FnOnce(&State) -> T) -> Option<T> {
-        self.operations.map(|operations| operations.replica().with_state(query))
+        self.master.map(|master| master.replica().with_state(query))
     }
 
     /// Returns the master, whose state is at least as recent as the snapshot. A transaction does not conflict with
     /// changes to what it reads there. A view from [`View::new`] returns `None`.
     #[must_use]
-    pub const fn operations(&self) -> Option<&'a MasterContext> {
-        self.operations
+    pub const fn master(&self) -> Option<&'a MasterContext> {
+        self.master
     }
 
     /// Returns the VPCs with their subnets and the interfaces that belong to no task.
@@ -125,13 +125,13 @@ impl<'a> View<'a> {
     /// Returns the `HOST:PORT` of the image registry. A view from [`View::new`] returns an empty string.
     #[must_use]
     pub fn registry_address(&self) -> &'a str {
-        self.operations.map_or("", MasterContext::registry_address)
+        self.master.map_or("", MasterContext::registry_address)
     }
 
     /// Returns the domain in which new load balancers get their DNS names.
     #[must_use]
     pub fn load_balancer_domain(&self) -> String {
-        self.operations.map(MasterContext::settings).unwrap_or_default().load_balancer_domain.clone()
+        self.master.map(MasterContext::settings).unwrap_or_default().load_balancer_domain.clone()
     }
 
     /// Returns a resource by ID.

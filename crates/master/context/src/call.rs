@@ -37,7 +37,7 @@ tokio::task_local! {
 
 /// A call in progress. A mutating call is recorded in the audit trail regardless of its outcome.
 pub struct Call {
-    operations: MasterContext,
+    master: MasterContext,
     context: Arc<CallContext>,
     outcome: String,
     request_id: Option<RequestId>,
@@ -87,11 +87,11 @@ impl Call {
         attempts: &[Attempt<'_>],
         consistency: Consistency,
     ) -> Result<(), OperationError> {
-        let is_restricted = self.operations.authorize(attempts, consistency).await?;
+        let is_restricted = self.master.authorize(attempts, consistency).await?;
         let first = attempts.first().filter(|_| is_restricted && consistency == Consistency::Linearizable);
         if let Some(attempt) = first {
             let requester = attempt.requester.clone();
-            let facts = self.operations.pass_role_facts(attempt)?;
+            let facts = self.master.pass_role_facts(attempt)?;
             // A second admission would store the same value.
             let _ = self.context.restricted.set(RestrictedCaller { requester, facts });
         }
@@ -109,7 +109,7 @@ impl Call {
         &'a self,
         requester: &'a Requester,
     ) -> Result<Authorizer<'a>, OperationError> {
-        let authorizer = Authorizer::load(&self.operations, requester).await?;
+        let authorizer = Authorizer::load(&self.master, requester).await?;
         if let Some((_, facts)) = &authorizer.restriction {
             // A second admission would store the same value.
             let _ = self
@@ -163,7 +163,7 @@ impl Drop for Call {
         let was_admitted = self.context.is_admitted.load(Ordering::Relaxed);
         for record in &self.context.records {
             let record = AuditRecord { outcome: self.outcome.clone(), ..record.clone() };
-            self.operations.enqueue_audit_record(record, was_admitted);
+            self.master.enqueue_audit_record(record, was_admitted);
         }
     }
 }
@@ -213,7 +213,7 @@ impl MasterContext {
         };
         let outcome = ABANDONED.to_owned();
         let request_id = ApiRequest::current_id();
-        Call { operations: self.clone(), context: Arc::new(context), outcome, request_id }
+        Call { master: self.clone(), context: Arc::new(context), outcome, request_id }
     }
 
     /// Waits until a read of the local state satisfies `consistency` and returns the log index for that read.

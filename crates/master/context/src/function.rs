@@ -52,7 +52,7 @@ pub trait PackageSource: Send + Sync {
     /// Returns `ResourceNotFoundException` if the function has been changed or deleted since.
     async fn package(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         definition: &TaskDefinition,
     ) -> Result<Package, OperationError>;
 }

@@ -25,7 +25,7 @@ pub trait SecretSource: Send + Sync {
     /// After any other error, the agent repeats its request.
     async fn secret(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         task: &Task,
         reference: &str,
     ) -> Result<Vec<u8>, OperationError>;

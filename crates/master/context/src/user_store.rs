@@ -72,7 +72,7 @@ pub trait UserStore: Send + Sync {
     /// Applies a command in one transaction.
     async fn apply(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         caller: &Caller,
         command: &UserCommand,
     ) -> Result<(), OperationError>;

@@ -19,7 +19,7 @@ pub trait Reviewer: Send + Sync {
     /// malformed review.
     async fn review(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         task: &Task,
         review: &[u8],
     ) -> Result<Vec<u8>, OperationError>;

@@ -3,6 +3,9 @@
 //!
 //! # Invariants
 //! - Services never import each other. Only this crate imports them.
+//!
+//! # Not here
+//! HTTP and request signatures (`barque-gateway`).
 
 pub use barque_acm::first_certificate_expiry;
 pub use barque_cloud_map::ZoneServer;
@@ -56,16 +59,16 @@ pub fn gateway(config: &Config, services: &Services) -> Gateway {
 }
 
 /// Returns the routes of the protocols that services speak besides their AWS API.
-pub fn routes(operations: &MasterContext, services: &Services) -> axum::Router {
-    barque_ecr::registry::router(operations.clone(), services.clone())
+pub fn routes(master: &MasterContext, services: &Services) -> axum::Router {
+    barque_ecr::registry::router(master.clone(), services.clone())
 }
 
-/// Connects `operations` to the services that it depends on: IAM provides its users, roles and policies, and
+/// Connects `master` to the services that it depends on: IAM provides its users, roles and policies, and
 /// the routing of ECS services is checked against load balancers and Cloud Map.
 #[must_use]
-pub fn install(operations: MasterContext) -> MasterContext {
-    let operations = barque_eks::install(barque_lambda::install(barque_ecs::install(operations)));
-    barque_iam::install(operations).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
+pub fn install(master: MasterContext) -> MasterContext {
+    let master = barque_eks::install(barque_lambda::install(barque_ecs::install(master)));
+    barque_iam::install(master).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 
 /// Returns the resource kinds of `services`.

@@ -58,11 +58,7 @@ impl Reconciler for Scaler {
 /// # Errors
 ///
 /// Returns an error if a row of the target is malformed or the masters are unavailable.
-pub async fn reconcile(
-    operations: &MasterContext,
-    resource_id: &str,
-    now_ms: u64,
-) -> Result<Option<u64>, Error> {
+pub async fn reconcile(master: &MasterContext, resource_id: &str, now_ms: u64) -> Result<Option<u64>, Error> {
     let caller = Caller { principal: PRINCIPAL.to_owned() };
     let next = |view: &View<'_>| -> Result<_, Error> {
         let Some(target) = view.get::<ScalableTarget>(resource_id)? else { return Ok(None) };
@@ -70,14 +66,14 @@ pub async fn reconcile(
     };
 
     for _ in 0..STEPS_MAX {
-        if read(operations, Consistency::Stale, next).await?.is_none() {
+        if read(master, Consistency::Stale, next).await?.is_none() {
             break;
         }
 
         // The transaction plans again, so its commit is conditional on everything that the plan has read.
-        transact(operations, &caller, |tx| next(tx)?.map_or(Ok(()), |(plan, target)| plan.apply(tx, target)))
+        transact(master, &caller, |tx| next(tx)?.map_or(Ok(()), |(plan, target)| plan.apply(tx, target)))
             .await?;
     }
 
-    read(operations, Consistency::Stale, |view| plan::wake_at_ms(view, resource_id, now_ms)).await
+    read(master, Consistency::Stale, |view| plan::wake_at_ms(view, resource_id, now_ms)).await
 }

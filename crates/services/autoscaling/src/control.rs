@@ -38,17 +38,17 @@ const GROUP_KINDS: &[&str] =
 /// Returns the control loops of Auto Scaling groups. Without a `driver`, launches fail with a message in their
 /// activities.
 #[must_use]
-pub fn loops(operations: &MasterContext, driver: Option<Arc<dyn MachineProvisioner>>) -> Vec<Loop> {
+pub fn loops(master: &MasterContext, driver: Option<Arc<dyn MachineProvisioner>>) -> Vec<Loop> {
     let caller = Caller { principal: "barque:autoscaling".to_owned() };
-    let groups = Groups { operations: operations.clone(), caller, driver };
+    let groups = Groups { master: master.clone(), caller, driver };
 
-    vec![drive(operations.replica(), Machines(groups.clone())), drive(operations.replica(), groups)]
+    vec![drive(master.replica(), Machines(groups.clone())), drive(master.replica(), groups)]
 }
 
 /// Makes the decisions about groups.
 #[derive(Clone)]
 struct Groups {
-    operations: MasterContext,
+    master: MasterContext,
     caller: Caller,
     driver: Option<Arc<dyn MachineProvisioner>>,
 }
@@ -94,13 +94,13 @@ impl Reconciler for Groups {
         };
 
         // Most passes find nothing to do, and need no read barrier for that.
-        let Some((change, snapshot)) = read(&self.operations, Consistency::Stale, next).await? else {
+        let Some((change, snapshot)) = read(&self.master, Consistency::Stale, next).await? else {
             return Ok(None);
         };
         self.update_container_instances(&snapshot).await?;
 
         if change.is_some() {
-            transact(&self.operations, &self.caller, |tx| {
+            transact(&self.master, &self.caller, |tx| {
                 let Some((Some(change), current)) = next(tx)? else { return Ok(()) };
 
                 // A container instance that has registered since has no profile yet. Its event causes another pass.
@@ -140,7 +140,7 @@ impl Reconciler for Machines {
     async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
         // A deposed leader must not launch an instance that its successor has terminated.
         let snapshot =
-            read(&self.0.operations, Consistency::Linearizable, |view| read_snapshot(view, &key.id)).await?;
+            read(&self.0.master, Consistency::Linearizable, |view| read_snapshot(view, &key.id)).await?;
         let Some(snapshot) = snapshot.filter(machines::has_work) else { return Ok(None) };
 
         // An order covers only one batch.

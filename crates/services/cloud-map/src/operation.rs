@@ -99,16 +99,16 @@ impl Query for op::ListOperations {
 /// # Errors
 ///
 /// Returns an error if an operation cannot be decoded or the commit fails.
-pub async fn purge_operations(operations: &MasterContext, now_ms: u64) -> Result<bool, Error> {
+pub async fn purge_operations(master: &MasterContext, now_ms: u64) -> Result<bool, Error> {
     // The list is read outside the transaction, which would otherwise conflict with every new operation.
-    let expired = barque_service_kit::read(operations, barque_context::Consistency::Linearizable, |view| {
+    let expired = barque_service_kit::read(master, barque_context::Consistency::Linearizable, |view| {
         let oldest = view.list::<Operation>("", None).take(PURGE_BATCH_MAX).collect::<Result<Vec<_>, _>>()?;
         let expired = oldest.into_iter().filter(|operation| operation.created_at_ms + RETENTION_MS < now_ms);
         Ok::<Vec<String>, Error>(expired.map(|operation| operation.value.id).collect())
     })
     .await?;
     let caller = barque_context::Caller { principal: "barque:cloud-map".to_owned() };
-    transact(operations, &caller, |tx| {
+    transact(master, &caller, |tx| {
         expired.iter().try_for_each(|id| tx.delete::<Operation>(id).map(drop))?;
         Ok(!expired.is_empty())
     })

@@ -44,7 +44,7 @@ pub struct ZoneServer(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    operations: MasterContext,
+    master: MasterContext,
     zones: watch::Sender<Compiled>,
     /// The log index that `zones` reflects, and the duration of the last compilation.
     progress: Mutex<Option<(u64, Duration)>>,
@@ -55,9 +55,9 @@ struct Shared {
 impl ZoneServer {
     /// Creates the server of one master.
     #[must_use]
-    pub fn new(operations: MasterContext) -> Self {
+    pub fn new(master: MasterContext) -> Self {
         let (zones, progress, driver) = Default::default();
-        Self(Arc::new(Shared { operations, zones, progress, driver }))
+        Self(Arc::new(Shared { master, zones, progress, driver }))
     }
 
     /// Returns the gRPC service.
@@ -71,7 +71,7 @@ impl Shared {
     /// Brings the zones up to date with the local state.
     fn refresh(&self) {
         let mut progress = self.progress.lock();
-        let replica = self.operations.replica();
+        let replica = self.master.replica();
         let started = Instant::now();
         if let Some((index, _)) = progress.as_mut()
             && let Ok(changes) = replica.changes_after(*index, CHANGES_MAX)
@@ -84,7 +84,7 @@ impl Shared {
             return;
         }
         let now = replica.now();
-        let scope = self.operations.scope();
+        let scope = self.master.scope();
         let (index, view, workloads) = replica.with_state(|state| {
             (state.last_applied(), View::new(state, now, scope, None), Workloads::of(state))
         });
@@ -101,7 +101,7 @@ impl Shared {
     /// Keeps the zones up to date until the future is dropped, unless another stream does.
     async fn drive(&self) -> Infallible {
         let _driver = self.driver.lock().await;
-        let mut applied = self.operations.replica().applied();
+        let mut applied = self.master.replica().applied();
         loop {
             let duration = self.progress.lock().map(|(_, duration)| duration).unwrap_or_default();
             tokio::time::sleep((duration * DELAY_FACTOR).clamp(DELAY_MIN, DELAY_MAX)).await;
@@ -201,7 +201,7 @@ impl ZoneService for ZoneServer {
             return Err(Status::invalid_argument(format!("a subscription must have 1 to {ZONES_MAX} zones")));
         }
         // A lagging master must not take the agent back to older records.
-        let ready = self.0.operations.ready(Consistency::Linearizable).await;
+        let ready = self.0.master.ready(Consistency::Linearizable).await;
         ready.map_err(|error| Status::unavailable(OperationError::from(error).message))?;
         self.0.refresh();
         let sent = ids.into_iter().map(|id| (id, None)).collect();

@@ -29,10 +29,9 @@ const COMMIT_ALARMS_MAX: usize = 16;
 ///
 /// Returns an error if the masters are unavailable. If only some metrics cannot be read, their alarms keep their
 /// states, and the failure is counted and logged.
-pub async fn evaluate_metric_alarms(operations: &MasterContext, now_ms: u64) -> Result<(), Error> {
+pub async fn evaluate_metric_alarms(master: &MasterContext, now_ms: u64) -> Result<(), Error> {
     let end_ms = now_ms.saturating_sub(EVALUATION_DELAY_MS) / TICK_MS * TICK_MS;
-    let Some((progress, due)) =
-        read(operations, Consistency::Linearizable, |view| plan(view, end_ms)).await?
+    let Some((progress, due)) = read(master, Consistency::Linearizable, |view| plan(view, end_ms)).await?
     else {
         return Ok(());
     };
@@ -50,10 +49,10 @@ pub async fn evaluate_metric_alarms(operations: &MasterContext, now_ms: u64) -> 
     let outage = progress.outage_start_ms..progress.outage_end_ms;
     for ((.., periods), windows) in &groups {
         for windows in windows.chunks((READ_PERIODS_MAX / periods).max(1)) {
-            evaluate_isolating_failures(operations, windows, &outage).await;
+            evaluate_isolating_failures(master, windows, &outage).await;
         }
     }
-    transact(operations, &caller(), |tx| {
+    transact(master, &caller(), |tx| {
         let stored = tx.get::<EvaluatorProgress>(EvaluatorProgress::ID)?;
         if !has_class(tx, Class::HighResolution) && !has_class(tx, Class::Standard) {
             tx.delete::<EvaluatorProgress>(EvaluatorProgress::ID)?;
@@ -98,25 +97,25 @@ fn plan(view: &View<'_>, end_ms: u64) -> Result<Option<(EvaluatorProgress, Vec<A
 
 /// Evaluates the alarms together. If they exceed a limit, evaluates each alone, so that one alarm that is too large to
 /// read or to store does not freeze the others.
-async fn evaluate_isolating_failures(operations: &MasterContext, windows: &[Window], outage: &Range<u64>) {
-    let Err(error) = evaluate_group(operations, windows, outage).await else { return };
+async fn evaluate_isolating_failures(master: &MasterContext, windows: &[Window], outage: &Range<u64>) {
+    let Err(error) = evaluate_group(master, windows, outage).await else { return };
     if error.code.is_fault() || windows.len() == 1 {
         return report_failure(windows.len(), &error);
     }
     for window in windows.chunks(1) {
-        if let Err(error) = evaluate_group(operations, window, outage).await {
+        if let Err(error) = evaluate_group(master, window, outage).await {
             report_failure(1, &error);
         }
     }
 }
 
 async fn evaluate_group(
-    operations: &MasterContext,
+    master: &MasterContext,
     windows: &[Window],
     outage: &Range<u64>,
 ) -> Result<(), Error> {
     let selections: Vec<_> = windows.iter().map(Window::selections).collect();
-    let mut data = query(operations, &selections.concat()).await?.into_iter();
+    let mut data = query(master, &selections.concat()).await?.into_iter();
     let mut changes = Vec::<(&Window, Cause)>::new();
     for (window, selections) in windows.iter().zip(&selections) {
         tokio::task::coop::consume_budget().await;
@@ -129,7 +128,7 @@ async fn evaluate_group(
         }
     }
     for changes in changes.chunks(COMMIT_ALARMS_MAX) {
-        transact(operations, &caller(), |tx| {
+        transact(master, &caller(), |tx| {
             for (Window { alarm, range, .. }, cause) in changes {
                 if tx.get::<Alarm>(&alarm.name)?.is_some_and(|current| current.value == *alarm) {
                     transition::apply(
@@ -163,7 +162,7 @@ fn report_failure(alarms: usize, error: &Error) {
 /// # Errors
 ///
 /// Returns an error if the alarm is malformed or the masters are unavailable.
-pub async fn reconcile_alarm(operations: &MasterContext, name: &str) -> Result<(), Error> {
+pub async fn reconcile_alarm(master: &MasterContext, name: &str) -> Result<(), Error> {
     let is_outdated = |view: &View<'_>| match view.get::<Alarm>(name)? {
         Some(alarm) if alarm.class() == Class::Composite => {
             Ok(composite::child_states(view, &alarm)? != alarm.child_states)
@@ -172,13 +171,9 @@ pub async fn reconcile_alarm(operations: &MasterContext, name: &str) -> Result<(
         None => Ok(false),
     };
 
-    if !read(operations, Consistency::Stale, is_outdated).await? {
+    if !read(master, Consistency::Stale, is_outdated).await? {
         return Ok(());
     }
-    transact(
-        operations,
-        &caller(),
-        |tx| if is_outdated(tx)? { composite::evaluate(tx, name) } else { Ok(()) },
-    )
-    .await
+    transact(master, &caller(), |tx| if is_outdated(tx)? { composite::evaluate(tx, name) } else { Ok(()) })
+        .await
 }

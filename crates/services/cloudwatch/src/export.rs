@@ -27,23 +27,19 @@ const STATISTICS: [(&str, Statistic); 5] = [
 ///
 /// Returns an error if access is denied or some points cannot be read.
 pub async fn export(
-    operations: &MasterContext,
+    master: &MasterContext,
     requester: &Requester,
     namespaces: &BTreeSet<String>,
     now_ms: u64,
 ) -> Result<String, Error> {
-    let guard = Guard { operations, requester, action: "cloudwatch:GetMetricData", is_audited: false };
-    guard.run(|_| Ok(Vec::new()), render(operations, namespaces, now_ms)).await
+    let guard = Guard { master, requester, action: "cloudwatch:GetMetricData", is_audited: false };
+    guard.run(|_| Ok(Vec::new()), render(master, namespaces, now_ms)).await
 }
 
-async fn render(
-    operations: &MasterContext,
-    namespaces: &BTreeSet<String>,
-    now_ms: u64,
-) -> Result<String, Error> {
+async fn render(master: &MasterContext, namespaces: &BTreeSet<String>, now_ms: u64) -> Result<String, Error> {
     let end_ms = now_ms.saturating_sub(EVALUATION_DELAY_MS) / MINUTE_MS * MINUTE_MS;
     let start_ms = end_ms.saturating_sub(MINUTE_MS);
-    let mut selections = read(operations, Consistency::Stale, |view| {
+    let mut selections = read(master, Consistency::Stale, |view| {
         let selection = |metric| Selection { metric, unit: None, start_ms, end_ms, period_ms: MINUTE_MS };
         let all = view.list::<Series>("", None).map(|series| Ok(selection(Metric::from_id(&series?.id))));
         all.collect::<Result<Vec<_>, StoreError>>()
@@ -53,7 +49,7 @@ async fn render(
 
     // Prometheus rejects repeated labels, so of two series whose dimensions map to the same ones, the first is kept.
     let mut series = BTreeMap::new();
-    for (selection, datapoints) in selections.iter().zip(query(operations, &selections).await?) {
+    for (selection, datapoints) in selections.iter().zip(query(master, &selections).await?) {
         for datapoint in datapoints {
             series.entry(labels(&selection.metric, &datapoint.unit)).or_insert(datapoint.statistics);
         }

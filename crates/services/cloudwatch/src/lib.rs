@@ -54,7 +54,7 @@ pub fn service() -> Service {
         .query::<op::DescribeAlarmsForMetric>()
         .query::<op::DescribeAlarmHistory>()
         .query::<op::ListTagsForResource>()
-        .periodic(|operations| METRICS.maintainer("metric-chunks", operations))
+        .periodic(|master| METRICS.maintainer("metric-chunks", master))
         .periodic(barque_monitoring::ecs::Publisher)
         .periodic(worker::Evaluator)
         .periodic(worker::SeriesExpiry)

@@ -64,7 +64,7 @@ fn proposer(context: &Context) -> barque_context::Caller {
 }
 
 async fn find_repository(context: &Context, name: &str) -> Result<Repository, EcrError> {
-    read(&context.operations, Consistency::Linearizable, |view| repository::find(view, name)).await
+    read(&context.master, Consistency::Linearizable, |view| repository::find(view, name)).await
 }
 
 impl From<EcrError> for Error {

@@ -46,10 +46,10 @@ impl Blob {
     /// Streams a byte range of the content. The part of the range beyond the end is ignored.
     pub(crate) async fn read(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         range: Range<u64>,
     ) -> Result<BoxStream<'static, Result<Bytes, EcrError>>, EcrError> {
-        object::read(operations, &self.chunks, range).await
+        object::read(master, &self.chunks, range).await
     }
 }
 
@@ -83,18 +83,18 @@ pub(crate) fn link(tx: &mut Transaction<'_>, repository: &Repository, digest: &s
 /// Leases a blob of `source` to `target`, so that it outlasts the push of a manifest. The two are equal when a
 /// pusher checks for a blob, and differ for a mount. Returns `None` if the client has to upload the blob.
 pub(crate) async fn lease(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     source: &Repository,
     target: &Repository,
     digest: &Digest,
 ) -> Result<Option<Blob>, EcrError> {
-    let found = read(operations, Consistency::Linearizable, |view| get(view, source, digest)).await?;
+    let found = read(master, Consistency::Linearizable, |view| get(view, source, digest)).await?;
     let Some(found) = found else { return Ok(None) };
-    if !object::exist(operations, &found.chunks).await? {
+    if !object::exist(master, &found.chunks).await? {
         return Ok(None);
     }
-    transact(operations, caller, |tx| {
+    transact(master, caller, |tx| {
         let Some(blob) = get(tx, source, digest)? else { return Ok(None) };
         link(tx, target, &blob.digest)?;
         Ok(Some(blob))
@@ -104,36 +104,36 @@ pub(crate) async fn lease(
 
 /// Stores a whole blob from one stream, verifies its digest and links it to the repository.
 pub(crate) async fn put(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     expected: &Digest,
     content: impl Stream<Item = io::Result<Bytes>> + Send,
 ) -> Result<Blob, EcrError> {
-    let (chunks, digest) = object::write(operations, content).await?;
+    let (chunks, digest) = object::write(master, content).await?;
     let blob = Blob { digest: digest.to_string(), chunks };
-    let outcome = commit(operations, caller, &blob, |tx| {
+    let outcome = commit(master, caller, &blob, |tx| {
         expected.verify(&blob.digest)?;
         link(tx, repository, &blob.digest)?;
         find(tx, repository, expected)
     })
     .await;
-    object::discard_if_rejected(operations, &blob.chunks, outcome).await
+    object::discard_if_rejected(master, &blob.chunks, outcome).await
 }
 
 /// Records written content in one transaction with `refer`, which adds the link or image that retains it. If an
 /// intact blob has the same digest, that one is kept and the objects of `blob` are deleted.
 pub(crate) async fn commit<T>(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     blob: &Blob,
     mut refer: impl FnMut(&mut Transaction<'_>) -> Result<T, EcrError>,
 ) -> Result<T, EcrError> {
-    let lost = match read(operations, Consistency::Stale, |view| view.get::<Blob>(&blob.digest)).await? {
-        Some(existing) if !object::exist(operations, &existing.chunks).await? => Some(existing),
+    let lost = match read(master, Consistency::Stale, |view| view.get::<Blob>(&blob.digest)).await? {
+        Some(existing) if !object::exist(master, &existing.chunks).await? => Some(existing),
         Some(_) | None => None,
     };
-    let (output, is_duplicate) = transact(operations, caller, |tx| {
+    let (output, is_duplicate) = transact(master, caller, |tx| {
         let intact = tx.get::<Blob>(&blob.digest)?.filter(|existing| Some(existing) != lost.as_ref());
         if intact.is_none() {
             tx.put(blob)?;
@@ -142,7 +142,7 @@ pub(crate) async fn commit<T>(
     })
     .await?;
     if is_duplicate {
-        object::discard(operations, &blob.chunks).await;
+        object::discard(master, &blob.chunks).await;
     }
     Ok(output)
 }

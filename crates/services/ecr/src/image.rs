@@ -62,10 +62,10 @@ impl Image {
     }
 
     /// Reads the exact bytes of the manifest.
-    pub(crate) async fn manifest(&self, operations: &MasterContext) -> Result<Bytes, EcrError> {
-        let blob = read(operations, Consistency::Stale, |view| view.get::<Blob>(&self.digest)).await?;
+    pub(crate) async fn manifest(&self, master: &MasterContext) -> Result<Bytes, EcrError> {
+        let blob = read(master, Consistency::Stale, |view| view.get::<Blob>(&self.digest)).await?;
         let blob = blob.ok_or_else(|| EcrError::ImageNotFound(self.digest.clone()))?;
-        let frames: Vec<Bytes> = blob.read(operations, 0..u64::MAX).await?.try_collect().await?;
+        let frames: Vec<Bytes> = blob.read(master, 0..u64::MAX).await?.try_collect().await?;
         Ok(frames.concat().into())
     }
 }

@@ -19,7 +19,7 @@ use crate::stored::{Blob, Repository, Upload};
 
 /// The steps of a pass, which the leader runs.
 pub struct Maintenance<'a> {
-    operations: &'a MasterContext,
+    master: &'a MasterContext,
     caller: Caller,
     /// The objects that no row named during the previous sweep.
     unnamed: BTreeSet<String>,
@@ -28,8 +28,8 @@ pub struct Maintenance<'a> {
 impl<'a> Maintenance<'a> {
     /// Creates the state of the loop.
     #[must_use]
-    pub fn new(operations: &'a MasterContext) -> Self {
-        Self { operations, caller: Caller { principal: "barque:ecr".to_owned() }, unnamed: BTreeSet::new() }
+    pub fn new(master: &'a MasterContext) -> Self {
+        Self { master, caller: Caller { principal: "barque:ecr".to_owned() }, unnamed: BTreeSet::new() }
     }
 }
 

@@ -38,18 +38,18 @@ pub(crate) fn size_bytes(chunks: &[Chunk]) -> u64 {
 
 /// Returns the prefix of the names of new objects. It changes with every restore and recovery, so that a cluster
 /// recognizes the objects that its predecessor wrote to a shared bucket after the backup.
-pub(crate) fn name_prefix(operations: &MasterContext) -> String {
-    format!("{}-", operations.replica().consensus().former_cluster_ids().len())
+pub(crate) fn name_prefix(master: &MasterContext) -> String {
+    format!("{}-", master.replica().consensus().former_cluster_ids().len())
 }
 
 /// Writes `content` to a new, durable object. Returns its chunks, of which empty content has none, and its digest.
 pub(crate) async fn write(
-    operations: &MasterContext,
+    master: &MasterContext,
     content: impl Stream<Item = io::Result<Bytes>> + Send,
 ) -> Result<(Vec<Chunk>, Digest), EcrError> {
     let parts = Parts { content: content.fuse().boxed(), rest: Bytes::new() };
-    let name = format!("{}{:032x}", name_prefix(operations), rand::random::<u128>());
-    let store = &operations.blobs_for_write().await?;
+    let name = format!("{}{:032x}", name_prefix(master), rand::random::<u128>());
+    let store = &master.blobs_for_write().await?;
     let written = tokio::time::timeout(WRITE_TIMEOUT, write_object(store, name, parts)).await;
     written.map_err(|elapsed| EcrError::Interrupted(elapsed.into()))?
 }
@@ -138,7 +138,7 @@ impl Parts<'_> {
 /// Streams a byte range of the content that `chunks` hold. The first object is opened before this returns, so that
 /// an unavailable blob store fails a response before its headers are sent.
 pub(crate) async fn read(
-    operations: &MasterContext,
+    master: &MasterContext,
     chunks: &[Chunk],
     range: Range<u64>,
 ) -> Result<BoxStream<'static, Result<Bytes, EcrError>>, EcrError> {
@@ -150,7 +150,7 @@ pub(crate) async fn read(
         pieces.extend((!piece.is_empty()).then(|| (chunk.path(), piece)));
         offset += chunk.size_bytes;
     }
-    let store = operations.blobs()?;
+    let store = master.blobs()?;
     let mut opened =
         stream::iter(pieces).then(move |(path, piece)| open(Arc::clone(&store), path, piece)).boxed();
     let first = opened.next().await.transpose()?;
@@ -167,8 +167,8 @@ async fn open(
 }
 
 /// Computes the digest of stored content.
-pub(crate) async fn digest(operations: &MasterContext, chunks: &[Chunk]) -> Result<Digest, EcrError> {
-    let mut content = read(operations, chunks, 0..u64::MAX).await?;
+pub(crate) async fn digest(master: &MasterContext, chunks: &[Chunk]) -> Result<Digest, EcrError> {
+    let mut content = read(master, chunks, 0..u64::MAX).await?;
     let mut hasher = Context::new(&SHA256);
     while let Some(frame) = content.try_next().await? {
         hasher = hash(hasher, frame).await?;
@@ -177,9 +177,9 @@ pub(crate) async fn digest(operations: &MasterContext, chunks: &[Chunk]) -> Resu
 }
 
 /// Returns whether all objects exist. They may not after the state was restored from a backup.
-pub(crate) async fn exist(operations: &MasterContext, chunks: &[Chunk]) -> Result<bool, EcrError> {
+pub(crate) async fn exist(master: &MasterContext, chunks: &[Chunk]) -> Result<bool, EcrError> {
     for chunk in chunks {
-        match operations.blobs()?.head(&chunk.path()).await {
+        match master.blobs()?.head(&chunk.path()).await {
             Ok(_) => {}
             Err(object_store::Error::NotFound { .. }) => return Ok(false),
             Err(error) => return Err(error.into()),
@@ -189,8 +189,8 @@ pub(crate) async fn exist(operations: &MasterContext, chunks: &[Chunk]) -> Resul
 }
 
 /// Deletes objects that no row names or ever will. Garbage collection deletes those for which this fails.
-pub(crate) async fn discard(operations: &MasterContext, chunks: &[Chunk]) {
-    let Ok(store) = operations.blobs() else { return };
+pub(crate) async fn discard(master: &MasterContext, chunks: &[Chunk]) {
+    let Ok(store) = master.blobs() else { return };
     for chunk in chunks {
         if let Err(error) = store.delete(&chunk.path()).await {
             tracing::debug!(object = chunk.object, %error, "failed to delete an unused object");
@@ -200,12 +200,12 @@ pub(crate) async fn discard(operations: &MasterContext, chunks: &[Chunk]) {
 
 /// Discards newly written objects if the transaction that was to name them has certainly not been committed.
 pub(crate) async fn discard_if_rejected<T>(
-    operations: &MasterContext,
+    master: &MasterContext,
     chunks: &[Chunk],
     outcome: Result<T, EcrError>,
 ) -> Result<T, EcrError> {
     if !matches!(outcome, Ok(_) | Err(EcrError::Store(_))) {
-        discard(operations, chunks).await;
+        discard(master, chunks).await;
     }
     outcome
 }

@@ -49,7 +49,7 @@ const UPLOADS_MAX: (usize, usize) = (16, 32);
 const DOWNLOADS_MAX: (usize, usize) = (64, 128);
 
 struct Registry {
-    operations: MasterContext,
+    master: MasterContext,
     requests: CallerLimiter,
     uploads: Slots,
     downloads: Slots,
@@ -59,10 +59,10 @@ struct Registry {
 /// Returns the routes under `/v2/`. `services` supplies the secrets of pull-through cache rules.
 ///
 /// Requests should have an [`Origin`](barque_service_kit::Origin) among their extensions.
-pub fn router(operations: MasterContext, services: Services) -> Router {
+pub fn router(master: MasterContext, services: Services) -> Router {
     let registry = Registry {
-        cache: Cache::new(operations.clone(), services),
-        operations,
+        cache: Cache::new(master.clone(), services),
+        master,
         requests: CallerLimiter::new(REQUESTS_MAX.0, REQUESTS_MAX.1),
         uploads: Slots::new(UPLOADS_MAX),
         downloads: Slots::new(DOWNLOADS_MAX),

@@ -52,21 +52,21 @@ pub(crate) fn find(view: &View<'_>, repository: &Repository, uuid: &str) -> Resu
 /// Appends `content` to an upload as one chunk, entirely or not at all. `offset` is where the client says that the
 /// chunk begins.
 pub(crate) async fn append(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     uuid: &str,
     offset: Option<u64>,
     content: impl Stream<Item = io::Result<Bytes>> + Send,
 ) -> Result<Upload, EcrError> {
-    let before = read(operations, Consistency::Linearizable, |view| find(view, repository, uuid)).await?;
+    let before = read(master, Consistency::Linearizable, |view| find(view, repository, uuid)).await?;
     let offset = offset.unwrap_or_else(|| before.size_bytes());
     before.check_offset(offset)?;
-    let (chunks, digest) = object::write(operations, content).await?;
+    let (chunks, digest) = object::write(master, content).await?;
     if chunks.is_empty() {
         return Ok(before);
     }
-    let outcome = transact(operations, caller, |tx| {
+    let outcome = transact(master, caller, |tx| {
         let mut upload = find(tx, repository, uuid)?;
         upload.check_offset(offset)?;
         if upload.chunks.len() as u64 >= CHUNKS_MAX {
@@ -81,25 +81,25 @@ pub(crate) async fn append(
         Ok(upload)
     })
     .await;
-    object::discard_if_rejected(operations, &chunks, outcome).await
+    object::discard_if_rejected(master, &chunks, outcome).await
 }
 
 /// Verifies an upload and turns it into a blob of the repository. A wrong digest leaves the upload unchanged.
 pub(crate) async fn complete(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     uuid: &str,
     expected: &Digest,
 ) -> Result<Blob, EcrError> {
-    let upload = read(operations, Consistency::Linearizable, |view| find(view, repository, uuid)).await?;
+    let upload = read(master, Consistency::Linearizable, |view| find(view, repository, uuid)).await?;
     let Upload { mut digest, chunks, .. } = upload;
     if digest.is_empty() {
-        digest = object::digest(operations, &chunks).await?.to_string();
+        digest = object::digest(master, &chunks).await?.to_string();
     }
     expected.verify(&digest)?;
     let blob = Blob { digest, chunks };
-    blob::commit(operations, caller, &blob, |tx| {
+    blob::commit(master, caller, &blob, |tx| {
         find(tx, repository, uuid)?.check_offset(blob.size_bytes())?;
         tx.delete::<Upload>(uuid)?;
         blob::link(tx, repository, &blob.digest)?;
@@ -110,17 +110,17 @@ pub(crate) async fn complete(
 
 /// Deletes an upload and its content.
 pub(crate) async fn cancel(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     uuid: &str,
 ) -> Result<(), EcrError> {
-    let upload = transact(operations, caller, |tx| {
+    let upload = transact(master, caller, |tx| {
         let upload = find(tx, repository, uuid)?;
         tx.delete::<Upload>(uuid)?;
         Ok::<_, EcrError>(upload)
     })
     .await?;
-    object::discard(operations, &upload.chunks).await;
+    object::discard(master, &upload.chunks).await;
     Ok(())
 }

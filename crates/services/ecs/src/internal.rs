@@ -33,7 +33,7 @@ impl Dispatcher for EcsDispatcher {
 
     fn call<'a>(
         &self,
-        operations: &'a MasterContext,
+        master: &'a MasterContext,
         request: Request<'a>,
         input: Value,
     ) -> BoxFuture<'a, Result<Value, Error>> {
@@ -48,7 +48,7 @@ impl Dispatcher for EcsDispatcher {
             is_encrypted: requester.is_tls,
         };
         Box::pin(async move {
-            let ecs = Ecs::new(operations.clone().into(), None);
+            let ecs = Ecs::new(master.clone().into(), None);
             let output = ecs.dispatch(operation, input, signer).await;
             output.and_then(|output| to_document(&output)).map_err(to_declared)
         })

@@ -80,10 +80,9 @@ fn check_role(view: &View<'_>, role: &str, service: &str, source_arn: &str) -> R
     if !role.starts_with(&prefix) || role.len() > ARN_LENGTH_MAX {
         return Err(invalid(format!("'{}' is not the ARN of a role of this account.", shorten(role))));
     }
-    let Some(operations) = view.operations() else { return Ok(()) };
+    let Some(master) = view.master() else { return Ok(()) };
     let role = ServiceRole::Other { service, role };
-    let checked =
-        operations.replica().with_state(|state| operations.check_service_trust(state, role, source_arn));
+    let checked = master.replica().with_state(|state| master.check_service_trust(state, role, source_arn));
     checked.map(drop).map_err(|error: OperationError| {
         if error.kind == ErrorKind::AccessDenied { invalid(error.message) } else { from_operation(error) }
     })

@@ -41,13 +41,12 @@ pub(crate) struct Webhooks;
 impl Reviewer for Webhooks {
     async fn review(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         task: &Task,
         review: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
         let cluster =
-            read(operations, Consistency::Stale, |view| Ok::<_, StoreError>(cluster_of_task(view, task)))
-                .await?;
+            read(master, Consistency::Stale, |view| Ok::<_, StoreError>(cluster_of_task(view, task))).await?;
         let cluster =
             cluster.ok_or_else(|| denied("The task is not the API server of a Kubernetes cluster."))?;
         // The parser's message could quote the token.
@@ -55,11 +54,10 @@ impl Reviewer for Webhooks {
             .map_err(|_| OperationError::invalid("The review is malformed."))?;
         let (group, kind, status) = match review {
             Review::Token { token } => {
-                ("authentication", "TokenReview", token_status(operations, &cluster, &token).await?)
+                ("authentication", "TokenReview", token_status(master, &cluster, &token).await?)
             }
             Review::Access { extra, resource_attributes } => {
-                let status =
-                    access_status(operations, &cluster, &extra, resource_attributes.as_ref()).await?;
+                let status = access_status(master, &cluster, &extra, resource_attributes.as_ref()).await?;
                 ("authorization", "SubjectAccessReview", status)
             }
         };
@@ -74,11 +72,11 @@ fn denied(message: impl Into<String>) -> OperationError {
 }
 
 async fn find_entry(
-    operations: &MasterContext,
+    master: &MasterContext,
     cluster: &str,
     principal_id: &str,
 ) -> Result<Option<AccessEntry>, StoreError> {
-    read(operations, Consistency::Stale, |view| {
+    read(master, Consistency::Stale, |view| {
         let entry = view.find::<AccessEntry>(PRINCIPAL_INDEX, &child_id(cluster, principal_id), None).next();
         Ok(entry.transpose()?.map(|entry| entry.value))
     })
@@ -86,12 +84,8 @@ async fn find_entry(
 }
 
 /// The API server logs the reason for a refusal, and responds to the client only with Unauthorized.
-async fn token_status(
-    operations: &MasterContext,
-    cluster: &str,
-    token: &str,
-) -> Result<Value, OperationError> {
-    match authenticate(operations, cluster, token).await {
+async fn token_status(master: &MasterContext, cluster: &str, token: &str) -> Result<Value, OperationError> {
+    match authenticate(master, cluster, token).await {
         Ok(user) => Ok(json!({ "authenticated": true, "user": user })),
         Err(error) if error.kind == ErrorKind::AccessDenied => Ok(
             json!({ "authenticated": false, "error": format!("IAM login refused for cluster {cluster}: {}", error.message) }),
@@ -101,17 +95,13 @@ async fn token_status(
 }
 
 /// Returns the Kubernetes user of a token.
-async fn authenticate(
-    operations: &MasterContext,
-    cluster: &str,
-    token: &str,
-) -> Result<Value, OperationError> {
+async fn authenticate(master: &MasterContext, cluster: &str, token: &str) -> Result<Value, OperationError> {
     let url =
         token::url(token).ok_or_else(|| denied("The token is not a presigned GetCallerIdentity request."))?;
-    let requester = operations.presigned_url_verifier()?.verify(&url, token::CLUSTER_HEADER, cluster).await?;
-    let Caller { account, arn, user_id, .. } = Caller::new(operations, requester.principal);
+    let requester = master.presigned_url_verifier()?.verify(&url, token::CLUSTER_HEADER, cluster).await?;
+    let Caller { account, arn, user_id, .. } = Caller::new(master, requester.principal);
     let (id, session) = user_id.split_once(':').unwrap_or((&user_id, ""));
-    let entry = find_entry(operations, cluster, id).await?;
+    let entry = find_entry(master, cluster, id).await?;
     let entry = entry.ok_or_else(|| denied(format!("{arn} has no access entry.")))?;
     Ok(json!({
         "username": principal::username(&entry.username, session),
@@ -128,14 +118,14 @@ async fn authenticate(
 }
 
 async fn access_status(
-    operations: &MasterContext,
+    master: &MasterContext,
     cluster: &str,
     extra: &BTreeMap<String, Vec<String>>,
     request: Option<&policy::Request>,
 ) -> Result<Value, OperationError> {
     let ids = extra.iter().find(|(key, _)| key.eq_ignore_ascii_case(PRINCIPAL_ID_KEY));
     let Some([id]) = ids.map(|(_, ids)| ids.as_slice()) else { return Ok(json!({ "allowed": false })) };
-    let entry = find_entry(operations, cluster, id).await?;
+    let entry = find_entry(master, cluster, id).await?;
     Ok(match entry.and_then(|entry| policy::allowing(&entry, request)) {
         Some(policy) => {
             json!({ "allowed": true, "reason": format!("allowed by the EKS access policy {policy}") })

@@ -170,7 +170,7 @@ impl Reconciler {
                 row: &context.control_plane,
                 seen: &observation,
                 timers: &self.timers,
-                settings: &settings::of(&context.operations),
+                settings: &settings::of(&context.master),
             };
             let plan = input.plan();
             if !plan.is_converging {
@@ -206,7 +206,7 @@ async fn report(context: &ClusterContext, issues: Vec<Issue>) -> Result<(), Driv
 }
 
 async fn update_cluster(context: &ClusterContext, change: impl Fn(&mut Cluster)) -> Result<(), DriverError> {
-    transact(&context.operations, &context.caller(), |tx| {
+    transact(&context.master, &context.caller(), |tx| {
         let Some(mut cluster) = tx.get::<Cluster>(&context.cluster.name)? else { return Ok(()) };
         change(&mut cluster.value);
         Ok(tx.put(&cluster.value)?)
@@ -219,7 +219,7 @@ async fn update(
     context: &ClusterContext,
     change: impl Fn(&mut ControlPlane),
 ) -> Result<ControlPlane, StoreError> {
-    transact(&context.operations, &context.caller(), |tx| {
+    transact(&context.master, &context.caller(), |tx| {
         let name = &context.cluster.name;
         let stored =
             tx.get::<ControlPlane>(name)?.ok_or_else(|| StoreError::NotFound(ControlPlane::key(name)))?;

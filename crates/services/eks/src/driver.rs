@@ -66,7 +66,7 @@ impl fmt::Display for Part {
 }
 
 pub(crate) struct Clusters {
-    operations: MasterContext,
+    master: MasterContext,
     services: Services,
     /// By cluster, a lock with which the deletion waits for the hooks, so that nothing is created after the deletion has
     /// looked for it.
@@ -118,8 +118,8 @@ impl Reconciler for Clusters {
 }
 
 impl Clusters {
-    pub(crate) fn new(operations: MasterContext, services: Services) -> Self {
-        Self { operations, services, locks: Mutex::default() }
+    pub(crate) fn new(master: MasterContext, services: Services) -> Self {
+        Self { master, services, locks: Mutex::default() }
     }
 
     async fn lock_of(&self, name: &str) -> Arc<RwLock<()>> {
@@ -132,7 +132,7 @@ impl Clusters {
     }
 
     async fn context(&self, name: &str) -> Result<Option<ClusterContext>, DriverError> {
-        ClusterContext::load(&self.operations, self.services.clone(), name).await
+        ClusterContext::load(&self.master, self.services.clone(), name).await
     }
 
     async fn run_control_plane(
@@ -142,11 +142,11 @@ impl Clusters {
     ) -> Result<Progress, DriverError> {
         match self.context(name).await? {
             Some(context) if !context.is_deleting() => {
-                let now = self.operations.replica().now();
+                let now = self.master.replica().now();
                 memory.get_or_insert_with(|| control_plane::Reconciler::new(now)).round(context).await
             }
-            None if !control_plane::is_abandoned(&self.operations, name).await => {
-                control_plane::create(&self.operations, name).await
+            None if !control_plane::is_abandoned(&self.master, name).await => {
+                control_plane::create(&self.master, name).await
             }
             Some(_) | None => {
                 // A new cluster with the same name must not inherit what is known about this one.
@@ -192,7 +192,7 @@ impl Clusters {
                 return outcome;
             }
         }
-        control_plane::delete_rows(&self.operations, name).await?;
+        control_plane::delete_rows(&self.master, name).await?;
         Ok(Progress::Idle)
     }
 }

@@ -35,12 +35,12 @@ pub(crate) struct Files;
 impl SecretSource for Files {
     async fn secret(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         task: &Task,
         reference: &str,
     ) -> Result<Vec<u8>, OperationError> {
         let (cluster, name) = reference.split_once('/').unwrap_or_default();
-        let file = read(operations, Consistency::Stale, |view| {
+        let file = read(master, Consistency::Stale, |view| {
             let missing =
                 || DriverError::Unexpected(format!("the task is not part of the cluster '{cluster}'"));
             let (control_plane, pki) = control_plane::load(view, cluster)?.ok_or_else(missing)?;
@@ -52,7 +52,7 @@ impl SecretSource for Files {
                 cluster: &cluster,
                 control_plane: &control_plane,
                 pki: &pki,
-                settings: &settings::of(operations),
+                settings: &settings::of(master),
                 now: view.now(),
             };
             match name.strip_prefix("node/") {

@@ -15,14 +15,14 @@ use std::sync::Arc;
 /// A client. It sends each request to the first API server that accepts a connection, and never repeats one.
 #[derive(Clone)]
 pub(crate) struct Client {
-    operations: MasterContext,
+    master: MasterContext,
     pki: Arc<Pki>,
     servers: Vec<Arc<Task>>,
 }
 
 impl Client {
-    pub(crate) const fn new(operations: MasterContext, pki: Arc<Pki>, servers: Vec<Arc<Task>>) -> Self {
-        Self { operations, pki, servers }
+    pub(crate) const fn new(master: MasterContext, pki: Arc<Pki>, servers: Vec<Arc<Task>>) -> Self {
+        Self { master, pki, servers }
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Error> {
@@ -57,7 +57,7 @@ impl Client {
         for task in &self.servers {
             let server =
                 Server { task, container: API_SERVER, port: API_SERVER_PORT, authority: &self.pki.cluster };
-            match Connection::open(&self.operations, server).await {
+            match Connection::open(&self.master, server).await {
                 Ok(mut connection) => return connection.call(method, path, body).await,
                 Err(cause) => error = cause,
             }

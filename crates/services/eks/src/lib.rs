@@ -96,8 +96,8 @@ pub fn service() -> Service {
         .query::<op::ListTagsForResource>()
 }
 
-/// Lets the agents of `operations` serve the tasks of Kubernetes clusters.
+/// Lets the agents of `master` serve the tasks of Kubernetes clusters.
 #[must_use]
-pub fn install(operations: MasterContext) -> MasterContext {
-    operations.with_reviewer(Arc::new(auth::Webhooks)).with_secret_source(Arc::new(files::Files))
+pub fn install(master: MasterContext) -> MasterContext {
+    master.with_reviewer(Arc::new(auth::Webhooks)).with_secret_source(Arc::new(files::Files))
 }

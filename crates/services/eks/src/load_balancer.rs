@@ -39,7 +39,7 @@ const CHANGES_MAX: usize = 50;
 /// Runs one pass. A Service that fails does not hold up the others.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
     let prefix = child_id(&context.cluster.name, "");
-    let rows: Vec<ServiceLoadBalancer> = read(&context.operations, Consistency::Linearizable, |view| {
+    let rows: Vec<ServiceLoadBalancer> = read(&context.master, Consistency::Linearizable, |view| {
         view.list(&prefix, None).map(|row| row.map(|row| row.value)).collect::<Result<_, StoreError>>()
     })
     .await?;
@@ -94,7 +94,7 @@ struct ClusterNetwork {
 impl ClusterNetwork {
     fn of(context: &ClusterContext) -> Result<Self, DriverError> {
         let invalid = |error: Invalid| DriverError::Unexpected(error.to_string());
-        let zones: BTreeMap<_, _> = context.operations.replica().with_state(|state| {
+        let zones: BTreeMap<_, _> = context.master.replica().with_state(|state| {
             let ids = context.cluster.subnet_ids.iter().rev();
             let subnets = ids.filter_map(|id| state.network().subnet(id.parse().ok()?));
             subnets.map(|subnet| (subnet.zone.clone(), subnet.id.to_string())).collect()

@@ -30,7 +30,7 @@ use observe::Observation;
 
 /// Makes one round for all node groups of a cluster.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
-    let groups = read(&context.operations, Consistency::Stale, |view| {
+    let groups = read(&context.master, Consistency::Stale, |view| {
         let prefix = child_id(&context.cluster.name, "");
         view.list::<Nodegroup>(&prefix, None)
             .map(|group| group.map(|group| group.value))

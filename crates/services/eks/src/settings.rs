@@ -47,32 +47,31 @@ impl Default for Settings {
 }
 
 /// Sets the settings of a master.
-pub fn configure(operations: &MasterContext, settings: Settings) {
-    operations.set_local(settings);
+pub fn configure(master: &MasterContext, settings: Settings) {
+    master.set_local(settings);
 }
 
 /// Returns the settings of a master.
-pub(crate) fn of(operations: &MasterContext) -> Arc<Settings> {
-    operations.local()
+pub(crate) fn of(master: &MasterContext) -> Arc<Settings> {
+    master.local()
 }
 
-pub(crate) fn control_plane_image(operations: &MasterContext, version: &str, program: &str) -> String {
-    let configured =
-        of(operations).control_plane_images.get(version).map(|it| it.replace("{program}", program));
-    configured.unwrap_or_else(|| builtin(operations, "control-plane", version))
+pub(crate) fn control_plane_image(master: &MasterContext, version: &str, program: &str) -> String {
+    let configured = of(master).control_plane_images.get(version).map(|it| it.replace("{program}", program));
+    configured.unwrap_or_else(|| builtin(master, "control-plane", version))
 }
 
-pub(crate) fn node_image(operations: &MasterContext, version: &str) -> String {
-    of(operations).node_images.get(version).cloned().unwrap_or_else(|| builtin(operations, "node", version))
+pub(crate) fn node_image(master: &MasterContext, version: &str) -> String {
+    of(master).node_images.get(version).cloned().unwrap_or_else(|| builtin(master, "node", version))
 }
 
-pub(crate) fn etcd_image(operations: &MasterContext) -> String {
-    of(operations).etcd_image.clone().unwrap_or_else(|| builtin(operations, "etcd", "3.5"))
+pub(crate) fn etcd_image(master: &MasterContext) -> String {
+    of(master).etcd_image.clone().unwrap_or_else(|| builtin(master, "etcd", "3.5"))
 }
 
 /// Names an image of the built-in registry in ECR's form, which unlike the registry's address is the same on all
 /// masters. A change of leader therefore replaces no task.
-fn builtin(operations: &MasterContext, name: &str, tag: &str) -> String {
-    let scope = operations.scope();
+fn builtin(master: &MasterContext, name: &str, tag: &str) -> String {
+    let scope = master.scope();
     format!("{}.dkr.ecr.{}.amazonaws.com/eks/{name}:{tag}", scope.account, scope.region)
 }

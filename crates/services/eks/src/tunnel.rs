@@ -79,11 +79,11 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(operations: &MasterContext, server: Server<'_>) -> Result<Self, Error> {
+    pub(crate) async fn open(master: &MasterContext, server: Server<'_>) -> Result<Self, Error> {
         let connector =
-            tokio_rustls::TlsConnector::from(server.authority.administrator(operations.replica().now())?);
+            tokio_rustls::TlsConnector::from(server.authority.administrator(master.replica().now())?);
         let open = async {
-            let stream = open_port(operations, server).await?;
+            let stream = open_port(master, server).await?;
             let tls = connector.connect(ServerName::from(Ipv4Addr::LOCALHOST), stream).await?;
             let (sender, connection) = http1::handshake(TokioIo::new(tls)).await.map_err(io::Error::other)?;
             Ok(Self { sender, _driver: AbortOnDropHandle::new(tokio::spawn(connection)) })
@@ -143,14 +143,14 @@ async fn collect(body: Incoming) -> Result<Bytes, Error> {
 }
 
 async fn open_port(
-    operations: &MasterContext,
+    master: &MasterContext,
     server: Server<'_>,
 ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>> {
     let Server { task, container, port, .. } = server;
     let instance = task.instance.ok_or_else(|| io::Error::other("the task has no instance"))?;
     let request =
         PortForwardRequest { task: task.id.to_string(), container: container.to_owned(), port: port.into() };
-    let opened = operations.streams().open(instance, StreamRequest::Port(request)).await;
+    let opened = master.streams().open(instance, StreamRequest::Port(request)).await;
     let AgentStream { to_agent, mut from_agent } = opened.map_err(io::Error::other)?;
     let output = stream::poll_fn(move |context| from_agent.poll_recv(context))
         .take_while(|it| future::ready(!matches!(it.frame, Some(Frame::OutputEnd(_)))))

@@ -76,7 +76,7 @@ impl From<OperationError> for Failure {
 
 /// The context of an attempt.
 struct Call<'a> {
-    operations: &'a MasterContext,
+    master: &'a MasterContext,
     services: &'a Services,
     requester: Requester,
     delivery: &'a Delivery,
@@ -85,23 +85,23 @@ struct Call<'a> {
 }
 
 pub(crate) async fn call(
-    operations: &MasterContext,
+    master: &MasterContext,
     services: &Services,
     delivery: &Delivery,
 ) -> Result<(), Failure> {
     let requester = match (delivery.service.as_str(), delivery.role_arn.as_str()) {
         ("", _) => Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true },
         (service, "") => Requester::service(service, &delivery.source_arn),
-        (service, role) => operations.assume_service_role(service, role, &delivery.source_arn)?,
+        (service, role) => master.assume_service_role(service, role, &delivery.source_arn)?,
     };
-    let mut payload = Payload::load(operations, delivery).await?;
+    let mut payload = Payload::load(master, delivery).await?;
     if delivery.service == scheduler::SERVICE {
         let attempt = (1 + delivery.failure_count + delivery.function_error_count).to_string();
         payload = String::from_utf8_lossy(&payload).replace(scheduler::ATTEMPT_NUMBER, &attempt).into_bytes();
     }
     let parameters = serde_json::from_str(&delivery.parameters).unwrap_or_default();
-    let call = Call { operations, services, requester, delivery, parameters, payload };
-    match TargetKind::of(operations.scope(), &delivery.target_arn) {
+    let call = Call { master, services, requester, delivery, parameters, payload };
+    match TargetKind::of(master.scope(), &delivery.target_arn) {
         Some(TargetKind::Cluster) => call.run_task().await,
         Some(TargetKind::Function) => call.invoke_function().await,
         Some(TargetKind::LogGroup(group)) => call.put_log_event(group).await,
@@ -116,13 +116,13 @@ pub(crate) async fn call(
 
 impl Call<'_> {
     async fn invoke(&self, action: &str, input: Value) -> Result<Value, Error> {
-        self.services.invoke(self.operations, &self.requester, action, input).await
+        self.services.invoke(self.master, &self.requester, action, input).await
     }
 
     /// Starts one task. The log entry that starts it also counts it in the delivery, or deletes the delivery after
     /// the last one, on the condition that the delivery is unchanged.
     async fn run_task(&self) -> Result<(), Failure> {
-        let replica = self.operations.replica();
+        let replica = self.master.replica();
         let mut request = self.parameters.clone();
         let count = std::mem::replace(&mut request["count"], 1.into()).as_u64().unwrap_or(1);
         if !self.payload.is_empty() {
@@ -131,7 +131,7 @@ impl Call<'_> {
         }
         let commit = {
             let now = replica.now();
-            let view = replica.with_state(|state| View::new(state, now, self.operations.scope(), None));
+            let view = replica.with_state(|state| View::new(state, now, self.master.scope(), None));
             let mut tx = Transaction::new(view, rand::random());
 
             // Reading the rule here makes the task's start conditional on it.
@@ -152,7 +152,7 @@ impl Call<'_> {
             tx.into_commit().ok_or_else(|| Failure::transient("The delivery could not be updated."))?
         };
 
-        let committing = self.operations.clone().with_commit(commit);
+        let committing = self.master.clone().with_commit(commit);
         let output = self.services.invoke(&committing, &self.requester, "ecs:RunTask", request).await?;
         if output["tasks"].get(0).is_some() {
             return Ok(());

@@ -33,8 +33,8 @@ impl Action<op::PutEvents> for PutEvents {
         if input.entries.iter().map(size_bytes).sum::<usize>() > REQUEST_BYTES_MAX {
             return Err(Error::invalid("Total size of the entries in the request is over the limit."));
         }
-        let operations = &context.operations;
-        let events: Vec<_> = read(operations, Consistency::Linearizable, |view| {
+        let master = &context.master;
+        let events: Vec<_> = read(master, Consistency::Linearizable, |view| {
             Ok::<_, Error>(input.entries.iter().map(|entry| parse(view, entry)).collect())
         })
         .await?;
@@ -81,7 +81,7 @@ async fn commit_batch(
     events: &[Parsed<'_>],
     entries: &mut [PutEventsResultEntry],
 ) -> Result<usize, StoreError> {
-    let mut batch = Batch::new(&context.operations);
+    let mut batch = Batch::new(&context.master);
     let mut count = 0;
     while let Some(event) = events.get(count).filter(|_| !batch.is_full()) {
         if let Ok((bus, event)) = event {
@@ -93,7 +93,7 @@ async fn commit_batch(
     let full = if batch.is_empty() {
         Vec::new()
     } else {
-        transact(&context.operations, &caller, |tx| batch.write(tx)).await?
+        transact(&context.master, &caller, |tx| batch.write(tx)).await?
     };
     batch.report(&full);
 

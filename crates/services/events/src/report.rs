@@ -45,13 +45,13 @@ const EVENTS: &str = "AWS/Events";
 const SCHEDULER: &str = "AWS/Scheduler";
 
 impl Reporter {
-    pub(crate) fn count_trigger(operations: &MasterContext, rule_id: &str) {
-        operations.local::<Self>().count(EVENTS, &["MatchedEvents", "TriggeredRules"], rule_id);
+    pub(crate) fn count_trigger(master: &MasterContext, rule_id: &str) {
+        master.local::<Self>().count(EVENTS, &["MatchedEvents", "TriggeredRules"], rule_id);
     }
 
-    pub(crate) fn record(operations: &MasterContext, queue: &str, outcome: Outcome<'_>) {
-        let reporter = operations.local::<Self>();
-        let now_ms = operations.replica().now().0;
+    pub(crate) fn record(master: &MasterContext, queue: &str, outcome: Outcome<'_>) {
+        let reporter = master.local::<Self>();
+        let now_ms = master.replica().now().0;
         let mut update = TargetStatus { owner: queue.to_owned(), ..TargetStatus::default() };
         let (of_rule, of_schedule): (&[_], &[_]) = match outcome {
             Outcome::Succeeded => {
@@ -100,15 +100,15 @@ impl Reporter {
     }
 
     /// Writes what this master has recorded.
-    pub(crate) async fn run(operations: &MasterContext) -> Infallible {
-        let reporter = operations.local::<Self>();
+    pub(crate) async fn run(master: &MasterContext) -> Infallible {
+        let reporter = master.local::<Self>();
         tokio::select! {
-            never = reporter.write_statuses(operations) => never,
-            never = reporter.write_metrics(operations) => never,
+            never = reporter.write_statuses(master) => never,
+            never = reporter.write_metrics(master) => never,
         }
     }
 
-    async fn write_statuses(&self, operations: &MasterContext) -> Infallible {
+    async fn write_statuses(&self, master: &MasterContext) -> Infallible {
         loop {
             self.has_statuses.notified().await;
             let updates: Vec<_> = std::mem::take(&mut *self.statuses.lock()).into_values().collect();
@@ -125,7 +125,7 @@ impl Reporter {
             }
             for updates in updates.chunks(STATUSES_PER_COMMIT_MAX) {
                 if let Err(error) =
-                    commit(operations, |tx| updates.iter().try_for_each(|update| apply(tx, update))).await
+                    commit(master, |tx| updates.iter().try_for_each(|update| apply(tx, update))).await
                 {
                     tracing::warn!(%error, "failed to store the status of targets");
                 }
@@ -134,11 +134,11 @@ impl Reporter {
         }
     }
 
-    async fn write_metrics(&self, operations: &MasterContext) -> Infallible {
+    async fn write_metrics(&self, master: &MasterContext) -> Infallible {
         loop {
             self.has_counters.notified().await;
             let counters = std::mem::take(&mut *self.counters.lock());
-            let now_ms = operations.replica().now().0;
+            let now_ms = master.replica().now().0;
             let mut points = Vec::new();
             for ((namespace, name, subject), count) in &counters {
                 let dimensions = match subject.split_once('/') {
@@ -152,7 +152,7 @@ impl Reporter {
                 }
             }
             if !points.is_empty()
-                && let Err(error) = barque_monitoring::put(operations, points).await
+                && let Err(error) = barque_monitoring::put(master, points).await
             {
                 tracing::warn!(%error, "failed to store the metrics of rules and schedules");
             }

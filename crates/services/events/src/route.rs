@@ -55,7 +55,7 @@ impl Patterns {
 
 /// The deliveries of one transaction.
 pub(crate) struct Batch<'a> {
-    operations: &'a MasterContext,
+    master: &'a MasterContext,
     /// Each delivery with the number of its event.
     deliveries: Vec<(barque_outbox::Target<'static>, Payload, usize)>,
     /// Number of calls of [`Batch::add_event`], and so the number of the current event.
@@ -72,10 +72,10 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub(crate) fn new(operations: &'a MasterContext) -> Self {
+    pub(crate) fn new(master: &'a MasterContext) -> Self {
         let (deliveries, triggered, blobs) = Default::default();
         Self {
-            operations,
+            master,
             deliveries,
             triggered,
             event_count: 0,
@@ -100,11 +100,11 @@ impl<'a> Batch<'a> {
         self.event_count += 1;
 
         // The loop `event-rules` reports the rules and targets that cannot be decoded.
-        let rules: Vec<_> = read(self.operations, Consistency::Stale, |view| {
+        let rules: Vec<_> = read(self.master, Consistency::Stale, |view| {
             Ok::<_, StoreError>(view.find::<Rule>(LISTENS_INDEX, bus, None).flatten().collect())
         })
         .await?;
-        let patterns = self.operations.local::<Patterns>();
+        let patterns = self.master.local::<Patterns>();
         for rule in rules {
             match patterns.matches(&rule.event_pattern, event) {
                 Ok(true) => self.add_rule(&rule.id(), event).await?,
@@ -123,8 +123,8 @@ impl<'a> Batch<'a> {
     /// Adds the deliveries of an event to the targets of one rule.
     pub(crate) async fn add_rule(&mut self, rule_id: &str, event: &Value) -> Result<(), StoreError> {
         self.triggered.push(rule_id.to_owned());
-        let scope = self.operations.scope();
-        let now_ms = self.operations.replica().now().0;
+        let scope = self.master.scope();
+        let now_ms = self.master.replica().now().0;
         for stored in self.targets(rule_id).await? {
             let queue = Target::key(&stored.id()).to_string();
             let definition = Definition::parse(&stored.definition);
@@ -166,7 +166,7 @@ impl<'a> Batch<'a> {
         target: barque_outbox::Target<'static>,
         input: String,
     ) -> Result<(), StoreError> {
-        if !admit(self.operations, &target.queue, input.len()).await? {
+        if !admit(self.master, &target.queue, input.len()).await? {
             self.refused.insert(self.event_count);
             self.drop_event(&target.queue, QUEUE_FULL);
             return Ok(());
@@ -190,10 +190,10 @@ impl<'a> Batch<'a> {
         }
         let payload = match self.blobs.get(&input) {
             Some(shared) => shared.clone(),
-            None => match Payload::store(self.operations, input.as_bytes()).await {
+            None => match Payload::store(self.master, input.as_bytes()).await {
                 Ok(payload) => payload,
                 // An unusable blob store must not hold up the events that follow.
-                Err(error) if self.operations.replica().is_applying() => {
+                Err(error) if self.master.replica().is_applying() => {
                     self.refused.insert(self.event_count);
                     self.drop_event(&target.queue, &format!("The event was dropped. {error}"));
                     return Ok(());
@@ -212,7 +212,7 @@ impl<'a> Batch<'a> {
     /// Lets the runs of tasks wait for at most `age_ms_max`.
     pub(crate) fn limit_task_runs(&mut self, age_ms_max: u64) {
         for (target, ..) in &mut self.deliveries {
-            if TargetKind::of(self.operations.scope(), &target.arn) == Some(TargetKind::Cluster) {
+            if TargetKind::of(self.master.scope(), &target.arn) == Some(TargetKind::Cluster) {
                 target.retry.age_ms_max = target.retry.age_ms_max.min(age_ms_max);
             }
         }
@@ -231,7 +231,7 @@ impl<'a> Batch<'a> {
 
     /// Reports the outcome once the transaction has committed.
     pub(crate) fn report(&self, full: &[(&str, usize)]) {
-        self.triggered.iter().for_each(|rule_id| Reporter::count_trigger(self.operations, rule_id));
+        self.triggered.iter().for_each(|rule_id| Reporter::count_trigger(self.master, rule_id));
         full.iter().for_each(|(queue, _)| self.drop_event(queue, QUEUE_FULL));
     }
 
@@ -243,14 +243,12 @@ impl<'a> Batch<'a> {
     }
 
     fn drop_event(&self, queue: &str, cause: &str) {
-        Reporter::record(self.operations, queue, Outcome::Failed(cause));
+        Reporter::record(self.master, queue, Outcome::Failed(cause));
     }
 
     async fn targets(&self, rule_id: &str) -> Result<Vec<Target>, StoreError> {
-        read(self.operations, Consistency::Stale, |view| {
-            Ok(target::of_rule(view, rule_id).unwrap_or_default())
-        })
-        .await
+        read(self.master, Consistency::Stale, |view| Ok(target::of_rule(view, rule_id).unwrap_or_default()))
+            .await
     }
 }
 

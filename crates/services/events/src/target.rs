@@ -52,13 +52,13 @@ impl Action<op::PutTargets> for PutTargets {
         let mut targets = std::collections::BTreeMap::new();
         for shape in &input.targets {
             let definition = Definition(shape.clone());
-            definition.validate(&context.operations, Owner::Rule)?;
+            definition.validate(&context.master, Owner::Rule)?;
             if targets.insert(definition.text("Id").to_owned(), shape.to_string()).is_some() {
                 return Err(Error::invalid("The IDs of the targets must be unique."));
             }
         }
         let caller = barque_context::Caller { principal: context.caller.arn.clone() };
-        transact(&context.operations, &caller, |tx| {
+        transact(&context.master, &caller, |tx| {
             let rule_id = rule::find(tx, input.event_bus_name.as_deref(), &input.rule)?.id();
             for (target_id, definition) in targets.clone() {
                 tx.put(&Target { rule_id: rule_id.clone(), target_id, definition })?;

@@ -20,13 +20,13 @@ pub(crate) fn add_to(service: Service) -> Service {
         .reconciler_with_services(dispatcher::Dispatcher::new)
         .periodic(sweeper::Sweeper)
         .worker(router::trim_feed)
-        .worker(|operations| async move { Reporter::run(&operations).await })
+        .worker(|master| async move { Reporter::run(&master).await })
 }
 
 /// Runs a transaction of the loops.
 pub(crate) async fn commit<T>(
-    operations: &MasterContext,
+    master: &MasterContext,
     mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
-    transact(operations, &Caller { principal: "barque:events".to_owned() }, mutation).await
+    transact(master, &Caller { principal: "barque:events".to_owned() }, mutation).await
 }

@@ -61,9 +61,9 @@ pub fn service() -> Service {
     parts.into_iter().fold(service, |service, register| register(service))
 }
 
-/// Makes IAM's resources the principals of `operations`, and the users and policies of the native API.
+/// Makes IAM's resources the principals of `master`, and the users and policies of the native API.
 #[must_use]
-pub fn install(operations: MasterContext) -> MasterContext {
+pub fn install(master: MasterContext) -> MasterContext {
     let iam = Arc::new(directory::Iam);
-    operations.with_directory(Arc::clone(&iam) as _).with_user_store(iam)
+    master.with_directory(Arc::clone(&iam) as _).with_user_store(iam)
 }

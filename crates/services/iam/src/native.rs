@@ -23,11 +23,11 @@ use crate::stored::{AccessKey, Group, Policy, User};
 impl UserStore for Iam {
     async fn apply(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         caller: &Caller,
         command: &UserCommand,
     ) -> Result<(), OperationError> {
-        transact(operations, caller, |tx| command::apply(tx, command)).await
+        transact(master, caller, |tx| command::apply(tx, command)).await
     }
 
     fn user(

@@ -71,7 +71,7 @@ fn list<E: Entity>(
     entity::page("tags", marker, max_items)?.fill(entries)
 }
 
-macro_rules! operations {
+macro_rules! master {
     ($kind:ty, $field:ident = $member:literal, $tag:ident, $untag:ident, $list:ident) => {
         impl Mutation for op::$tag {
             const FIELDS: &'static [&'static str] = &[$member, "Tags"];
@@ -115,17 +115,17 @@ macro_rules! operations {
     };
 }
 
-operations!(Role, role_name = "RoleName", TagRole, UntagRole, ListRoleTags);
-operations!(User, user_name = "UserName", TagUser, UntagUser, ListUserTags);
-operations!(Policy, policy_arn = "PolicyArn", TagPolicy, UntagPolicy, ListPolicyTags);
-operations!(
+master!(Role, role_name = "RoleName", TagRole, UntagRole, ListRoleTags);
+master!(User, user_name = "UserName", TagUser, UntagUser, ListUserTags);
+master!(Policy, policy_arn = "PolicyArn", TagPolicy, UntagPolicy, ListPolicyTags);
+master!(
     InstanceProfile,
     instance_profile_name = "InstanceProfileName",
     TagInstanceProfile,
     UntagInstanceProfile,
     ListInstanceProfileTags
 );
-operations!(
+master!(
     OidcProvider,
     open_id_connect_provider_arn = "OpenIDConnectProviderArn",
     TagOpenIDConnectProvider,

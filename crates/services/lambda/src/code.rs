@@ -39,39 +39,39 @@ pub(crate) async fn prepare(
     image: Option<&str>,
 ) -> Result<Code, Error> {
     match (zip_file, image) {
-        (Some(zip_file), None) => store_zip(&context.operations, Bytes::from(zip_file.0.clone())).await,
+        (Some(zip_file), None) => store_zip(&context.master, Bytes::from(zip_file.0.clone())).await,
         (None, Some(image)) => resolve_image(context, image).await,
         _ => Err(invalid("Specify exactly one of ZipFile and ImageUri.")),
     }
 }
 
-async fn store_zip(operations: &MasterContext, content: Bytes) -> Result<Code, Error> {
+async fn store_zip(master: &MasterContext, content: Bytes) -> Result<Code, Error> {
     let checked = content.clone();
     let sha256 = tokio::task::spawn_blocking(move || check_zip(&checked)).await;
     let code = Code {
-        object: format!("{}-{:032x}", operations.replica().now().0, rand::random::<u128>()),
+        object: format!("{}-{:032x}", master.replica().now().0, rand::random::<u128>()),
         size_bytes: content.len().try_into().unwrap_or(i64::MAX),
         sha256: sha256.map_err(|error| Error::new(errors::SERVICE, error.to_string()))??,
         ..Code::default()
     };
-    if let Err(error) = delete_orphans(operations).await {
+    if let Err(error) = delete_orphans(master).await {
         tracing::warn!(%error, "failed to delete the zip files that no function names");
     }
     let stored =
-        operations.blobs_for_write().await.map_err(from_operation)?.put(&path(&code), content.into()).await;
+        master.blobs_for_write().await.map_err(from_operation)?.put(&path(&code), content.into()).await;
     stored.map_err(|error| Error::new(errors::SERVICE, format!("Failed to store the zip file: {error}")))?;
     Ok(code)
 }
 
 /// Deletes the zip files that interrupted calls have left behind. A file's name starts with the time of its upload.
-async fn delete_orphans(operations: &MasterContext) -> Result<(), Error> {
+async fn delete_orphans(master: &MasterContext) -> Result<(), Error> {
     let failed = |error: object_store::Error| Error::new(errors::SERVICE, error.to_string());
-    let old_before_ms = operations.replica().now().0.saturating_sub(ORPHAN_AGE_MS_MIN);
-    let named: BTreeSet<Path> = read(operations, Consistency::Linearizable, |view| {
+    let old_before_ms = master.replica().now().0.saturating_sub(ORPHAN_AGE_MS_MIN);
+    let named: BTreeSet<Path> = read(master, Consistency::Linearizable, |view| {
         view.list::<Function>("", None).map(|function| Ok::<_, Error>(path(&function?.code()))).collect()
     })
     .await?;
-    let store = operations.blobs().map_err(from_operation)?;
+    let store = master.blobs().map_err(from_operation)?;
     let objects: Vec<_> = store.list(Some(&DIRECTORY.into())).try_collect().await.map_err(failed)?;
     for object in objects.iter().filter(|object| !named.contains(&object.location)) {
         let uploaded_at_ms =
@@ -105,11 +105,11 @@ fn check_zip(content: &[u8]) -> Result<String, Error> {
 }
 
 /// Returns the repository and the tag or digest of an image in the built-in registry.
-pub(crate) fn parse_builtin<'a>(operations: &MasterContext, image: &'a str) -> Option<(&'a str, &'a str)> {
+pub(crate) fn parse_builtin<'a>(master: &MasterContext, image: &'a str) -> Option<(&'a str, &'a str)> {
     let (host, path) = image.split_once('/')?;
-    let scope = operations.scope();
+    let scope = master.scope();
     let hosts =
-        [operations.registry_address(), &format!("{}.dkr.ecr.{}.amazonaws.com", scope.account, scope.region)];
+        [master.registry_address(), &format!("{}.dkr.ecr.{}.amazonaws.com", scope.account, scope.region)];
     let (name, digest) = path.split_once('@').map_or((path, None), |(name, digest)| (name, Some(digest)));
     let (repository, tag) = name.split_once(':').unwrap_or((name, "latest"));
     hosts.iter().any(|own| own.eq_ignore_ascii_case(host)).then_some((repository, digest.unwrap_or(tag)))
@@ -120,7 +120,7 @@ async fn resolve_image(context: &Context, image: &str) -> Result<Code, Error> {
     if image.is_empty() || image.len() > 255 || !image.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(invalid("ImageUri is not a valid image reference."));
     }
-    let Some((repository, reference)) = parse_builtin(&context.operations, image) else {
+    let Some((repository, reference)) = parse_builtin(&context.master, image) else {
         let sha256 = hex::encode(digest(&SHA256, image.as_bytes()));
         return Ok(Code {
             sha256,
@@ -132,7 +132,7 @@ async fn resolve_image(context: &Context, image: &str) -> Result<Code, Error> {
     let key = if reference.contains(':') { "imageDigest" } else { "imageTag" };
     let input = json!({"repositoryName": repository, "imageIds": [{key: reference}]});
     let found =
-        context.services.invoke(&context.operations, &context.requester, "ecr:BatchGetImage", input).await;
+        context.services.invoke(&context.master, &context.requester, "ecr:BatchGetImage", input).await;
     let missing = || invalid(format!("Source image {image} does not exist. Provide a valid source image."));
     let is_final =
         |error: &Error| error.code.is_fault() || error.code == barque_service_kit::Code::AccessDenied;
@@ -149,8 +149,8 @@ async fn resolve_image(context: &Context, image: &str) -> Result<Code, Error> {
 }
 
 /// Deletes a zip file that no function names.
-pub(crate) async fn discard(operations: &MasterContext, code: &Code) {
-    if let Some(store) = operations.blobs().ok().filter(|_| !code.object.is_empty())
+pub(crate) async fn discard(master: &MasterContext, code: &Code) {
+    if let Some(store) = master.blobs().ok().filter(|_| !code.object.is_empty())
         && let Err(error) = store.delete(&path(code)).await
     {
         tracing::warn!(object = code.object, %error, "failed to delete a function's unused zip file");
@@ -159,12 +159,12 @@ pub(crate) async fn discard(operations: &MasterContext, code: &Code) {
 
 /// Discards new code if the transaction that was to name it has certainly not been committed.
 pub(crate) async fn discard_if_rejected<T>(
-    operations: &MasterContext,
+    master: &MasterContext,
     code: &Code,
     outcome: Result<T, Error>,
 ) -> Result<T, Error> {
     if outcome.as_ref().is_err_and(|error| !error.code.is_fault()) {
-        discard(operations, code).await;
+        discard(master, code).await;
     }
     outcome
 }
@@ -176,7 +176,7 @@ pub(crate) struct Packages;
 impl PackageSource for Packages {
     async fn package(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         definition: &TaskDefinition,
     ) -> Result<Package, OperationError> {
         let current = |view: &View<'_>| {
@@ -185,7 +185,7 @@ impl PackageSource for Packages {
                 function.filter(|function| Some(&*function.revision) == label(definition, REVISION_LABEL));
             function.map(|function| Ok((function.code(), environment(view, &function)?))).transpose()
         };
-        let found = read(operations, Consistency::Stale, current).await;
+        let found = read(master, Consistency::Stale, current).await;
         let found = found.map_err(|error: Error| unavailable(&error.message))?;
         let (code, environment) = found.ok_or_else(|| {
             OperationError::new(ErrorKind::ResourceNotFound, "The function has been updated or deleted.")
@@ -193,7 +193,7 @@ impl PackageSource for Packages {
         if code.object.is_empty() {
             return Ok(Package { environment, code: None });
         }
-        let object = operations.blobs()?.get(&path(&code)).await.map_err(|error| {
+        let object = master.blobs()?.get(&path(&code)).await.map_err(|error| {
             if matches!(error, object_store::Error::NotFound { .. }) {
                 let message = "The function's zip file is no longer in the blob store. Upload it again.";
                 return OperationError::new(ErrorKind::ResourceNotFound, message);

@@ -12,7 +12,7 @@ use barque_state::{Event, State};
 use call::Hook;
 
 pub(crate) struct Hooks {
-    pub(crate) operations: MasterContext,
+    pub(crate) master: MasterContext,
     pub(crate) services: Services,
 }
 
@@ -46,7 +46,7 @@ impl Reconciler for Hooks {
         // The pause also ends by its timeout, and with the deployment.
         let ended = async { while changes.changed().await.is_ok() && current().as_ref() == Some(&hook) {} };
         tokio::select! {
-            () = hook.clone().decide(self.operations.clone(), self.services.clone()) => {}
+            () = hook.clone().decide(self.master.clone(), self.services.clone()) => {}
             () = ended => {}
         }
         Ok(None)

@@ -56,8 +56,8 @@ pub fn service() -> Service {
         .rename(generic::LIMIT_EXCEEDED, errors::CODE_STORAGE_EXCEEDED)
         .rename(generic::TOO_MANY_TAGS, errors::INVALID_PARAMETER_VALUE)
         .kind(Kind::of::<stored::Function>(DESCRIPTORS))
-        .worker(move |operations| metrics::run(operations, Arc::clone(&pending)))
-        .reconciler_with_services(|operations, services| hooks::Hooks { operations, services })
+        .worker(move |master| metrics::run(master, Arc::clone(&pending)))
+        .reconciler_with_services(|master, services| hooks::Hooks { master, services })
         .action::<op::CreateFunction>(api.clone())
         .action::<op::UpdateFunctionCode>(api.clone())
         .action::<op::UpdateFunctionConfiguration>(api.clone())
@@ -83,8 +83,8 @@ pub fn service() -> Service {
         .timeout::<op::Invoke>(pool::INVOCATION_TIMEOUT_MAX)
 }
 
-/// Lets the agents of `operations` fetch the code and environment of functions.
+/// Lets the agents of `master` fetch the code and environment of functions.
 #[must_use]
-pub fn install(operations: MasterContext) -> MasterContext {
-    operations.with_package_source(Arc::new(code::Packages))
+pub fn install(master: MasterContext) -> MasterContext {
+    master.with_package_source(Arc::new(code::Packages))
 }

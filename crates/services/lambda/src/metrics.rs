@@ -28,7 +28,7 @@ pub(crate) struct Pending {
 
 /// Records the outcome of a synchronous invocation.
 pub(crate) fn record(
-    operations: &MasterContext,
+    master: &MasterContext,
     pending: &Pending,
     function: &str,
     outcome: &Result<FunctionResult, Error>,
@@ -43,7 +43,7 @@ pub(crate) fn record(
         Err(error) if error.code == code::TOO_MANY_REQUESTS => vec![("Throttles", 1.0)],
         Err(_) => vec![("Invocations", 1.0), ("Errors", 1.0)],
     };
-    let minute_ms = operations.replica().now().0 / MINUTE_MS * MINUTE_MS;
+    let minute_ms = master.replica().now().0 / MINUTE_MS * MINUTE_MS;
     for (metric, value) in values {
         pending.values.lock().entry((function.to_owned(), metric, minute_ms)).or_default().add(value, 1.0);
     }
@@ -51,7 +51,7 @@ pub(crate) fn record(
 }
 
 /// Writes the recorded values, for each function and for all functions together.
-pub(crate) async fn run(operations: MasterContext, pending: Arc<Pending>) -> Infallible {
+pub(crate) async fn run(master: MasterContext, pending: Arc<Pending>) -> Infallible {
     loop {
         pending.added.notified().await;
         tokio::time::sleep(BATCH_INTERVAL).await;
@@ -67,7 +67,7 @@ pub(crate) async fn run(operations: MasterContext, pending: Arc<Pending>) -> Inf
             );
         }
         if !points.is_empty()
-            && let Err(error) = barque_monitoring::put(&operations, points).await
+            && let Err(error) = barque_monitoring::put(&master, points).await
         {
             tracing::warn!(%error, "failed to write the metrics of functions");
         }

@@ -74,17 +74,17 @@ impl Drop for Lease {
 
 /// Runs an invocation. The result's status is `SUCCEEDED` or `FAILED`.
 pub(crate) async fn invoke(
-    operations: &MasterContext,
+    master: &MasterContext,
     pool: Arc<Pool>,
     invocation: Invocation,
 ) -> Result<FunctionResult, Error> {
-    let operations = operations.clone();
+    let master = master.clone();
     // A task of its own completes the invocation even if the caller disconnects. It is also outside the caller's
     // context, in which starting a task would require `iam:PassRole`.
     let invoked = tokio::spawn(async move {
-        let mut search = Search { pool, operations, tried: BTreeSet::new(), gone: BTreeSet::new() };
+        let mut search = Search { pool, master, tried: BTreeSet::new(), gone: BTreeSet::new() };
         let result = search.run(&invocation).await;
-        metrics::record(&search.operations, &search.pool.metrics, &invocation.name, &result);
+        metrics::record(&search.master, &search.pool.metrics, &invocation.name, &result);
         result
     });
     invoked
@@ -94,7 +94,7 @@ pub(crate) async fn invoke(
 
 /// The search for a task that accepts one invocation.
 struct Search {
-    operations: MasterContext,
+    master: MasterContext,
     pool: Arc<Pool>,
     /// The tasks to which the invocation has been offered.
     tried: BTreeSet<TaskId>,
@@ -121,7 +121,7 @@ impl Search {
                 },
             };
             starts += usize::from(is_new);
-            let result = exchange::offer(&self.operations, &lease.task, &function, invocation).await?;
+            let result = exchange::offer(&self.master, &lease.task, &function, invocation).await?;
             if matches!(result.status(), Status::Succeeded | Status::Failed) {
                 return Ok(result);
             }
@@ -131,7 +131,7 @@ impl Search {
             }
             self.gone.insert(lease.task.id);
             if is_new && self.function(&invocation.name).await?.revision == function.revision {
-                stop(&self.operations, &lease.task, "The function's task failed to start").await;
+                stop(&self.master, &lease.task, "The function's task failed to start").await;
                 let cause = String::from_utf8_lossy(&result.payload);
                 return Err(not_ready(&format!("its task {} failed to start: {cause}", lease.task.id)));
             }
@@ -139,18 +139,18 @@ impl Search {
     }
 
     async fn function(&self, name: &str) -> Result<Function, Error> {
-        read(&self.operations, Consistency::Stale, |view| Ok(find(view, name, None)?.value)).await
+        read(&self.master, Consistency::Stale, |view| Ok(find(view, name, None)?.value)).await
     }
 
     fn concurrency(&self, function: &Function) -> usize {
-        let default = self.operations.settings().functions.concurrency;
+        let default = self.master.settings().functions.concurrency;
         function.reserved_concurrency.map_or(default, i32::unsigned_abs).try_into().unwrap_or(usize::MAX)
     }
 
     /// Returns the tasks of the function's revision that can serve invocations now or later, oldest first.
     fn tasks(&self, function: &Function, searches_state: bool) -> Vec<Arc<Task>> {
         let known = self.pool.known.lock().get(&function.name).cloned().unwrap_or_default();
-        let mut tasks: Vec<Arc<Task>> = self.operations.replica().with_state(|state| {
+        let mut tasks: Vec<Arc<Task>> = self.master.replica().with_state(|state| {
             let is_usable = |task: &&Arc<Task>| {
                 definition_of(state, task).and_then(|own| label(own, REVISION_LABEL))
                     == Some(&*function.revision)
@@ -190,7 +190,7 @@ impl Search {
 
     /// Returns a lease, and whether its task is new.
     async fn lease_or_start(&self, function: &Function, may_start: bool) -> Result<(Lease, bool), Error> {
-        let operations = &self.operations;
+        let master = &self.master;
         let concurrency = self.concurrency(function);
         let _starting = self.pool.starting.lock().await;
         let tasks = self.tasks(function, true);
@@ -201,14 +201,14 @@ impl Search {
         if is_full || !may_start {
             return Err(throttled(function));
         }
-        let definition = definition::ensure(operations, function).await?;
-        let started = operations
+        let definition = definition::ensure(master, function).await?;
+        let started = master
             .ecs()
             .start_function_task(&definition)
             .await
-            .map_err(|error| start_error(operations, error))?;
+            .map_err(|error| start_error(master, error))?;
         let task = started.map_err(|failures| {
-            let cluster = &operations.settings().functions.cluster;
+            let cluster = &master.settings().functions.cluster;
             let cause = failures.first().map(|failure| format!("{} {}", failure.reason, failure.detail));
             let message = format!(
                 "No instance of the cluster '{cluster}' can run the function: {}",
@@ -219,7 +219,7 @@ impl Search {
         let lease = self.lease(Arc::clone(&task));
         // Another master may have started a task at the same time.
         if self.tasks(function, true).len() > concurrency {
-            stop(operations, &task, "The function has reached its concurrency").await;
+            stop(master, &task, "The function has reached its concurrency").await;
             return Err(throttled(function));
         }
         Ok((lease.ok_or_else(|| throttled(function))?, true))
@@ -236,10 +236,10 @@ fn tasks_of<'s>(state: &'s State, name: &str) -> impl Iterator<Item = &'s Arc<Ta
     })
 }
 
-async fn stop(operations: &MasterContext, task: &Task, reason: &str) {
+async fn stop(master: &MasterContext, task: &Task, reason: &str) {
     let cluster = Some(task.cluster.as_str());
     let id = task.id.to_string();
-    if let Err(error) = operations.ecs().stop_task(&caller(), cluster, &id, Some(reason)).await {
+    if let Err(error) = master.ecs().stop_task(&caller(), cluster, &id, Some(reason)).await {
         tracing::warn!(task = id, %error, "failed to stop a function's task");
     }
 }
@@ -256,14 +256,14 @@ fn not_ready(cause: &str) -> Error {
     Error::new(code::RESOURCE_CONFLICT, format!("The function cannot run, because {cause}"))
 }
 
-fn start_error(operations: &MasterContext, error: OperationError) -> Error {
+fn start_error(master: &MasterContext, error: OperationError) -> Error {
     if !matches!(error.kind, ErrorKind::ClusterNotFound | ErrorKind::InvalidParameter) {
         return from_operation(error);
     }
     not_ready(&format!(
         "no task can start in the cluster '{}': {} Add an instance to that cluster, or set `cluster` in the \
          [functions] table of the masters' settings.",
-        operations.settings().functions.cluster,
+        master.settings().functions.cluster,
         error.message
     ))
 }

@@ -88,8 +88,8 @@ impl Rates {
 }
 
 /// Sets the rate at which this master accepts events for one group. `None` selects the default.
-pub fn set_group_rate(operations: &MasterContext, mib_per_s: Option<NonZeroU32>) {
-    operations.local::<Mutex<Rates>>().lock().mib_per_s = mib_per_s.map_or(GROUP_MIB_PER_S, NonZeroU32::get);
+pub fn set_group_rate(master: &MasterContext, mib_per_s: Option<NonZeroU32>) {
+    master.local::<Mutex<Rates>>().lock().mib_per_s = mib_per_s.map_or(GROUP_MIB_PER_S, NonZeroU32::get);
 }
 
 fn size_bytes(inputs: &[Input<'_>]) -> usize {
@@ -110,8 +110,8 @@ pub(crate) fn check_size(inputs: &[Input<'_>]) -> Result<(), Error> {
 }
 
 impl Destination {
-    pub(crate) async fn find(operations: &MasterContext, group: &str, stream: &str) -> Result<Self, Error> {
-        read(operations, Consistency::Linearizable, |view| {
+    pub(crate) async fn find(master: &MasterContext, group: &str, stream: &str) -> Result<Self, Error> {
+        read(master, Consistency::Linearizable, |view| {
             let group = Group::find(view, group)?;
             let stream = Stream::find(view, &group, stream)?;
             let has_filters = filter::exists(view, &group);
@@ -135,7 +135,7 @@ impl Destination {
     /// Stores the events whose timestamps are acceptable.
     pub(crate) async fn append(
         self,
-        operations: &MasterContext,
+        master: &MasterContext,
         source: u64,
         mut inputs: Vec<Input<'_>>,
     ) -> Result<(), Error> {
@@ -143,7 +143,7 @@ impl Destination {
         let name = &self.group.name;
         inputs.retain(|input| !self.is_too_old(input) && !self.is_expired(input) && !self.is_too_new(input));
         report(
-            operations,
+            master,
             Counter::Rejected,
             offered - inputs.len(),
             name,
@@ -161,38 +161,33 @@ impl Destination {
         let partition = self.group.uid.clone();
         let data = events.encode_to_vec().into();
         let record = Record { partition, key: self.stream.uid, start_ms, end_ms, data };
-        self.store(operations, record, size_bytes(&inputs)).await.inspect_err(|error| {
+        self.store(master, record, size_bytes(&inputs)).await.inspect_err(|error| {
             if error.code == Code::Throttled {
-                report(operations, Counter::Throttled, inputs.len(), name, &error.message);
+                report(master, Counter::Throttled, inputs.len(), name, &error.message);
             }
         })?;
-        count(operations, Counter::Stored, inputs.len());
+        count(master, Counter::Stored, inputs.len());
         let activity = Activity {
             first_event_at_ms: start_ms,
             last_event_at_ms: end_ms,
             last_ingested_at_ms: self.now_ms,
         };
-        save_if_stale(operations, &self.stream, activity).await?;
-        operations.local::<Unsaved>().add(&self.stream, activity);
+        save_if_stale(master, &self.stream, activity).await?;
+        master.local::<Unsaved>().add(&self.stream, activity);
         let appended = Arc::new(Appended { group: self.group, events, start_ms });
-        export::offer(operations, &appended);
+        export::offer(master, &appended);
         if self.has_filters {
-            operations.local::<filter::Backlog>().0.push(appended);
+            master.local::<filter::Backlog>().0.push(appended);
         }
         Ok(())
     }
 
-    async fn store(
-        &self,
-        operations: &MasterContext,
-        record: Record,
-        size_bytes: usize,
-    ) -> Result<(), Error> {
+    async fn store(&self, master: &MasterContext, record: Record, size_bytes: usize) -> Result<(), Error> {
         // Alarms depend on metric filters, so senders wait for them.
-        if self.has_filters && operations.local::<filter::Backlog>().0.is_full() {
+        if self.has_filters && master.local::<filter::Backlog>().0.is_full() {
             return Err(ChunkError::Throttled.into());
         }
-        operations.local::<Mutex<Rates>>().lock().take(&self.group, size_bytes)?;
-        Ok(LOGS.append(operations, vec![record]).await?)
+        master.local::<Mutex<Rates>>().lock().take(&self.group, size_bytes)?;
+        Ok(LOGS.append(master, vec![record]).await?)
     }
 }

@@ -62,8 +62,8 @@ struct Export {
 pub struct ExportEndpoint(Client, Url);
 
 /// Sets the endpoint to which this master exports the events that it stores from now on.
-pub fn set_export(operations: &MasterContext, endpoint: Option<ExportEndpoint>) {
-    *operations.local::<Export>().endpoint.lock() = endpoint;
+pub fn set_export(master: &MasterContext, endpoint: Option<ExportEndpoint>) {
+    *master.local::<Export>().endpoint.lock() = endpoint;
 }
 
 /// Returns the endpoint at `url`. `headers` has one `NAME: VALUE` per line.
@@ -92,41 +92,41 @@ pub fn export_endpoint(url: &str, headers: &str) -> Result<ExportEndpoint, Expor
     Ok(ExportEndpoint(client, url))
 }
 
-pub(crate) fn offer(operations: &MasterContext, batch: &Arc<Appended>) {
-    let export = operations.local::<Export>();
+pub(crate) fn offer(master: &MasterContext, batch: &Arc<Appended>) {
+    let export = master.local::<Export>();
     if export.queue.is_full() {
         let cause = "the OTLP endpoint is unreachable or too slow";
-        report(operations, Counter::NotExported, batch.events.len(), &batch.group.name, cause);
+        report(master, Counter::NotExported, batch.events.len(), &batch.group.name, cause);
     } else if export.endpoint.lock().is_some() {
         export.queue.push(Arc::clone(batch));
     }
 }
 
-pub(crate) async fn run(operations: MasterContext) -> Infallible {
-    let export = operations.local::<Export>();
+pub(crate) async fn run(master: MasterContext) -> Infallible {
+    let export = master.local::<Export>();
     loop {
         export.queue.wait().await;
         let batches = export.queue.take(REQUEST_BYTES);
-        let master = operations.clone();
+        let owned = master.clone();
         let events: usize = batches.iter().map(|batch| batch.events.len()).sum();
         let body = blocking(move || {
-            let resource_logs = batches.iter().map(|batch| encode(&master, batch)).collect();
+            let resource_logs = batches.iter().map(|batch| encode(&owned, batch)).collect();
             ExportLogsServiceRequest { resource_logs }.encode_to_vec()
         });
         let endpoint = export.endpoint.lock().clone();
         let Some((endpoint, body)) = endpoint.zip(body.await.ok()) else { continue };
         match send_with_retries(&endpoint, body.into()).await {
             Ok(rejected) => {
-                count(&operations, Counter::Exported, events.saturating_sub(rejected));
+                count(&master, Counter::Exported, events.saturating_sub(rejected));
                 report(
-                    &operations,
+                    &master,
                     Counter::NotExported,
                     rejected.min(events),
                     "",
                     "the OTLP endpoint rejected them",
                 );
             }
-            Err(error) => report(&operations, Counter::NotExported, events, "", error),
+            Err(error) => report(&master, Counter::NotExported, events, "", error),
         }
     }
 }
@@ -157,7 +157,7 @@ async fn send(ExportEndpoint(client, url): &ExportEndpoint, body: Bytes) -> Resu
 }
 
 /// Uses the attributes of OpenTelemetry's semantic conventions.
-fn encode(operations: &MasterContext, batch: &Appended) -> ResourceLogs {
+fn encode(master: &MasterContext, batch: &Appended) -> ResourceLogs {
     let text = |text: &str| AnyValue { value: Some(Value::StringValue(text.to_owned())) };
     let list =
         |item: &str| AnyValue { value: Some(Value::ArrayValue(ArrayValue { values: vec![text(item)] })) };
@@ -173,8 +173,8 @@ fn encode(operations: &MasterContext, batch: &Appended) -> ResourceLogs {
     };
     let attributes = vec![
         attribute("service.name", text(&batch.group.name)),
-        attribute("cloud.account.id", text(&operations.scope().account)),
-        attribute("cloud.region", text(&operations.scope().region)),
+        attribute("cloud.account.id", text(&master.scope().account)),
+        attribute("cloud.region", text(&master.scope().region)),
         attribute("aws.log.group.names", list(&batch.group.name)),
         attribute("aws.log.stream.names", list(&batch.events.stream)),
     ];

@@ -61,8 +61,8 @@ fn delete<R: Resource>(tx: &mut Transaction<'_>, group: &str, name: &str) -> Res
     tx.delete::<R>(&id)?.then_some(()).ok_or_else(missing)
 }
 
-pub(crate) async fn run(operations: MasterContext) -> Infallible {
-    let backlog = operations.local::<Backlog>();
+pub(crate) async fn run(master: MasterContext) -> Infallible {
+    let backlog = master.local::<Backlog>();
     let mut pending = Pending::default();
     let mut passes = interval(PASS_INTERVAL);
     passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -79,24 +79,24 @@ pub(crate) async fn run(operations: MasterContext) -> Infallible {
         for batches in groups.into_values() {
             let name = batches[0].group.name.clone();
             let events = batches.iter().map(|batch| batch.events.len()).sum();
-            match apply(&operations, batches).await {
+            match apply(&master, batches).await {
                 Ok((new_points, matched)) => {
                     points.extend(new_points);
-                    pending.extend(&operations, matched);
+                    pending.extend(&master, matched);
                 }
-                Err(error) => report(&operations, Counter::NotFiltered, events, &name, error),
+                Err(error) => report(&master, Counter::NotFiltered, events, &name, error),
             }
         }
-        tokio::join!(points.publish(&operations), pending.deliver(&operations));
+        tokio::join!(points.publish(&master), pending.deliver(&master));
     }
 }
 
 /// Applies the filters of one group to its batches, of which there is at least one.
 async fn apply(
-    operations: &MasterContext,
+    master: &MasterContext,
     batches: Vec<Arc<Appended>>,
 ) -> Result<(Points, Vec<delivery::Matched>), Error> {
-    let filters = read(operations, Consistency::Stale, |view| {
+    let filters = read(master, Consistency::Stale, |view| {
         Ok::<_, Error>((
             of::<MetricFilter>(view, &batches[0].group)?,
             of::<Subscription>(view, &batches[0].group)?,

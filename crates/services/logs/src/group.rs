@@ -208,12 +208,11 @@ impl Action<op::DescribeLogGroups> for Api {
         context: &Context,
         input: &DescribeLogGroupsRequest,
     ) -> Result<DescribeLogGroupsResponse, Error> {
-        let operations = &context.operations;
-        let (groups, next_token) =
-            read(operations, Consistency::Linearizable, |view| list(view, input)).await?;
+        let master = &context.master;
+        let (groups, next_token) = read(master, Consistency::Linearizable, |view| list(view, input)).await?;
         let mut described = Vec::new();
         for (group, description) in groups {
-            let blocks = LOGS.list(operations, Consistency::Stale, &group.all_records()).await?;
+            let blocks = LOGS.list(master, Consistency::Stale, &group.all_records()).await?;
             described.push(LogGroup {
                 stored_bytes: long(blocks.iter().map(Block::stored_bytes).sum()),
                 ..description

@@ -54,7 +54,7 @@ struct Positions(Mutex<HashMap<u64, RangeInclusive<u64>>>);
 ///
 /// Returns the errors of `CreateLogGroup`, `CreateLogStream` and `PutLogEvents`. Throttling and server errors can be
 /// retried.
-pub async fn ingest(operations: &MasterContext, requester: &Requester, batch: Batch) -> Result<(), Error> {
+pub async fn ingest(master: &MasterContext, requester: &Requester, batch: Batch) -> Result<(), Error> {
     let Batch { group, stream, create_group, source, lines } = &batch;
     let lines = lines.iter().filter(|line| !line.message.is_empty());
     let mut inputs: Vec<_> = lines
@@ -65,19 +65,19 @@ pub async fn ingest(operations: &MasterContext, requester: &Requester, batch: Ba
         })
         .collect();
     check_size(&inputs)?;
-    let guard = |action, is_audited| Guard { operations, requester, action, is_audited };
-    let caller = Caller { principal: requester.principal.arn(operations.scope()) };
+    let guard = |action, is_audited| Guard { master, requester, action, is_audited };
+    let caller = Caller { principal: requester.principal.arn(master.scope()) };
     let lookup = |view: &View<'_>| {
         let group = view.get::<Group>(group)?;
         let stream = group.as_ref().map(|group| Stream::get(view, group, stream)).transpose()?;
         Ok::<_, Error>((group.is_some(), stream.flatten().is_some()))
     };
-    let (has_group, has_stream) = read(operations, Consistency::Stale, lookup).await?;
+    let (has_group, has_stream) = read(master, Consistency::Stale, lookup).await?;
     if !has_group && *create_group {
         let create =
             |tx: &mut Transaction<'_>| if lookup(tx)?.0 { Ok(()) } else { Group::create(tx, group, false) };
         let access = |view: &View<'_>| Ok(vec![on_group(view, group)?]);
-        guard("logs:CreateLogGroup", true).run(access, transact(operations, &caller, create)).await?;
+        guard("logs:CreateLogGroup", true).run(access, transact(master, &caller, create)).await?;
     }
     let access = |view: &View<'_>| to_write(view, group, stream);
     if !has_stream {
@@ -86,20 +86,20 @@ pub async fn ingest(operations: &MasterContext, requester: &Requester, batch: Ba
             if lookup(tx)?.1 { Ok(()) } else { Stream::create(tx, &group, stream, true).map(drop) }
         };
         // Every container creates a stream, which would crowd out the other records of the audit trail.
-        guard("logs:CreateLogStream", false).run(access, transact(operations, &caller, create)).await?;
+        guard("logs:CreateLogStream", false).run(access, transact(master, &caller, create)).await?;
     }
     let Some(sent) = inputs.first().zip(inputs.last()).map(|(first, last)| first.position..=last.position)
     else {
         return Ok(());
     };
     let put = async {
-        let destination = Destination::find(operations, group, stream).await?;
+        let destination = Destination::find(master, group, stream).await?;
         let source = source_id(destination.stream.uid, source);
-        let positions = operations.local::<Positions>();
+        let positions = master.local::<Positions>();
         if let Some(stored) = positions.0.lock().get(&source) {
             inputs.retain(|input| !stored.contains(&input.position));
         }
-        destination.append(operations, source, inputs).await?;
+        destination.append(master, source, inputs).await?;
         let mut positions = positions.0.lock();
         if positions.len() >= TRACKED_SOURCES_MAX {
             positions.clear();

@@ -84,7 +84,7 @@ pub fn service() -> Service {
         .rename(generic::INVALID_TOKEN, code::INVALID_PARAMETER)
         .rename(generic::LIMIT_EXCEEDED, code::LIMIT_EXCEEDED)
         .rename(generic::TOO_MANY_TAGS, code::TOO_MANY_TAGS)
-        .periodic(|operations| LOGS.maintainer("log-chunks", operations))
+        .periodic(|master| LOGS.maintainer("log-chunks", master))
         .worker(stream::activity::run)
         .periodic(stream::upkeep::Upkeep)
         .worker(filter::run)

@@ -32,8 +32,8 @@ pub struct LogServer(MasterContext);
 impl LogServer {
     /// Creates the server of a master.
     #[must_use]
-    pub fn new(operations: MasterContext) -> Self {
-        Self(operations)
+    pub fn new(master: MasterContext) -> Self {
+        Self(master)
     }
 
     /// Returns the gRPC service.

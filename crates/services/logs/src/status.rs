@@ -36,17 +36,17 @@ struct Status(Mutex<BTreeMap<Counter, (u64, Option<Instant>)>>);
 
 /// Returns this master's counters that are not zero.
 #[must_use]
-pub fn counters(operations: &MasterContext) -> BTreeMap<Counter, u64> {
-    operations.local::<Status>().0.lock().iter().map(|(counter, (count, _))| (*counter, *count)).collect()
+pub fn counters(master: &MasterContext) -> BTreeMap<Counter, u64> {
+    master.local::<Status>().0.lock().iter().map(|(counter, (count, _))| (*counter, *count)).collect()
 }
 
-pub(crate) fn count(operations: &MasterContext, counter: Counter, amount: usize) {
-    operations.local::<Status>().0.lock().entry(counter).or_default().0 += amount as u64;
+pub(crate) fn count(master: &MasterContext, counter: Counter, amount: usize) {
+    master.local::<Status>().0.lock().entry(counter).or_default().0 += amount as u64;
 }
 
 /// Counts a problem, and logs it unless that was done recently.
 pub(crate) fn report(
-    operations: &MasterContext,
+    master: &MasterContext,
     counter: Counter,
     amount: usize,
     group: &str,
@@ -55,7 +55,7 @@ pub(crate) fn report(
     if amount == 0 {
         return;
     }
-    let status = operations.local::<Status>();
+    let status = master.local::<Status>();
     let mut counters = status.0.lock();
     let (total, warned_at) = counters.entry(counter).or_default();
     *total += amount as u64;

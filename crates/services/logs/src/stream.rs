@@ -120,8 +120,8 @@ impl Action<op::DescribeLogStreams> for Api {
         context: &Context,
         input: &DescribeLogStreamsRequest,
     ) -> Result<DescribeLogStreamsResponse, Error> {
-        let unsaved = context.operations.local::<Unsaved>();
-        read(&context.operations, Consistency::Linearizable, |view| list(view, &unsaved, input)).await
+        let unsaved = context.master.local::<Unsaved>();
+        read(&context.master, Consistency::Linearizable, |view| list(view, &unsaved, input)).await
     }
 }
 

@@ -42,7 +42,7 @@ fn caller() -> Caller {
 }
 
 pub(crate) struct Commands {
-    operations: MasterContext,
+    master: MasterContext,
     slots: Arc<Semaphore>,
     /// Signals that a poll has ended.
     reported: Arc<Notify>,
@@ -82,7 +82,7 @@ impl Reconciler for Commands {
 
     async fn woken(&self) -> Vec<Key> {
         self.reported.notified().await;
-        self.operations.replica().with_state(|state| self.all(state))
+        self.master.replica().with_state(|state| self.all(state))
     }
 
     async fn reconcile(&self, leader: &Leader, key: &Key, memory: &mut Polls) -> PassResult {
@@ -103,16 +103,16 @@ impl Reconciler for Commands {
 }
 
 impl Commands {
-    pub(crate) fn new(operations: MasterContext) -> Self {
-        Self { operations, slots: Semaphore::new(POLLS_MAX).into(), reported: Arc::default() }
+    pub(crate) fn new(master: MasterContext) -> Self {
+        Self { master, slots: Semaphore::new(POLLS_MAX).into(), reported: Arc::default() }
     }
 
     /// Commits the command's next state, and returns the invocations to poll.
     async fn step(&self, command_id: &str, reports: &Reports) -> Result<Vec<Invocation>, Error> {
         let mut step =
-            read(&self.operations, Consistency::Stale, |view| Step::plan(view, command_id, reports)).await?;
+            read(&self.master, Consistency::Stale, |view| Step::plan(view, command_id, reports)).await?;
         if step.as_ref().is_some_and(Step::has_changes) {
-            step = transact(&self.operations, &caller(), |tx| {
+            step = transact(&self.master, &caller(), |tx| {
                 let Some(mut step) = Step::plan(tx, command_id, reports)? else { return Ok(None) };
                 step.write(tx).map(|()| Some(step))
             })
@@ -131,7 +131,7 @@ impl Commands {
         }
         polls.started.insert(invocation.id(), (invocation.state(), Instant::now()));
 
-        let operations = self.operations.clone();
+        let master = self.master.clone();
         let slots = Arc::clone(&self.slots);
         let reported = Arc::clone(&self.reported);
         polls.running.spawn(async move {
@@ -139,23 +139,19 @@ impl Commands {
             let is_awaited = slots.available_permits() == 0 || invocation.state() == State::Sent;
             let wait_ms = if is_awaited { SHORT_WAIT_MS } else { POLL_INTERVAL_MS };
 
-            let report = Box::pin(poll_current(&operations, &invocation, wait_ms)).await;
+            let report = Box::pin(poll_current(&master, &invocation, wait_ms)).await;
             reported.notify_one();
             (invocation, report, slot)
         });
     }
 }
 
-async fn poll_current(
-    operations: &MasterContext,
-    queued: &Invocation,
-    wait_ms: u32,
-) -> Result<Report, Error> {
+async fn poll_current(master: &MasterContext, queued: &Invocation, wait_ms: u32) -> Result<Report, Error> {
     // The command may have been cancelled while the poll waited for its slot.
-    let request = read(operations, Consistency::Stale, |view| {
+    let request = read(master, Consistency::Stale, |view| {
         poll::request(view, view.get::<Invocation>(&queued.id())?.as_deref().unwrap_or(queued), wait_ms)
     });
-    Ok(poll::send(operations, queued, request.await?).await)
+    Ok(poll::send(master, queued, request.await?).await)
 }
 
 impl Polls {

@@ -75,13 +75,13 @@ pub(crate) fn policy_arns(policies: Option<&[PolicyDescriptorType]>) -> Result<V
 
 /// Creates a session and its credentials.
 pub(crate) async fn assume(context: &Context, request: SessionRequest) -> Result<AssumeRoleResponse, Error> {
-    let operations = &context.operations;
+    let master = &context.master;
     validate(&request)?;
-    let session = operations.assume_role(&context.requester, request).await.map_err(from_operation)?;
-    let credentials = operations.session_credentials(&session).map_err(credentials_error)?;
+    let session = master.assume_role(&context.requester, request).await.map_err(from_operation)?;
+    let credentials = master.session_credentials(&session).map_err(credentials_error)?;
     Ok(AssumeRoleResponse {
         assumed_role_user: Some(AssumedRoleUser {
-            arn: session.arn(operations.scope()),
+            arn: session.arn(master.scope()),
             assumed_role_id: session.user_id(),
         }),
         credentials: Some(Credentials {

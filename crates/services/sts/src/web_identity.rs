@@ -41,7 +41,7 @@ impl Action<op::AssumeRoleWithWebIdentity> for AssumeRoleWithWebIdentity {
         let (issuer, provider) = find_provider(context, claims.issuer()).await?;
         let keys = self.keys.get(issuer, &provider.thumbprints, &token).await?;
         token.verify(&keys)?;
-        claims.check_time(context.operations.replica().now().0)?;
+        claims.check_time(context.master.replica().now().0)?;
         let audience = claims.audience(&provider.client_ids)?;
         let (tags, transitive_tag_keys) = claims.session_tags()?;
         let request = SessionRequest {
@@ -67,9 +67,7 @@ impl Action<op::AssumeRoleWithWebIdentity> for AssumeRoleWithWebIdentity {
             credentials: assumed.credentials,
             source_identity: assumed.source_identity,
             audience: Some(audience),
-            provider: Some(
-                context.operations.scope().global_arn("iam", format_args!("oidc-provider/{issuer}")),
-            ),
+            provider: Some(context.master.scope().global_arn("iam", format_args!("oidc-provider/{issuer}"))),
             subject_from_web_identity_token: Some(claims.subject().to_owned()),
             ..Output::default()
         })
@@ -90,13 +88,13 @@ fn session_name(input: &Input) -> Result<&str, Error> {
 
 /// Returns the registered provider for the `iss` claim, and its name. A final slash of the claim is optional there.
 async fn find_provider<'a>(context: &Context, url: &'a str) -> Result<(&'a str, OidcProvider), Error> {
-    let operations = &context.operations;
-    operations.ready(Consistency::Linearizable).await.map_err(|error| from_operation(error.into()))?;
+    let master = &context.master;
+    master.ready(Consistency::Linearizable).await.map_err(|error| from_operation(error.into()))?;
     let name = url.strip_prefix("https://").ok_or(TokenError::UnknownIssuer)?;
     for name in [name].into_iter().chain(name.strip_suffix('/')) {
-        let found = operations
+        let found = master
             .replica()
-            .with_state(|state| operations.directory().oidc_provider(operations.snapshot(state), name));
+            .with_state(|state| master.directory().oidc_provider(master.snapshot(state), name));
         if let Some(provider) = found.map_err(from_operation)? {
             return Ok((name, provider));
         }

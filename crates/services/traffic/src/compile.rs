@@ -103,7 +103,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 impl Traffic {
     /// Publishes a new model after every change that affects it.
     pub(crate) async fn follow_state(&self) -> Infallible {
-        let replica = self.operations.replica();
+        let replica = self.master.replica();
         let mut cursor = None;
         let mut changes = replica.subscribe(|state, event| {
             let mut invalidated = Invalidated::default();
@@ -153,8 +153,8 @@ impl Traffic {
     }
 
     pub(crate) fn view(&self, state: &State) -> View<'_> {
-        let operations = &self.operations;
-        View::new(state, operations.replica().now(), operations.scope(), operations.sealer().ok())
+        let master = &self.master;
+        View::new(state, master.replica().now(), master.scope(), master.sealer().ok())
     }
 
     /// Returns a model that reflects at least `index`. The state is locked for one group at a time.
@@ -180,15 +180,14 @@ impl Traffic {
         };
         for row in rows {
             let group = model.attempt(&format!("target group {}", row.name), || {
-                let members =
-                    self.operations.replica().with_state(|state| group::members(view, state, &row))?;
+                let members = self.master.replica().with_state(|state| group::members(view, state, &row))?;
                 group::compile(view, row, members)
             });
             model.groups.extend(group.map(|group| (group.row.id(), Arc::new(group))));
         }
 
         if is_full || invalidated.is_service_connect {
-            let workloads = self.operations.replica().with_state(Workloads::of);
+            let workloads = self.master.replica().with_state(Workloads::of);
             let proxies = model.attempt("Service Connect", || Proxies::compile(view, &workloads));
             model.service_connect = proxies.map_or(model.service_connect, Arc::new);
         }
@@ -204,9 +203,7 @@ impl Traffic {
         model.ingress = Arc::new(if model.balancers.is_empty() {
             BTreeMap::new()
         } else {
-            self.operations
-                .replica()
-                .with_state(|state| state.instances().filter_map(|it| ingress(it)).collect())
+            self.master.replica().with_state(|state| state.instances().filter_map(|it| ingress(it)).collect())
         });
         let owned = view.network().interfaces().filter(|it| it.owner.starts_with(INTERFACE_OWNER_PREFIX));
         model.interfaces =

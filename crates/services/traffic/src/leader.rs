@@ -133,7 +133,7 @@ impl Traffic {
 
         let steps =
             [Step::Drains, Step::Health, Step::Nodes, Step::Claims, Step::Placement, Step::Compilation];
-        let replica = self.operations.replica();
+        let replica = self.master.replica();
         steps
             .into_iter()
             .map(|step| drive(replica, new(step)))
@@ -145,7 +145,7 @@ impl Traffic {
         &self,
         mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        transact(&self.operations, &Caller { principal: PRINCIPAL.to_owned() }, mutation).await
+        transact(&self.master, &Caller { principal: PRINCIPAL.to_owned() }, mutation).await
     }
 }
 

@@ -54,7 +54,7 @@ pub struct Traffic(Arc<Shared>);
 
 /// The state that the clones of a [`Traffic`] share.
 pub struct Shared {
-    operations: MasterContext,
+    master: MasterContext,
     security: Security,
     model: watch::Sender<Arc<Model>>,
     /// The index up to which the model is current. It also advances with changes that leave the model as it is.
@@ -95,9 +95,9 @@ impl Traffic {
     /// Creates the handle. `security` authenticates this master to the leader. Nothing works until
     /// [`Traffic::loops`] run.
     #[must_use]
-    pub fn new(operations: MasterContext, security: Security) -> Self {
+    pub fn new(master: MasterContext, security: Security) -> Self {
         Self(Arc::new(Shared {
-            operations,
+            master,
             security,
             model: watch::Sender::default(),
             compiled_index: watch::Sender::default(),
@@ -114,7 +114,7 @@ impl Traffic {
     #[must_use]
     pub fn loops(&self) -> Vec<Loop> {
         let mut loops = self.leader_loops();
-        loops.push(repeat(self.operations.replica(), metrics::Publisher(self.clone())));
+        loops.push(repeat(self.master.replica(), metrics::Publisher(self.clone())));
 
         let traffic = self.clone();
         loops.push(Box::pin(async move {

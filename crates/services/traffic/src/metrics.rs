@@ -72,7 +72,7 @@ impl Periodic for Publisher {
         let all: Vec<_> =
             latest.1.iter().flat_map(|(id, now)| points(id, before(id), now, minute_ms)).collect();
         if !all.is_empty() {
-            barque_monitoring::put(&self.0.operations, all).await?;
+            barque_monitoring::put(&self.0.master, all).await?;
         }
         Ok(())
     }

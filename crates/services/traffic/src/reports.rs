@@ -96,7 +96,7 @@ impl Traffic {
                 Err(_) => tokio::time::sleep(REPORT_TTL).await,
             }
         };
-        barque_controller::follow_leader(self.operations.replica(), forward).await
+        barque_controller::follow_leader(self.master.replica(), forward).await
     }
 
     /// Returns after a failed call, so that the next one uses a new connection and the leader's current address.

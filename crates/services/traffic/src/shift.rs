@@ -51,7 +51,7 @@ impl Traffic {
     async fn until_applied(&self, rule: &Rule) {
         let key = Rule::key(&rule.id());
         let version =
-            self.operations.replica().with_state(|state| state.store().get(&key).map(|row| row.version));
+            self.master.replica().with_state(|state| state.store().get(&key).map(|row| row.version));
         let version = version.unwrap_or_default();
         let mut reports = self.reports.changed.subscribe();
         self.compiled(version).await;

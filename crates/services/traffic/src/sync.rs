@@ -42,7 +42,7 @@ impl ProxyService for Traffic {
             first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
         let instance = authorize(&caller, &first.unwrap_or_default().instance)?;
         // The agent ignores a snapshot that is older than its configuration.
-        let barrier = self.operations.ready(Consistency::Linearizable).await;
+        let barrier = self.master.ready(Consistency::Linearizable).await;
         let index = self.compiled(barrier.map_err(|error| Status::unavailable(error.to_string()))?).await;
         let mut models = self.model.subscribe();
         let model = Arc::clone(&models.borrow_and_update());
@@ -74,7 +74,7 @@ impl Traffic {
     /// Returns the latest log index for which the configuration with `index` is still the current one. Masters compile
     /// at different indexes, so the leader could otherwise wait for an index that this master never sends.
     async fn current_until(&self, index: u64) -> u64 {
-        let applied = *self.operations.replica().applied().borrow();
+        let applied = *self.master.replica().applied().borrow();
         let compiled = self.compiled(applied).await;
 
         if self.model.borrow().index <= index { compiled.max(index) } else { index }

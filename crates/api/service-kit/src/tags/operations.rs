@@ -47,7 +47,7 @@ impl Tagged {
 ///
 /// | Argument | Value |
 /// |---|---|
-/// | `operations` | The operations that add, remove and list tags |
+/// | `master` | The operations that add, remove and list tags |
 /// | `members` | The model's names of the resource, the added tags and the removed keys |
 /// | `fields` | The input fields of the resource and the removed keys |
 /// | `access` | `fn(&View, &str) -> Result<Access, Error>`: the permission on a resource, which need not exist |

@@ -43,13 +43,13 @@ const INSTANCES_SERVICE_PRINCIPAL: &str = "ec2.amazonaws.com";
 ///
 /// Returns `InvalidParameterException` if the input exceeds the limits of every operation.
 pub(crate) fn access_requests(
-    operations: &MasterContext,
+    master: &MasterContext,
     state: &State,
     attempt: &Attempt<'_>,
     now: Timestamp,
 ) -> Result<Vec<AccessRequest>, OperationError> {
     let rule = attempt.rule;
-    let names = names(operations, state, attempt);
+    let names = names(master, state, attempt);
     let facts = facts(&names, attempt, now)?;
     let mut questions = Vec::new();
     for (noun, path) in rule.resources {
@@ -75,7 +75,7 @@ pub(crate) fn access_requests(
         );
         questions.push(AccessRequest { action: rule.action.to_owned(), resource: None, alias: None, facts });
     }
-    if has_tags(attempt) && requires_tag_authorization(operations, state, attempt) {
+    if has_tags(attempt) && requires_tag_authorization(master, state, attempt) {
         questions.extend(questions.first().map(|created| tag_request(&names, created.clone())));
     }
     if rule.action == "iam:CreateUser" && has_tags(attempt) {
@@ -100,12 +100,12 @@ fn pass_role_request(role: Resource, service: &str, mut facts: RequestContext) -
 ///
 /// Same as [`access_requests`].
 pub(super) fn pass_role_facts(
-    operations: &MasterContext,
+    master: &MasterContext,
     state: &State,
     attempt: &Attempt<'_>,
     now: Timestamp,
 ) -> Result<RequestContext, OperationError> {
-    let names = names(operations, state, attempt);
+    let names = names(master, state, attempt);
     let mut facts = facts(&names, attempt, now)?;
     add_resource_facts(&mut facts, &names, attempt, &Resource::new(String::new()));
     Ok(facts)
@@ -113,18 +113,17 @@ pub(super) fn pass_role_facts(
 
 /// Builds an `iam:PassRole` request for each role that `command` assigns to tasks, instances or hooks.
 pub(super) fn pass_role_requests(
-    operations: &MasterContext,
+    master: &MasterContext,
     state: &State,
     command: &Command,
     facts: &RequestContext,
 ) -> Vec<AccessRequest> {
     let roles = role::assigned_by(state, command.inner());
-    let request = |role: &str, service| {
-        pass_role_request(Resource::role(operations, state, role), service, facts.clone())
-    };
+    let request =
+        |role: &str, service| pass_role_request(Resource::role(master, state, role), service, facts.clone());
     let to_instance = |profile: &String| {
         // If the profile has lost its role since the command was built, only a wildcard allows the request.
-        let role = operations.instance_profile_role_arn(state, profile).unwrap_or_default();
+        let role = master.instance_profile_role_arn(state, profile).unwrap_or_default();
         request(&role, INSTANCES_SERVICE_PRINCIPAL)
     };
     let profiles = crate::instance_profile::assigned_by(command);
@@ -135,8 +134,8 @@ pub(super) fn pass_role_requests(
 }
 
 /// Returns the ARNs of the resources that a call targets or changes, in order, excluding passed roles.
-pub(super) fn target_arns(operations: &MasterContext, state: &State, attempt: &Attempt<'_>) -> Vec<String> {
-    let names = names(operations, state, attempt);
+pub(super) fn target_arns(master: &MasterContext, state: &State, attempt: &Attempt<'_>) -> Vec<String> {
+    let names = names(master, state, attempt);
     let rule = attempt.rule;
     let field_target = |field: &Field| match field.conversion {
         Conversion::Each(noun) => Some((noun, field.path)),
@@ -163,8 +162,8 @@ pub(super) fn target_arns(operations: &MasterContext, state: &State, attempt: &A
     subjects
 }
 
-fn names<'s>(operations: &'s MasterContext, state: &'s State, attempt: &Attempt<'_>) -> NameResolver<'s> {
-    let scope = operations.scope();
+fn names<'s>(master: &'s MasterContext, state: &'s State, attempt: &Attempt<'_>) -> NameResolver<'s> {
+    let scope = master.scope();
     let named = attempt.vocabulary.clusters.iter().flat_map(|path| texts(attempt.input, path)).next();
     let cluster = scope.parse_cluster(named.as_deref()).ok();
     let service = texts(attempt.input, "service").into_iter().next().and_then(|text| {
@@ -172,7 +171,7 @@ fn names<'s>(operations: &'s MasterContext, state: &'s State, attempt: &Attempt<
         let found = resolve::service(state, scope, &cluster, &text).map(|service| service.key.clone());
         found.ok().or_else(|| Some(ServiceKey { name: scope.parse_service(&cluster, &text).ok()?, cluster }))
     });
-    NameResolver { operations, state, scope, cluster, service }
+    NameResolver { master, state, scope, cluster, service }
 }
 
 /// Resolves names to resources, rejecting more names than any operation accepts.
@@ -320,13 +319,13 @@ fn has_tags(attempt: &Attempt<'_>) -> bool {
 }
 
 /// Returns whether tagging on creation requires `ecs:TagResource` (the `tagResourceAuthorization` setting).
-fn requires_tag_authorization(operations: &MasterContext, state: &State, attempt: &Attempt<'_>) -> bool {
+fn requires_tag_authorization(master: &MasterContext, state: &State, attempt: &Attempt<'_>) -> bool {
     let action = attempt.rule.action;
     let creates =
         attempt.rule.effect == Effect::Changes && action.starts_with("ecs:") && action != TAG_RESOURCE;
-    let (principal, _) = operations.identify_in(state, &attempt.requester.principal);
+    let (principal, _) = master.identify_in(state, &attempt.requester.principal);
     let name = AccountSettingName::TagResourceAuthorization;
-    creates && operations.effective_setting(state, name, &principal) == "on"
+    creates && master.effective_setting(state, name, &principal) == "on"
 }
 
 /// Builds the `ecs:TagResource` request for a resource that is being created.

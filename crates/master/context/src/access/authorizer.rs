@@ -18,7 +18,7 @@ const POLICY_ACTIONS: [&str; 6] = [
 
 /// Authorizes the actions of one call.
 pub struct Authorizer<'a> {
-    operations: &'a MasterContext,
+    master: &'a MasterContext,
     requester: &'a Requester,
     /// The policies of a restricted caller as of the start of its call, and the condition keys that every call has.
     pub(crate) restriction: Option<(Permissions, RequestContext)>,
@@ -31,13 +31,10 @@ impl<'a> Authorizer<'a> {
     ///
     /// Returns `AccessDeniedException` if the credentials have been revoked, or an unavailable error if no
     /// leader provides a read index.
-    pub async fn load(
-        operations: &'a MasterContext,
-        requester: &'a Requester,
-    ) -> Result<Self, OperationError> {
-        let mut authorizer = Self { operations, requester, restriction: None };
-        if operations.is_limited(&requester.principal) {
-            operations.replica().ready(Consistency::Linearizable).await?;
+    pub async fn load(master: &'a MasterContext, requester: &'a Requester) -> Result<Self, OperationError> {
+        let mut authorizer = Self { master, requester, restriction: None };
+        if master.is_limited(&requester.principal) {
+            master.replica().ready(Consistency::Linearizable).await?;
             authorizer.restriction = Some(authorizer.read_permissions()?);
         }
         Ok(authorizer)
@@ -76,18 +73,18 @@ impl<'a> Authorizer<'a> {
         check_facts_size(&keys, resource.as_ref().map_or(0, String::len))?;
         keys.extend(facts.clone());
         let document =
-            resource_policy.map(|text| self.operations.document(PolicyKind::Resource, text)).transpose()?;
+            resource_policy.map(|text| self.master.document(PolicyKind::Resource, text)).transpose()?;
         let policy = document.as_ref().map(|document| ResourcePolicy { document, trusted_ids: None });
         let request = AccessRequest { action: action.to_owned(), resource, alias, facts: keys };
-        self.operations.decide(&self.requester.principal, permissions, &request, policy)
+        self.master.decide(&self.requester.principal, permissions, &request, policy)
     }
 
     fn read_permissions(&self) -> Result<(Permissions, RequestContext), OperationError> {
-        let Self { operations, requester, .. } = self;
-        let policies = operations.replica().with_state(|state| operations.policies(state, requester))?;
+        let Self { master, requester, .. } = self;
+        let policies = master.replica().with_state(|state| master.policies(state, requester))?;
         Ok((
-            operations.compile(policies)?,
-            global_facts(operations.scope(), requester, operations.replica().wall_clock()),
+            master.compile(policies)?,
+            global_facts(master.scope(), requester, master.replica().wall_clock()),
         ))
     }
 }

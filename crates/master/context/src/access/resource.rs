@@ -33,9 +33,9 @@ impl Resource {
 
     /// Creates a role resource. The original ARN is kept as an alias because policies and task definitions
     /// may have been imported together from another account.
-    pub(super) fn role(operations: &MasterContext, state: &State, role_ref: &str) -> Self {
-        let arn = role::arn(operations.scope(), role_ref);
-        let role = operations.find_role(state, role_ref).ok().flatten();
+    pub(super) fn role(master: &MasterContext, state: &State, role_ref: &str) -> Self {
+        let arn = role::arn(master.scope(), role_ref);
+        let role = master.find_role(state, role_ref).ok().flatten();
         let alias = Some(role_ref.to_owned()).filter(|alias| alias.starts_with("arn:") && *alias != arn);
         Self { alias, tags: role.map(|role| role.identity.tags).unwrap_or_default(), ..Self::new(arn) }
     }
@@ -44,7 +44,7 @@ impl Resource {
 /// The context in which a call's names are resolved.
 #[derive(Clone)]
 pub(crate) struct NameResolver<'s> {
-    pub(crate) operations: &'s MasterContext,
+    pub(crate) master: &'s MasterContext,
     pub(crate) state: &'s State,
     pub(crate) scope: &'s Scope,
     /// The call's cluster, or `None` if the name is malformed.
@@ -59,7 +59,7 @@ impl NameResolver<'_> {
     pub(crate) fn find(&self, noun: ResourceType, name: Option<&str>) -> Vec<Resource> {
         let resolved = match noun {
             ResourceType::Role | ResourceType::ServiceRole => {
-                name.map(|name| Resource::role(self.operations, self.state, name))
+                name.map(|name| Resource::role(self.master, self.state, name))
             }
             ResourceType::SecurityGroup => Some(self.security_group(name)),
             ResourceType::DefaultVpc => Some(self.ec2("vpc", &VpcId::DEFAULT.to_string(), true)),
@@ -71,7 +71,7 @@ impl NameResolver<'_> {
             ResourceType::User => Some(self.user(name.and_then(|name| UserName::new(name).ok()).as_ref())),
             ResourceType::UserOfKey => {
                 let found = name.and_then(|id| {
-                    self.operations.directory().access_key(self.operations.snapshot(self.state), id).ok()?
+                    self.master.directory().access_key(self.master.snapshot(self.state), id).ok()?
                 });
                 Some(self.user(found.map(|key| key.user).as_ref()))
             }
@@ -194,11 +194,11 @@ impl NameResolver<'_> {
         let found = resolve::task_definition(self.state, self.scope, definition);
         let roles = found.map(|found| [&found.spec.task_role_arn, &found.spec.execution_role_arn]);
         let roles = roles.into_iter().flatten().filter(|role| !role.is_empty());
-        roles.map(|role| Resource::role(self.operations, self.state, role)).collect()
+        roles.map(|role| Resource::role(self.master, self.state, role)).collect()
     }
 
     fn user(&self, name: Option<&UserName>) -> Resource {
-        match name.and_then(|name| self.operations.find_user(self.state, name).ok()) {
+        match name.and_then(|name| self.master.find_user(self.state, name).ok()) {
             Some(found) => Resource {
                 tags: found.user.tags.clone(),
                 keys: Vec::from_iter(
@@ -212,7 +212,7 @@ impl NameResolver<'_> {
     }
 
     fn policy(&self, name: Option<&PolicyName>) -> Resource {
-        let store = self.operations.user_store.as_ref();
+        let store = self.master.user_store.as_ref();
         match name.and_then(|name| store?.policy_resource(self.state, self.scope, name)) {
             Some((arn, tags)) => Resource { tags, ..Resource::new(arn) },
             None => Resource::new(self.iam_arn("policy", name.map(PolicyName::as_str))),

@@ -23,7 +23,7 @@ impl Groups {
                 self.assign_profile(container, profile).await?;
             }
             let command = self
-                .operations
+                .master
                 .replica()
                 .with_state(|state| if is_live(instance) { None } else { drain(state, container) });
             if let Some(command) = command {
@@ -36,7 +36,7 @@ impl Groups {
     async fn assign_profile(&self, container: &ContainerInstance, profile: &str) -> Result<(), Error> {
         let cluster = Some(container.cluster.as_str());
         let id = container.id.to_string();
-        match self.operations.set_instance_profile(&self.caller, cluster, &id, Some(profile)).await {
+        match self.master.set_instance_profile(&self.caller, cluster, &id, Some(profile)).await {
             Err(error) if error.kind == ErrorKind::ResourceNotFound => {
                 tracing::warn!(instance = container.name, profile, %error, "failed to assign an instance profile");
                 Ok(())
@@ -47,7 +47,7 @@ impl Groups {
 
     /// Proposes a command. A rejection means that the state has changed, which the next round sees.
     pub(super) async fn propose(&self, command: Command) -> Result<(), Error> {
-        let proposed = self.operations.replica().propose(&self.caller.principal, command).await;
+        let proposed = self.master.replica().propose(&self.caller.principal, command).await;
         proposed.map(drop).map_err(|error| from_operation(OperationError::from(error)))
     }
 }

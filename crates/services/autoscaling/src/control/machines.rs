@@ -82,7 +82,7 @@ impl Groups {
             return self.fail(ids, (phase, Status::InProgress), error).await;
         }
         // An agent may have registered until its machine stopped, so the container instances are found by name.
-        let deregistrations: Vec<DeregisterInstance> = self.operations.replica().with_state(|state| {
+        let deregistrations: Vec<DeregisterInstance> = self.master.replica().with_state(|state| {
             let leaving =
                 state.instances().filter(|each| each.group() == order.group && ids.contains(&each.name));
             leaving
@@ -103,7 +103,7 @@ impl Groups {
         let mut launches = Vec::new();
         let mut outcome = Ok(());
         for id in ids {
-            match read(&self.operations, Consistency::Stale, |view| self.describe(view, id)).await {
+            match read(&self.master, Consistency::Stale, |view| self.describe(view, id)).await {
                 Ok(launch) => launches.extend(launch),
                 Err(error) => {
                     outcome =
@@ -136,8 +136,7 @@ impl Groups {
         let Instance { zone, subnet, source, spec, .. } = stored.value;
         let source = source.unwrap_or_default();
         let spec = spec.unwrap_or_default();
-        let issue =
-            || self.operations.instance_credentials(&spec.instance_profile, id).map_err(from_operation);
+        let issue = || self.master.instance_credentials(&spec.instance_profile, id).map_err(from_operation);
         let issued = (!spec.instance_profile.is_empty()).then(issue).transpose()?;
         Ok(Some(Launch {
             name: id.to_owned(),
@@ -198,7 +197,7 @@ impl Groups {
         phase: Phase,
         change: impl Fn(&mut Transaction<'_>, &Group, Instance) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        transact(&self.operations, &self.caller, |tx| {
+        transact(&self.master, &self.caller, |tx| {
             for id in ids {
                 if let Some(instance) = stored::get::<Instance>(tx, id)?.filter(|each| each.phase() == phase)
                 {

@@ -33,7 +33,7 @@ impl Window {
         end: Timestamp,
         shortest_period_s: u32,
     ) -> Result<Self, Error> {
-        let now_ms = context.operations.replica().now().0;
+        let now_ms = context.master.replica().now().0;
         let start_ms = to_ms(start);
         let end_ms = to_ms(end);
         if start_ms >= end_ms {
@@ -96,7 +96,7 @@ impl Action<op::GetMetricStatistics> for Metrics {
         let Range { start: start_ms, end: end_ms } = window.range.clone();
         let mut selection = Selection { metric, unit, start_ms, end_ms, period_ms };
         window.restrict(&mut selection);
-        let found = query(&context.operations, &[selection]).await?.into_iter().flatten();
+        let found = query(&context.master, &[selection]).await?.into_iter().flatten();
 
         let datapoints = found.map(|barque_monitoring::Datapoint { at_ms, unit, statistics }| {
             let value = |wanted: shapes::Statistic| {
@@ -173,7 +173,7 @@ impl Action<op::GetMetricData> for Metrics {
         let mut selections = plan.selections(&window.range);
         let unavailable =
             selections.iter_mut().map(|selection| window.restrict(selection)).filter(|is| !is).count();
-        let data = query(&context.operations, &selections).await?;
+        let data = query(&context.master, &selections).await?;
 
         let is_ascending = input.scan_by == Some(ScanBy::TimestampAscending);
         let message = (unavailable > 0).then(|| MessageData {

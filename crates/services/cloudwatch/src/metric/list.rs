@@ -18,11 +18,11 @@ impl Action<op::ListMetrics> for Metrics {
     async fn run(&self, context: &Context, input: &ListMetricsInput) -> Result<ListMetricsOutput, Error> {
         let page = Page::new("metrics", input.next_token.as_deref(), PAGE_SIZE)?;
         let recent = match input.recently_active {
-            Some(_) => Some(recent_ids(&context.operations, input.namespace.as_ref()).await?),
+            Some(_) => Some(recent_ids(&context.master, input.namespace.as_ref()).await?),
             None => None,
         };
         let prefix = input.namespace.as_ref().map(|namespace| format!("{namespace}\n")).unwrap_or_default();
-        let (metrics, next_token) = read(&context.operations, Consistency::Linearizable, |view| {
+        let (metrics, next_token) = read(&context.master, Consistency::Linearizable, |view| {
             page.collect(view.list::<Series>(&prefix, page.after()), |series| {
                 let metric = Metric::from_id(&series.id);
                 let is_recent = recent.as_ref().is_none_or(|recent| recent.contains(&series.id));
@@ -43,15 +43,12 @@ fn matches(metric: &Metric, input: &ListMetricsInput) -> bool {
 }
 
 /// Returns the IDs of the series that have points in the last three hours.
-async fn recent_ids(
-    operations: &MasterContext,
-    namespace: Option<&String>,
-) -> Result<BTreeSet<String>, Error> {
-    let start_ms = operations.replica().now().0.saturating_sub(3 * HOUR_MS);
+async fn recent_ids(master: &MasterContext, namespace: Option<&String>) -> Result<BTreeSet<String>, Error> {
+    let start_ms = master.replica().now().0.saturating_sub(3 * HOUR_MS);
     let mut ids = BTreeSet::new();
-    for partition in METRICS.partitions(operations)? {
+    for partition in METRICS.partitions(master)? {
         if namespace.is_none_or(|namespace| *namespace == partition) {
-            ids.extend(active_since(operations, &partition, start_ms).await?);
+            ids.extend(active_since(master, &partition, start_ms).await?);
         }
     }
     Ok(ids)

@@ -38,14 +38,14 @@ impl Action<op::PutMetricData> for Metrics {
                 "The collection MetricData must not have a size greater than {DATA_MAX}."
             )));
         }
-        let now_ms = context.operations.replica().now().0;
+        let now_ms = context.master.replica().now().0;
         let points = data.iter().zip(1..).map(|(datum, number)| {
             point(&input.namespace, datum, now_ms).map_err(|error| {
                 Error::new(error.code, format!("MetricData.member.{number}: {}", error.message))
             })
         });
         let points = points.collect::<Result<_, _>>()?;
-        let rejected = barque_monitoring::put(&context.operations, points).await?.rejected;
+        let rejected = barque_monitoring::put(&context.master, points).await?.rejected;
         if rejected > 0 {
             let message = format!(
                 "{rejected} of {} data were not stored, because the quota of {CUSTOM_SERIES_MAX} custom metrics is \

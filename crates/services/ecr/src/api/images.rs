@@ -107,8 +107,7 @@ impl Action<op::PutImage> for Api {
         }
         let repository = find_repository(context, name).await?;
         let caller = proposer(context);
-        let pushed =
-            image::put(&context.operations, &caller, &repository, &manifest, tag, Origin::Push).await?;
+        let pushed = image::put(&context.master, &caller, &repository, &manifest, tag, Origin::Push).await?;
         if !pushed.is_changed {
             let tag = tag.map(|tag| format!(" and tag '{tag}'")).unwrap_or_default();
             let message =
@@ -136,9 +135,9 @@ impl Action<op::BatchGetImage> for Api {
         context: &Context,
         input: &BatchGetImageRequest,
     ) -> Result<BatchGetImageResponse, Error> {
-        let operations = &context.operations;
+        let master = &context.master;
         let name = &input.repository_name;
-        let resolved: Vec<_> = read(operations, Consistency::Linearizable, |view| {
+        let resolved: Vec<_> = read(master, Consistency::Linearizable, |view| {
             let repository = repository::find(view, name)?;
             input.image_ids.iter().map(|id| resolve(view, &repository, id)).collect::<Result<_, EcrError>>()
         })
@@ -156,7 +155,7 @@ impl Action<op::BatchGetImage> for Api {
         for (id, resolved) in input.image_ids.iter().zip(resolved) {
             match resolved {
                 Ok(image) => {
-                    let manifest = String::from_utf8_lossy(&image.manifest(operations).await?).into_owned();
+                    let manifest = String::from_utf8_lossy(&image.manifest(master).await?).into_owned();
                     images.push(describe(context, name, &image, id.image_tag.clone(), manifest));
                 }
                 Err(skipped) => failures.push(failure(id, skipped)),

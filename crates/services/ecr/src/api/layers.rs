@@ -52,7 +52,7 @@ impl Action<op::BatchCheckLayerAvailability> for Api {
                 continue;
             };
             // The client skips an available layer, so it must outlast garbage collection until PutImage.
-            let blob = blob::lease(&context.operations, &caller, &repository, &repository, &digest).await?;
+            let blob = blob::lease(&context.master, &caller, &repository, &repository, &digest).await?;
             let availability =
                 if blob.is_some() { LayerAvailability::Available } else { LayerAvailability::Unavailable };
             let layer_size = blob.map(|blob| long(blob.size_bytes()));
@@ -111,7 +111,7 @@ impl Action<op::UploadLayerPart> for Api {
         let repository = find_repository(context, &input.repository_name).await?;
         let caller = proposer(context);
         let content = stream::iter([Ok(Bytes::copy_from_slice(part))]);
-        upload::append(&context.operations, &caller, &repository, &input.upload_id, Some(offset), content)
+        upload::append(&context.master, &caller, &repository, &input.upload_id, Some(offset), content)
             .await?;
         Ok(UploadLayerPartResponse {
             last_byte_received: Some(input.part_last_byte),
@@ -138,18 +138,17 @@ impl Action<op::CompleteLayerUpload> for Api {
             return Err(Error::invalid("layerDigests must contain exactly one digest."));
         };
         let digest = Digest::parse(digest)?;
-        let operations = &context.operations;
+        let master = &context.master;
         let uuid = &input.upload_id;
         let repository = find_repository(context, &input.repository_name).await?;
-        let upload =
-            read(operations, Consistency::Stale, |view| upload::find(view, &repository, uuid)).await?;
+        let upload = read(master, Consistency::Stale, |view| upload::find(view, &repository, uuid)).await?;
         if upload.chunks.is_empty() {
             return Err(Error::new(
                 code::EMPTY_UPLOAD,
                 "The upload has no parts. Call UploadLayerPart first.",
             ));
         }
-        let blob = upload::complete(operations, &proposer(context), &repository, uuid, &digest).await?;
+        let blob = upload::complete(master, &proposer(context), &repository, uuid, &digest).await?;
         Ok(CompleteLayerUploadResponse {
             layer_digest: Some(blob.digest),
             registry_id: Some(context.caller.account.clone()),
@@ -175,7 +174,7 @@ impl Action<op::GetDownloadUrlForLayer> for Api {
         let name = &input.repository_name;
         let digest = Digest::parse(&input.layer_digest)?;
         let find = |view: &View<'_>| blob::find(view, &repository::find(view, name)?, &digest);
-        let blob = read(&context.operations, Consistency::Linearizable, find).await?;
+        let blob = read(&context.master, Consistency::Linearizable, find).await?;
         let (token, _) = issue(context, &download_audience(name, &digest), DOWNLOAD_URL_LIFETIME_MS)?;
         let download_url = format!("{}/v2/{name}/blobs/{digest}?token={token}", registry_url(context));
         Ok(GetDownloadUrlForLayerResponse {

@@ -59,18 +59,18 @@ impl Action<op::GetLifecyclePolicyPreview> for Api {
         context: &Context,
         input: &GetLifecyclePolicyPreviewRequest,
     ) -> Result<GetLifecyclePolicyPreviewResponse, Error> {
-        let operations = &context.operations;
+        let master = &context.master;
         let name = &input.repository_name;
         let page = Page::new("preview", input.next_token.as_deref(), input.max_results.unwrap_or(PAGE_SIZE))?;
         let status = input.filter.as_ref().and_then(|filter| filter.tag_status);
-        read(operations, Consistency::Linearizable, |view| {
+        read(master, Consistency::Linearizable, |view| {
             let repository = repository::find(view, name)?;
             let preview = view.get::<LifecyclePreview>(name)?.ok_or_else(|| {
                 let message = format!("The repository with name '{name}' has no preview. Start one first.");
                 Error::new(code::LIFECYCLE_POLICY_PREVIEW_NOT_FOUND, message)
             })?;
             let named = input.image_ids.as_ref().map(|ids| find_all(view, &repository, ids)).transpose()?;
-            let in_use = images_in_use(operations, view, &repository)?;
+            let in_use = images_in_use(master, view, &repository)?;
             let expiries = LifecycleRules::parse(&preview.text)?.evaluate(view, &repository, &in_use)?;
             let summary = LifecyclePolicyPreviewSummary {
                 expiring_image_total_count: i32::try_from(expiries.len()).ok(),

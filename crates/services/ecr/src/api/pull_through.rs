@@ -30,7 +30,7 @@ impl Rules {
         let Some(arn) = arn else { return Ok(()) };
         let input = json!({"SecretId": arn});
         let secret = context.services.invoke(
-            &context.operations,
+            &context.master,
             &context.requester,
             "secretsmanager:GetSecretValue",
             input,
@@ -129,7 +129,7 @@ impl Action<op::CreatePullThroughCacheRule> for Rules {
         };
         rule.check_upstream()?;
         self.check_secret(context, input.credential_arn.as_deref()).await?;
-        let rule = transact(&context.operations, &proposer(context), |tx| {
+        let rule = transact(&context.master, &proposer(context), |tx| {
             if tx.get::<PullThroughRule>(&rule.prefix)?.is_some() {
                 let message =
                     format!("A pull through cache rule with the repository prefix '{}' exists.", rule.prefix);
@@ -163,7 +163,7 @@ impl Action<op::UpdatePullThroughCacheRule> for Rules {
         input: &UpdatePullThroughCacheRuleRequest,
     ) -> Result<UpdatePullThroughCacheRuleResponse, Error> {
         self.check_secret(context, input.credential_arn.as_deref()).await?;
-        let rule = transact(&context.operations, &proposer(context), |tx| {
+        let rule = transact(&context.master, &proposer(context), |tx| {
             let old = find(tx, &input.ecr_repository_prefix)?;
             let credential_arn = input.credential_arn.clone().unwrap_or(old.credential_arn);
             let rule = PullThroughRule { credential_arn, updated_at_ms: tx.now().0, ..old };

@@ -20,7 +20,7 @@ const LOGIN_LIFETIME_MS: u64 = 12 * HOUR_MS;
 /// scheme of the call.
 pub(super) fn registry_url(context: &Context) -> String {
     let scheme = if context.requester.is_tls { "https" } else { "http" };
-    format!("{scheme}://{}", context.operations.registry_address())
+    format!("{scheme}://{}", context.master.registry_address())
 }
 
 /// Returns a bearer token for the caller and its expiry, which is no later than that of the caller's session.
@@ -30,10 +30,10 @@ pub(super) fn issue(
     lifetime_ms: u64,
 ) -> Result<(String, Timestamp), Error> {
     // Tokens are verified against the wall clock, which the state's clock can be ahead of.
-    let now_ms = context.operations.replica().wall_clock().0 / 1000 * 1000;
+    let now_ms = context.master.replica().wall_clock().0 / 1000 * 1000;
     let expires_at = barque_model::Timestamp(now_ms + lifetime_ms);
     let expires_at = context.requester.principal.expires_at().map_or(expires_at, |own| own.min(expires_at));
-    let token = context.operations.issue_bearer_token(&context.requester, audience, expires_at);
+    let token = context.master.issue_bearer_token(&context.requester, audience, expires_at);
     Ok((token.map_err(from_operation)?, Timestamp::from_ms(expires_at.0)))
 }
 

@@ -36,16 +36,16 @@ pub(crate) struct Pushed {
 
 /// Stores a manifest and points `tag` to it, in one transaction that checks its blobs and children.
 pub(crate) async fn put(
-    operations: &MasterContext,
+    master: &MasterContext,
     caller: &Caller,
     repository: &Repository,
     manifest: &Manifest,
     tag: Option<&str>,
     origin: Origin,
 ) -> Result<Pushed, EcrError> {
-    let (chunks, digest) = object::write(operations, stream::iter([Ok(manifest.bytes.clone())])).await?;
+    let (chunks, digest) = object::write(master, stream::iter([Ok(manifest.bytes.clone())])).await?;
     let blob = Blob { digest: digest.to_string(), chunks };
-    let outcome = blob::commit(operations, caller, &blob, |tx| {
+    let outcome = blob::commit(master, caller, &blob, |tx| {
         let repository = repository::refresh(tx, repository)?;
         let new = new_image(tx, &repository, manifest, origin)?;
         let existing = tx.get::<Image>(&new.id())?;
@@ -61,7 +61,7 @@ pub(crate) async fn put(
         Ok(Pushed { image, is_changed })
     })
     .await;
-    object::discard_if_rejected(operations, &blob.chunks, outcome).await
+    object::discard_if_rejected(master, &blob.chunks, outcome).await
 }
 
 /// Checks the manifest's blobs and children, and returns its image.

@@ -14,11 +14,11 @@ use crate::stored::Repository;
 ///
 /// The state of ECS is at least as recent as `view`, but a transaction does not conflict with changes to it.
 pub(crate) fn images_in_use(
-    operations: &MasterContext,
+    master: &MasterContext,
     view: &View<'_>,
     repository: &Repository,
 ) -> Result<BTreeSet<String>, EcrError> {
-    let references = operations.replica().with_state(|state| references(state, &repository.name));
+    let references = master.replica().with_state(|state| references(state, &repository.name));
     let mut digests = BTreeSet::new();
     for reference in references {
         match image::find(view, repository, &reference) {

@@ -22,8 +22,7 @@ impl Maintenance<'_> {
     pub async fn expire_images(&self) -> Result<(), EcrError> {
         let list =
             |view: &View<'_>| view.list::<LifecyclePolicy>("", None).map(|each| Ok(each?.value)).collect();
-        let policies: Result<Vec<_>, StoreError> =
-            read(self.operations, Consistency::Linearizable, list).await;
+        let policies: Result<Vec<_>, StoreError> = read(self.master, Consistency::Linearizable, list).await;
         let mut outcome = Ok(());
         for policy in policies? {
             match self.apply(&policy).await {
@@ -36,12 +35,12 @@ impl Maintenance<'_> {
     }
 
     async fn apply(&self, policy: &LifecyclePolicy) -> Result<(), EcrError> {
-        let Self { operations, caller, .. } = self;
+        let Self { master, caller, .. } = self;
         let rules = LifecycleRules::parse(&policy.text).map_err(|error| StoreError::Undecodable {
             key: LifecyclePolicy::key(&policy.repository),
             reason: error.to_string(),
         })?;
-        let (expiries, repository) = read(operations, Consistency::Stale, |view| {
+        let (expiries, repository) = read(master, Consistency::Stale, |view| {
             let repository = repository::find(view, &policy.repository)?;
             // `expire` skips the images in use, so a repository without candidates needs no scan of the tasks.
             Ok::<_, EcrError>((rules.evaluate(view, &repository, &BTreeSet::new())?, repository))
@@ -51,7 +50,7 @@ impl Maintenance<'_> {
         let mut expiries: Vec<_> = expiries.into_values().collect();
         expiries.sort_by_key(|expiry| !expiry.image.subject.is_empty());
         for expiry in &expiries {
-            if transact(operations, caller, |tx| self.expire(tx, policy, &repository, expiry)).await? {
+            if transact(master, caller, |tx| self.expire(tx, policy, &repository, expiry)).await? {
                 let Expiry { image: Image { digest, .. }, tags, rule_priority } = expiry;
                 tracing::info!(
                     repository = repository.name,
@@ -62,10 +61,10 @@ impl Maintenance<'_> {
                 );
             }
         }
-        if policy.evaluated_at_ms + RECORD_INTERVAL_MS > operations.replica().now().0 {
+        if policy.evaluated_at_ms + RECORD_INTERVAL_MS > master.replica().now().0 {
             return Ok(());
         }
-        transact(operations, caller, |tx| {
+        transact(master, caller, |tx| {
             if is_current(tx, policy)? {
                 tx.put(&LifecyclePolicy { evaluated_at_ms: tx.now().0, ..policy.clone() })?;
             }
@@ -87,7 +86,7 @@ impl Maintenance<'_> {
             && tx.get::<Image>(&image.id())?.is_some_and(|current| current.value == *image)
             && image.tags(tx)? == *tags
             && (!tags.is_empty() || tx.get::<Image>(&repository.content_id(&image.subject))?.is_none())
-            && !is_needed(tx, image, &images_in_use(self.operations, tx, repository)?);
+            && !is_needed(tx, image, &images_in_use(self.master, tx, repository)?);
         Ok(is_due && tx.delete::<Image>(&image.id())?)
     }
 }

@@ -78,7 +78,7 @@ impl Maintenance<'_> {
     async fn collect<R: Collectable>(&self) -> Result<(), EcrError> {
         let mut after = None;
         loop {
-            let garbage = read(self.operations, Consistency::Stale, |view| {
+            let garbage = read(self.master, Consistency::Stale, |view| {
                 let mut garbage = Vec::new();
                 for row in view.list::<R>("", after.take().as_deref()).take(SCAN_ROWS) {
                     let row = row?;
@@ -99,7 +99,7 @@ impl Maintenance<'_> {
     }
 
     async fn delete<R: Collectable>(&self, ids: &[String]) -> Result<(), StoreError> {
-        let chunks = transact(self.operations, &self.caller, |tx| {
+        let chunks = transact(self.master, &self.caller, |tx| {
             let mut chunks = Vec::new();
             for id in ids {
                 let Some(row) = tx.get::<R>(id)?.filter(|row| row.is_garbage(tx)) else { continue };
@@ -109,7 +109,7 @@ impl Maintenance<'_> {
             Ok::<_, StoreError>(chunks)
         })
         .await?;
-        object::discard(self.operations, &chunks).await;
+        object::discard(self.master, &chunks).await;
         Ok(())
     }
 }

@@ -27,11 +27,11 @@ impl Maintenance<'_> {
     ///
     /// Returns an error if the rows cannot be read or the objects cannot be listed. Nothing is deleted then.
     pub async fn sweep_objects(&mut self) -> Result<(), EcrError> {
-        let named = read(self.operations, Consistency::Linearizable, named_objects).await?;
-        let mut objects = self.operations.blobs()?.list(Some(&Path::from(object::DIRECTORY)));
+        let named = read(self.master, Consistency::Linearizable, named_objects).await?;
+        let mut objects = self.master.blobs()?.list(Some(&Path::from(object::DIRECTORY)));
         let mut unnamed = BTreeSet::new();
         let mut orphans = Vec::new();
-        let own_prefix = object::name_prefix(self.operations);
+        let own_prefix = object::name_prefix(self.master);
         while let Some(listed) = objects.try_next().await? {
             let Some(name) = listed.location.filename().filter(|name| !named.contains(*name)) else {
                 continue;
@@ -39,7 +39,7 @@ impl Maintenance<'_> {
             let chunk = [Chunk { object: name.to_owned(), size_bytes: listed.size }];
             let is_own = !named.is_empty() && name.starts_with(&own_prefix);
             // The embedded store also lists objects whose content is lost, and raises an alarm until they are deleted.
-            if !is_own && object::exist(self.operations, &chunk).await.unwrap_or(true) {
+            if !is_own && object::exist(self.master, &chunk).await.unwrap_or(true) {
                 continue;
             }
             if self.unnamed.contains(name) {
@@ -53,7 +53,7 @@ impl Maintenance<'_> {
             let count = orphans.len();
             let size_bytes = object::size_bytes(&orphans);
             tracing::info!(count, size_bytes, "deleting unused objects of the image registry");
-            object::discard(self.operations, &orphans).await;
+            object::discard(self.master, &orphans).await;
         }
         Ok(())
     }

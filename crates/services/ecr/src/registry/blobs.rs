@@ -26,7 +26,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<Response, Failure> {
         found = if is_head { imported.unwrap_or_default() } else { imported? };
     } else if is_head {
         // A client that pushes skips the blob, so it must outlast garbage collection until the manifest arrives.
-        found = blob::lease(call.operations, &call.caller, &repository, &repository, &digest).await?;
+        found = blob::lease(call.master, &call.caller, &repository, &repository, &digest).await?;
     }
     let blob = found.ok_or_else(|| EcrError::BlobNotFound(digest.to_string()))?;
     respond(call, &blob, "application/octet-stream").await
@@ -66,7 +66,7 @@ pub(super) async fn respond(call: &Call<'_>, blob: &Blob, media_type: &str) -> R
 /// Removes a blob that no image uses from the repository. Garbage collection then frees its space.
 pub(super) async fn delete(call: &Call<'_>) -> Result<Response, Failure> {
     let digest = Digest::parse(&call.route.reference)?;
-    transact(call.operations, &call.caller, |tx| {
+    transact(call.master, &call.caller, |tx| {
         let id = repository::find(tx, &call.route.name)?.content_id(digest.as_str());
         let link = tx.get::<Link>(&id)?.ok_or_else(|| EcrError::BlobNotFound(digest.to_string()))?;
         if image::uses(tx, &link) {

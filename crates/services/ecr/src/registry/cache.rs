@@ -50,21 +50,21 @@ pub(super) struct Cache {
 
 #[derive(Clone)]
 struct Importer {
-    operations: MasterContext,
+    master: MasterContext,
     services: Services,
     caller: Caller,
 }
 
 impl Cache {
-    pub(super) fn new(operations: MasterContext, services: Services) -> Self {
-        let importer = Importer { operations, services, caller: Caller { principal: PRINCIPAL.to_owned() } };
+    pub(super) fn new(master: MasterContext, services: Services) -> Self {
+        let importer = Importer { master, services, caller: Caller { principal: PRINCIPAL.to_owned() } };
         Self { importer, manifests: Imports::new(IMPORTS_MAX), blobs: Imports::new(IMPORTS_MAX) }
     }
 
     /// Imports the manifest that `call` names, if a rule covers it and it is missing or stale.
     pub(super) async fn import_manifest(&self, call: &Call<'_>) -> Result<(), Failure> {
-        let Call { operations, route, .. } = call;
-        let found = read(operations, Consistency::Linearizable, |view| find_miss(view, route)).await?;
+        let Call { master, route, .. } = call;
+        let found = read(master, Consistency::Linearizable, |view| find_miss(view, route)).await?;
         let Some((_, miss)) = found else { return Ok(()) };
         let may_create = miss == Miss::Repository;
         let key = format!("{}:{} {may_create}", route.name, route.reference);
@@ -96,16 +96,16 @@ impl Cache {
         repository: &Repository,
         digest: &Digest,
     ) -> Result<Option<Blob>, Failure> {
-        let operations = &self.importer.operations;
+        let master = &self.importer.master;
         let link =
             Link { repository_uid: repository.uid.clone(), digest: digest.to_string(), ..Link::default() };
-        let source = read(operations, Consistency::Stale, |view| {
+        let source = read(master, Consistency::Stale, |view| {
             if image::uses(view, &link) { rule_for(view, &repository.name) } else { Ok(None) }
         });
         let Some(source) = source.await? else { return Ok(None) };
         let import = self.importer.clone().blob(source, repository.clone(), digest.clone()).boxed();
         self.blobs.join(repository.content_id(digest.as_str()), import).await?;
-        Ok(read(operations, Consistency::Stale, |view| blob::get(view, repository, digest)).await?)
+        Ok(read(master, Consistency::Stale, |view| blob::get(view, repository, digest)).await?)
     }
 }
 
@@ -132,8 +132,8 @@ fn find_miss(
 
 impl Importer {
     async fn manifest(self, route: Route, may_create: bool) -> Result<(), Failure> {
-        let Self { operations, caller, .. } = &self;
-        let found = read(operations, Consistency::Linearizable, |view| find_miss(view, &route)).await?;
+        let Self { master, caller, .. } = &self;
+        let found = read(master, Consistency::Linearizable, |view| find_miss(view, &route)).await?;
         let Some((source, miss)) = found else { return Ok(()) };
         let imported = self.fetch_manifest(source, &route, may_create).boxed().await;
         if let (Err(failure), Miss::Stale(tag)) = (&imported, miss) {
@@ -145,7 +145,7 @@ impl Importer {
                 cause,
                 "failed to refresh a tag; serving the cached image"
             );
-            transact(operations, caller, |tx| {
+            transact(master, caller, |tx| {
                 if find_miss(tx, &route)?.is_some_and(|(_, miss)| miss == Miss::Stale(tag.clone())) {
                     tx.put(&ImageTag { checked_at_ms: tx.now().0 + RETRY_MS - RECHECK_MS, ..tag.clone() })?;
                 }
@@ -157,9 +157,9 @@ impl Importer {
     }
 
     async fn fetch_manifest(&self, source: Source, route: &Route, may_create: bool) -> Result<(), Failure> {
-        let Self { operations, services, caller } = self;
-        let manifest = Upstream::new(operations, services, source).await?.manifest(&route.reference).await?;
-        let repository = transact(operations, caller, |tx| {
+        let Self { master, services, caller } = self;
+        let manifest = Upstream::new(master, services, source).await?.manifest(&route.reference).await?;
+        let repository = transact(master, caller, |tx| {
             if may_create && tx.get::<Repository>(&route.name)?.is_none() {
                 let repository = Repository::new(tx, &route.name)?;
                 tx.put(&repository)?;
@@ -167,22 +167,22 @@ impl Importer {
             repository::find(tx, &route.name)
         })
         .await?;
-        image::put(operations, caller, &repository, &manifest, tag_of(&route.reference)?, Origin::Upstream)
+        image::put(master, caller, &repository, &manifest, tag_of(&route.reference)?, Origin::Upstream)
             .await?;
         Ok(())
     }
 
     async fn blob(self, source: Source, repository: Repository, digest: Digest) -> Result<(), Failure> {
-        let Self { operations, services, caller } = &self;
-        if read(operations, Consistency::Linearizable, |view| blob::get(view, &repository, &digest))
+        let Self { master, services, caller } = &self;
+        if read(master, Consistency::Linearizable, |view| blob::get(view, &repository, &digest))
             .await?
             .is_some()
         {
             return Ok(());
         }
         // A blob that another repository has is fetched too: a manifest does not prove access to its blobs.
-        let upstream = Upstream::new(operations, services, source).await?;
-        match blob::put(operations, caller, &repository, &digest, upstream.blob(&digest).await?).await {
+        let upstream = Upstream::new(master, services, source).await?;
+        match blob::put(master, caller, &repository, &digest, upstream.blob(&digest).await?).await {
             Err(error @ (EcrError::DigestMismatch { .. } | EcrError::Interrupted(_))) => {
                 Err(upstream.failed(&error))
             }

@@ -40,7 +40,7 @@ pub(super) struct Parameters {
 /// An authenticated request, without its body.
 pub(super) struct Call<'a> {
     pub(super) registry: &'a Registry,
-    pub(super) operations: &'a MasterContext,
+    pub(super) master: &'a MasterContext,
     pub(super) requester: Requester,
     pub(super) caller: Caller,
     pub(super) route: Route,
@@ -52,16 +52,17 @@ impl<'a> Call<'a> {
     pub(super) fn authenticate(registry: &'a Registry, route: Route, parts: Parts) -> Result<Self, Failure> {
         let malformed = |_| Failure::new(StatusCode::BAD_REQUEST, "UNSUPPORTED", "The query is malformed.");
         let Query::<Parameters>(parameters) = Query::try_from_uri(&parts.uri).map_err(malformed)?;
-        let operations = &registry.operations;
+        let master = &registry.master;
         let requester = match &parameters.token {
             Some(token) if matches!(route.operation, Operation::GetBlob | Operation::HeadBlob) => {
                 let audience = token::download_audience(&route.name, &Digest::parse(&route.reference)?);
-                operations.verify_bearer_token(token, &audience)
+                master.verify_bearer_token(token, &audience)
             }
-            Some(_) | None => password(&parts)
-                .and_then(|token| operations.verify_bearer_token(&token, token::LOGIN_AUDIENCE)),
+            Some(_) | None => {
+                password(&parts).and_then(|token| master.verify_bearer_token(&token, token::LOGIN_AUDIENCE))
+            }
         };
-        let mut requester = requester.ok_or_else(|| unauthenticated(operations))?;
+        let mut requester = requester.ok_or_else(|| unauthenticated(master))?;
         let origin = parts.extensions.get::<Origin>().copied().unwrap_or_default();
         (requester.source, requester.is_tls) = (origin.source, origin.is_tls);
         if let Some(slot) = parts.extensions.get::<ConnectionSlot>() {
@@ -71,8 +72,8 @@ impl<'a> Call<'a> {
         if !matches!(route.operation, Operation::Ping | Operation::ListRepositories) {
             name::check_repository(&route.name)?;
         }
-        let caller = Caller { principal: requester.principal.arn(operations.scope()) };
-        Ok(Self { registry, operations, requester, caller, route, parameters, parts })
+        let caller = Caller { principal: requester.principal.arn(master.scope()) };
+        Ok(Self { registry, master, requester, caller, route, parameters, parts })
     }
 
     /// Runs `work` if the caller may perform all `actions` on the repository `name`. The first action is the one
@@ -89,7 +90,7 @@ impl<'a> Call<'a> {
             let access = repository::access(view, name)?;
             Ok(actions.iter().map(|action| access.clone().action(action)).collect())
         };
-        let guard = Guard { operations: self.operations, requester: &self.requester, action, is_audited };
+        let guard = Guard { master: self.master, requester: &self.requester, action, is_audited };
         guard.run(access, work.map_err(|failure| failure.0)).await.map_err(Failure)
     }
 
@@ -99,7 +100,7 @@ impl<'a> Call<'a> {
         query: impl FnOnce(&View<'_>, Repository) -> Result<T, EcrError>,
     ) -> Result<T, EcrError> {
         let query = |view: &View<'_>| query(view, repository::find(view, &self.route.name)?);
-        read(self.operations, Consistency::Linearizable, query).await
+        read(self.master, Consistency::Linearizable, query).await
     }
 
     pub(super) async fn repository(&self) -> Result<Repository, EcrError> {
@@ -117,8 +118,8 @@ fn password(parts: &Parts) -> Option<String> {
     String::from_utf8(decoded.strip_prefix(b"AWS:")?.to_vec()).ok()
 }
 
-fn unauthenticated(operations: &MasterContext) -> Failure {
-    let address = operations.registry_address();
+fn unauthenticated(master: &MasterContext) -> Failure {
+    let address = master.registry_address();
     let message = format!(
         "The authorization token is missing, invalid or expired. Run `aws ecr get-login-password | docker login \
          --username AWS --password-stdin {address}`."

@@ -24,7 +24,7 @@ const REFERRER_BYTES_MAX: u64 = 1 << 20;
 type Link = Option<[(&'static str, String); 1]>;
 
 pub(super) async fn repositories(call: &Call<'_>) -> Result<Response, Failure> {
-    let (names, link) = read(call.operations, Consistency::Linearizable, |view| {
+    let (names, link) = read(call.master, Consistency::Linearizable, |view| {
         let all = view.list::<Repository>("", call.parameters.last.as_deref());
         page(call, all.map(|repository| Ok(repository?.value.name)))
     })
@@ -96,7 +96,7 @@ pub(super) async fn referrers(call: &Call<'_>) -> Result<Response, Failure> {
 
 async fn descriptor(call: &Call<'_>, image: &Image) -> Result<Value, Failure> {
     let Manifest { annotations, artifact_type, .. } =
-        Manifest::parse(image.manifest(call.operations).await?, None)?;
+        Manifest::parse(image.manifest(call.master).await?, None)?;
     let mut descriptor =
         json!({"mediaType": image.media_type, "digest": image.digest, "size": image.manifest_size_bytes});
     if let Some(artifact_type) = artifact_type {

@@ -42,7 +42,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<Response, Failure> {
 }
 
 pub(super) async fn put(call: &Call<'_>, body: Body) -> Result<Response, Failure> {
-    let Call { operations, caller, route, .. } = call;
+    let Call { master, caller, route, .. } = call;
     let tag = tag_of(&route.reference)?;
     let repository = call.repository().await?;
     let _slot = call.upload_slot().await?;
@@ -52,7 +52,7 @@ pub(super) async fn put(call: &Call<'_>, body: Body) -> Result<Response, Failure
     if tag.is_none() {
         Digest::parse(&route.reference)?.verify(digest)?;
     }
-    image::put(operations, caller, &repository, &manifest, tag, Origin::Push).await?;
+    image::put(master, caller, &repository, &manifest, tag, Origin::Push).await?;
     let location = format!("/v2/{}/manifests/{digest}", route.name);
     let subject = manifest.subject.as_ref().map(|subject| [("oci-subject", subject.as_str())]);
     let headers = [("location", location.as_str()), (DIGEST_HEADER, digest)];
@@ -61,7 +61,7 @@ pub(super) async fn put(call: &Call<'_>, body: Body) -> Result<Response, Failure
 
 pub(super) async fn delete(call: &Call<'_>) -> Result<Response, Failure> {
     let reference = &call.route.reference;
-    transact(call.operations, &call.caller, |tx| {
+    transact(call.master, &call.caller, |tx| {
         let repository = repository::find(tx, &call.route.name)?;
         if let Some(tag) = tag_of(reference)? {
             return image::delete_tag(tx, &repository, tag).map(drop);

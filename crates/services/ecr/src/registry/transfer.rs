@@ -82,11 +82,11 @@ impl Call<'_> {
     /// Returns a response body with a range of a blob.
     pub(super) async fn send(&self, blob: &Blob, range: Range<u64>) -> Result<Body, Failure> {
         if range.end - range.start <= SMALL_BYTES_MAX {
-            let blocks: Vec<Bytes> = blob.read(self.operations, range).await?.try_collect().await?;
+            let blocks: Vec<Bytes> = blob.read(self.master, range).await?.try_collect().await?;
             return Ok(blocks.concat().into());
         }
         let slot = self.download_slot().await?;
-        let mut blocks = blob.read(self.operations, range).await?;
+        let mut blocks = blob.read(self.master, range).await?;
         let connection = self.parts.extensions.get::<ConnectionSlot>().cloned();
         let (sender, mut receiver) = mpsc::channel(1);
         // The server does not poll a body while its client is not reading, so only another task can time out.

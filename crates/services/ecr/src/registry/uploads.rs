@@ -17,7 +17,7 @@ use crate::{blob, upload};
 
 /// Mounts a blob, stores the whole body as one, or starts an upload.
 pub(super) async fn start(call: &Call<'_>, body: Body) -> Result<Response, Failure> {
-    let Call { operations, caller, parameters, .. } = call;
+    let Call { master, caller, parameters, .. } = call;
     let repository = call.repository().await?;
     if let Some((digest, source)) = parameters.mount.as_ref().zip(parameters.from.as_ref()) {
         // A mount that is denied must look like one of an unknown blob. The client uploads the blob instead.
@@ -27,9 +27,9 @@ pub(super) async fn start(call: &Call<'_>, body: Body) -> Result<Response, Failu
     } else if let Some(digest) = &parameters.digest {
         let digest = Digest::parse(digest)?;
         let _slot = call.upload_slot().await?;
-        return Ok(created(call, &blob::put(operations, caller, &repository, &digest, receive(body)).await?));
+        return Ok(created(call, &blob::put(master, caller, &repository, &digest, receive(body)).await?));
     }
-    let upload = transact(operations, caller, |tx| upload::start(tx, &repository)).await?;
+    let upload = transact(master, caller, |tx| upload::start(tx, &repository)).await?;
     Ok(in_progress(call, StatusCode::ACCEPTED, &upload))
 }
 
@@ -42,7 +42,7 @@ async fn mount(
     name::check_repository(source)?;
     let find = async { Ok(call.read(|view, _| crate::repository::find(view, source)).await?) };
     let source = call.authorize(&["ecr:GetDownloadUrlForLayer"], source, find).await?;
-    let link = async { Ok(blob::lease(call.operations, &call.caller, &source, target, digest).await?) };
+    let link = async { Ok(blob::lease(call.master, &call.caller, &source, target, digest).await?) };
     call.authorize(&["ecr:CompleteLayerUpload"], &target.name, link).await
 }
 
@@ -57,27 +57,27 @@ pub(super) async fn append(call: &Call<'_>, body: Body) -> Result<Response, Fail
 }
 
 pub(super) async fn complete(call: &Call<'_>, body: Body) -> Result<Response, Failure> {
-    let Call { operations, caller, route, .. } = call;
+    let Call { master, caller, route, .. } = call;
     let digest = Digest::parse(call.parameters.digest.as_deref().unwrap_or_default())?;
     let repository = call.repository().await?;
     if !body.is_end_stream() {
         append_body(call, &repository, body).await?;
     }
-    let completed = upload::complete(operations, caller, &repository, &route.reference, &digest).await;
+    let completed = upload::complete(master, caller, &repository, &route.reference, &digest).await;
     if matches!(completed, Err(EcrError::DigestMismatch { .. })) {
         // Clients start over, so the content would only take up space until the upload expires.
-        upload::cancel(operations, caller, &repository, &route.reference).await?;
+        upload::cancel(master, caller, &repository, &route.reference).await?;
     }
     Ok(created(call, &completed?))
 }
 
 pub(super) async fn cancel(call: &Call<'_>) -> Result<Response, Failure> {
-    upload::cancel(call.operations, &call.caller, &call.repository().await?, &call.route.reference).await?;
+    upload::cancel(call.master, &call.caller, &call.repository().await?, &call.route.reference).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn append_body(call: &Call<'_>, repository: &Repository, body: Body) -> Result<Upload, Failure> {
-    let Call { operations, caller, route, .. } = call;
+    let Call { master, caller, route, .. } = call;
     let length = body.size_hint().exact();
     let offset = call.header(header::CONTENT_RANGE).map(|text| {
         let range =
@@ -88,7 +88,7 @@ async fn append_body(call: &Call<'_>, repository: &Repository, body: Body) -> Re
     });
     let offset = offset.transpose()?;
     let _slot = call.upload_slot().await?;
-    Ok(upload::append(operations, caller, repository, &route.reference, offset, receive(body)).await?)
+    Ok(upload::append(master, caller, repository, &route.reference, offset, receive(body)).await?)
 }
 
 /// Returns the `Range` header for an upload of this size. An empty upload has `0-0`, as clients expect.

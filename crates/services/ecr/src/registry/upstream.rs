@@ -49,7 +49,7 @@ pub(super) struct Upstream {
 
 impl Upstream {
     pub(super) async fn new(
-        operations: &MasterContext,
+        master: &MasterContext,
         services: &Services,
         (rule, name): (PullThroughRule, String),
     ) -> Result<Self, Failure> {
@@ -61,9 +61,7 @@ impl Upstream {
         let client = builder.build().map_err(|error| failed(&origin, &root_cause(&error)))?;
         let credentials = match rule.credential_arn.as_str() {
             "" => None,
-            arn => {
-                Some(credentials(operations, services, arn).await.map_err(|cause| failed(&origin, &cause))?)
-            }
+            arn => Some(credentials(master, services, arn).await.map_err(|cause| failed(&origin, &cause))?),
         };
         Ok(Self { client, origin, name, credentials })
     }
@@ -190,10 +188,10 @@ impl Upstream {
 }
 
 /// Reads a rule's secret on behalf of the registry. The rule's creator had to be allowed to read it.
-async fn credentials(operations: &MasterContext, services: &Services, arn: &str) -> io::Result<Credentials> {
+async fn credentials(master: &MasterContext, services: &Services, arn: &str) -> io::Result<Credentials> {
     let requester = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
     let output =
-        services.invoke(operations, &requester, "secretsmanager:GetSecretValue", json!({"SecretId": arn}));
+        services.invoke(master, &requester, "secretsmanager:GetSecretValue", json!({"SecretId": arn}));
     let output = Box::pin(output)
         .await
         .map_err(|error| io::Error::other(format!("failed to read the secret {arn}: {error}")))?;

@@ -51,10 +51,10 @@ fn is_role(arn: &str) -> bool {
 }
 
 fn lookup(view: &View<'_>, is_role: bool, name: &str) -> Result<Option<Identity>, StoreError> {
-    let Some(operations) = view.operations() else { return Ok(None) };
-    let found = operations.replica().with_state(|state| {
-        let directory = operations.directory();
-        let snapshot = operations.snapshot(state);
+    let Some(master) = view.master() else { return Ok(None) };
+    let found = master.replica().with_state(|state| {
+        let directory = master.directory();
+        let snapshot = master.snapshot(state);
         if is_role {
             directory.role(snapshot, name).map(|role| Some(role?.identity))
         } else {

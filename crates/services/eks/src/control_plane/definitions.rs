@@ -84,7 +84,7 @@ pub(super) fn api_server(context: &ClusterContext, zone: usize, etcd: &Member) -
         container(
             context,
             program,
-            &settings::control_plane_image(&context.operations, version, program),
+            &settings::control_plane_image(&context.master, version, program),
             flags,
             more,
         )

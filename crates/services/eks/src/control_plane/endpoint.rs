@@ -51,7 +51,7 @@ pub(super) async fn ensure(context: &mut ClusterContext) -> Result<Vec<Issue>, D
 }
 
 async fn find_balancer(context: &ClusterContext) -> Result<Option<Balancer>, StoreError> {
-    read(&context.operations, Consistency::Stale, |view| {
+    read(&context.master, Consistency::Stale, |view| {
         let name = context.resource_name(BALANCER);
         let Some(row) = view.find::<LoadBalancer>(BY_NAME, &name, None).next().transpose()? else {
             return Ok(None);
@@ -117,14 +117,14 @@ async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<()
 fn is_connected(context: &ClusterContext, node: &Node) -> bool {
     let instance = node.instance.parse().ok();
     context
-        .operations
+        .master
         .replica()
         .with_state(|state| instance.and_then(|id| state.instance(id)).is_some_and(|it| it.connected))
 }
 
 fn find_group(context: &ClusterContext, suffix: &str) -> Option<String> {
     let name = context.resource_name(suffix);
-    context.operations.replica().with_state(|state| {
+    context.master.replica().with_state(|state| {
         let mut groups = state.security_groups();
         let group =
             groups.find(|group| group.name == name && group.vpc.to_string() == context.cluster.vpc_id)?;
@@ -151,8 +151,7 @@ async fn create_groups(context: &ClusterContext) -> Result<ControlPlane, DriverE
     let etcd = ensure_group(context, etcd).await?;
     let endpoint = ensure_group(context, endpoint).await?;
     let members = ensure_group(context, members).await?;
-    let vpc =
-        context.operations.replica().with_state(|state| state.network().vpc(cluster.vpc_id.parse().ok()?));
+    let vpc = context.master.replica().with_state(|state| state.network().vpc(cluster.vpc_id.parse().ok()?));
     let public = cluster.public_access_cidrs.iter().filter(|_| cluster.endpoint_public_access).cloned();
     let clients = public.chain(vpc.map(|vpc| vpc.range.to_string())).map(|range| {
         let rule =
@@ -236,7 +235,7 @@ async fn create_balancer(context: &ClusterContext) -> Result<ControlPlane, Drive
 async fn restore_dns_name(context: &ClusterContext) -> Result<String, StoreError> {
     let name = context.resource_name(BALANCER);
     let dns_name = &context.control_plane.dns_name;
-    transact(&context.operations, &context.caller(), |tx| {
+    transact(&context.master, &context.caller(), |tx| {
         let found = tx.find::<LoadBalancer>(BY_NAME, &name, None).next().transpose()?;
         if let Some(found) = found {
             tx.put(&LoadBalancer { dns_name: dns_name.clone(), ..found.value })?;

@@ -21,7 +21,7 @@ pub(super) struct Etcd(pub(super) Connection);
 impl Etcd {
     pub(super) async fn connect(context: &ClusterContext, task: &Task) -> Result<Self, Error> {
         let server = Server { task, container: ETCD, port: ETCD_CLIENT_PORT, authority: &context.pki.etcd };
-        Connection::open(&context.operations, server).await.map(Self)
+        Connection::open(&context.master, server).await.map(Self)
     }
 
     async fn call(&mut self, path: &str, body: Value) -> Result<Value, Error> {

@@ -145,7 +145,7 @@ async fn remove_peer(context: &ClusterContext, seen: &Observation, id: u64) -> R
     let row = &context.control_plane;
     // A deposed leader would take a member that the next leader has added for an unwanted one.
     let stored =
-        read(&context.operations, Consistency::Linearizable, |view| view.get::<ControlPlane>(&row.cluster));
+        read(&context.master, Consistency::Linearizable, |view| view.get::<ControlPlane>(&row.cluster));
     if stored.await?.is_none_or(|stored| stored.last_member != row.last_member) {
         return Ok(());
     }
@@ -190,7 +190,7 @@ async fn deploy(context: &ClusterContext, zone: usize) -> Result<(), DriverError
 /// Creates a service from an input of CreateService, or starts a deployment if it exists.
 async fn create_or_deploy(context: &ClusterContext, name: &str, input: Value) -> Result<(), DriverError> {
     let exists = context.service_key(name).is_some_and(|key| {
-        let status = context.operations.replica().with_state(|state| state.service(&key).map(|it| it.status));
+        let status = context.master.replica().with_state(|state| state.service(&key).map(|it| it.status));
         status == Some(ServiceStatus::Active)
     });
     if !exists {
@@ -205,19 +205,19 @@ async fn create_or_deploy(context: &ClusterContext, name: &str, input: Value) ->
 
 /// Deletes the services and the volume of a member. Returns `Idle` when they are gone.
 pub(super) async fn dispose(context: &ClusterContext, member: &Member) -> Result<Progress, DriverError> {
-    let operations = &context.operations;
+    let master = &context.master;
     let name = context.control_plane.member_name(member);
     let restore = context.remove_service(&context.control_plane.restore_service(member)).await?;
     if context.remove_service(&name).await?.and(restore) == Progress::Busy {
         return Ok(Progress::Busy);
     }
     let instance =
-        operations.replica().with_state(|state| state.instance(member.instance.parse().ok()?).cloned());
+        master.replica().with_state(|state| state.instance(member.instance.parse().ok()?).cloned());
     let Some(instance) = instance else { return Ok(Progress::Idle) };
     if !instance.connected {
         return Ok(Progress::Busy);
     }
-    match operations.ecs().delete_volume(&context.caller(), instance.id, &name).await {
+    match master.ecs().delete_volume(&context.caller(), instance.id, &name).await {
         Ok(()) => Ok(Progress::Idle),
         Err(error) if matches!(error.kind, ErrorKind::ResourceInUse | ErrorKind::TargetNotConnected) => {
             Ok(Progress::Busy)
@@ -228,7 +228,7 @@ pub(super) async fn dispose(context: &ClusterContext, member: &Member) -> Result
 
 /// Executes a step of a version update, if that update is still in progress.
 async fn upgrade(context: &ClusterContext, step: &Step, now_ms: u64) -> Result<(), DriverError> {
-    transact(&context.operations, &context.caller(), |tx| {
+    transact(&context.master, &context.caller(), |tx| {
         let name = &context.cluster.name;
         let Some((cluster, row)) = tx.get::<Cluster>(name)?.zip(tx.get::<ControlPlane>(name)?) else {
             return Ok(());

@@ -11,10 +11,10 @@ use barque_service_kit::{StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 
 /// Creates the row and the keys of a control plane. Returns `Idle` if the cluster needs none.
-pub(crate) async fn create(operations: &MasterContext, name: &str) -> Result<Progress, DriverError> {
-    let pki = Pki::generate(operations.replica().now())?;
-    let settings = settings::of(operations);
-    transact(operations, &managed::caller(), |tx| {
+pub(crate) async fn create(master: &MasterContext, name: &str) -> Result<Progress, DriverError> {
+    let pki = Pki::generate(master.replica().now())?;
+    let settings = settings::of(master);
+    transact(master, &managed::caller(), |tx| {
         let Some(mut cluster) = live_cluster(tx, name)? else { return Ok(Progress::Idle) };
         if cluster.status() == Status::Failed || tx.get::<ControlPlane>(name)?.is_some() {
             return Ok(Progress::Idle);
@@ -41,8 +41,8 @@ fn live_cluster(view: &View<'_>, name: &str) -> Result<Option<Cluster>, StoreErr
 }
 
 /// Returns whether a cluster is gone or is being deleted.
-pub(crate) async fn is_abandoned(operations: &MasterContext, name: &str) -> bool {
-    matches!(read(operations, Consistency::Stale, |view| live_cluster(view, name)).await, Ok(None))
+pub(crate) async fn is_abandoned(master: &MasterContext, name: &str) -> bool {
+    matches!(read(master, Consistency::Stale, |view| live_cluster(view, name)).await, Ok(None))
 }
 
 fn new_row(
@@ -114,7 +114,7 @@ pub(crate) async fn stop(context: &ClusterContext) -> Result<Progress, DriverErr
 fn has_reachable_api_servers(context: &ClusterContext) -> bool {
     let mut keys =
         (0..ZONES).filter_map(|zone| context.service_key(&context.control_plane.api_service(zone)));
-    context.operations.replica().with_state(|state| {
+    context.master.replica().with_state(|state| {
         keys.any(|key| state.tasks_of_service(&key).any(|task| observe::is_present(state, task)))
     })
 }
@@ -125,7 +125,7 @@ pub(crate) async fn report_deletion(
     error: Option<&DriverError>,
 ) -> Result<(), DriverError> {
     let row = &context.control_plane;
-    let lost: BTreeSet<String> = context.operations.replica().with_state(|state| {
+    let lost: BTreeSet<String> = context.master.replica().with_state(|state| {
         let members = row.members.iter().filter_map(|member| state.instance(member.instance.parse().ok()?));
         let keys = (0..ZONES).filter_map(|zone| context.service_key(&row.api_service(zone)));
         let tasks =
@@ -148,8 +148,8 @@ pub(crate) async fn report_deletion(
 }
 
 /// Deletes a cluster that has no resources left, together with the rows that refer to it.
-pub(crate) async fn delete_rows(operations: &MasterContext, name: &str) -> Result<(), StoreError> {
-    transact(operations, &managed::caller(), |tx| {
+pub(crate) async fn delete_rows(master: &MasterContext, name: &str) -> Result<(), StoreError> {
+    transact(master, &managed::caller(), |tx| {
         if tx.get::<Cluster>(name)?.is_some_and(|cluster| cluster.status() == Status::Deleting) {
             tx.delete::<Cluster>(name)?;
         }

@@ -33,9 +33,9 @@ pub(super) async fn observe(context: &ClusterContext, is_endpoint_ready: bool) -
     let peers = members.iter().find_map(|(_, peers)| peers.clone());
     let numbers = context.control_plane.members.iter().map(|member| member.number);
     Observation {
-        now: context.operations.replica().now(),
+        now: context.master.replica().now(),
         is_endpoint_ready,
-        etcd_image: settings::etcd_image(&context.operations),
+        etcd_image: settings::etcd_image(&context.master),
         members: numbers.zip(members.into_iter().map(|(state, _)| state)).collect(),
         peers,
         zones,
@@ -98,7 +98,7 @@ async fn observe_member(context: &ClusterContext, member: &Member) -> (MemberSta
     } else {
         row.member_name(member)
     };
-    let mut seen = context.operations.replica().with_state(|state| {
+    let mut seen = context.master.replica().with_state(|state| {
         let (service, tasks) =
             find_service(context, state, &name).map(|(_, service, tasks)| (service, tasks)).unzip();
         let host = match member.instance.parse().ok().and_then(|id| state.instance(id)) {
@@ -128,7 +128,7 @@ async fn observe_zone(context: &ClusterContext, zone: usize) -> ZoneState {
     let row = &context.control_plane;
     let desired =
         row.serving_member(zone).map(|etcd| definition_digest(&definitions::api_server(context, zone, etcd)));
-    let (hosts, found) = context.operations.replica().with_state(|state| {
+    let (hosts, found) = context.master.replica().with_state(|state| {
         let found =
             find_service(context, state, &row.api_service(zone)).and_then(|(service, summary, tasks)| {
                 let primary = service.primary()?;
@@ -160,9 +160,8 @@ async fn observe_zone(context: &ClusterContext, zone: usize) -> ZoneState {
 async fn is_ready(context: &ClusterContext, task: &Task) -> bool {
     let server =
         Server { task, container: API_SERVER, port: API_SERVER_PORT, authority: &context.pki.cluster };
-    let probe = async {
-        Connection::open(&context.operations, server).await?.call(Method::GET, "/readyz", None).await
-    };
+    let probe =
+        async { Connection::open(&context.master, server).await?.call(Method::GET, "/readyz", None).await };
     task.target_status() == Some(HealthStatus::Healthy)
         && matches!(tokio::time::timeout(PROBE_TIMEOUT, probe).await, Ok(Ok(_)))
 }
@@ -170,6 +169,6 @@ async fn is_ready(context: &ClusterContext, task: &Task) -> bool {
 /// Returns the running task of a service, if its agent is connected.
 pub(super) fn running_task(context: &ClusterContext, service: &str) -> Option<Arc<Task>> {
     let tasks =
-        context.operations.replica().with_state(|state| Some(find_service(context, state, service)?.2))?;
+        context.master.replica().with_state(|state| Some(find_service(context, state, service)?.2))?;
     tasks.into_iter().find(|task| is_running(task))
 }

@@ -69,10 +69,10 @@ async fn fill(
     task: &Task,
     snapshot: &str,
 ) -> Result<(), DriverError> {
-    let operations = &context.operations;
+    let master = &context.master;
     let row = &context.control_plane;
     let caller = context.caller();
-    let object = operations.blobs()?.get(&snapshots::path(row, snapshot)).await?;
+    let object = master.blobs()?.get(&snapshots::path(row, snapshot)).await?;
     let (header, trailer) = tar_framing(object.meta.size)?;
     let archive = stream::iter([Ok(header)]).chain(object.into_stream()).chain(stream::iter([Ok(trailer)]));
     let id = task.id.to_string();
@@ -83,7 +83,7 @@ async fn fill(
         path: "/".into(),
         action: Action::Write.into(),
     };
-    let AgentStream { to_agent, from_agent } = operations.files(&caller, task, request).await?;
+    let AgentStream { to_agent, from_agent } = master.files(&caller, task, request).await?;
     tokio::try_join!(
         async { Ok(upload(&to_agent, archive).await?) },
         outcome("copy the snapshot", from_agent)
@@ -98,7 +98,7 @@ async fn fill(
     );
     let command = command.split_whitespace().map(str::to_owned).collect();
     let request = ContainerExecRequest { task: id, container, command, ..ContainerExecRequest::default() };
-    let AgentStream { to_agent: _input, from_agent } = operations.exec(&caller, task, request).await?;
+    let AgentStream { to_agent: _input, from_agent } = master.exec(&caller, task, request).await?;
     outcome(&format!("restore the snapshot into {VOLUME_PATH}"), from_agent).await
 }
 

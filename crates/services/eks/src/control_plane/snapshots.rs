@@ -41,12 +41,12 @@ pub(super) fn path(row: &ControlPlane, snapshot: &str) -> Path {
 /// Takes a snapshot if one is due. During the cluster's deletion, it deletes all of them.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
     let row = &context.control_plane;
-    let settings = settings::of(&context.operations);
+    let settings = settings::of(&context.master);
     if context.is_deleting() {
         delete_others(context, &[]).await?;
         return Ok(Progress::Idle);
     }
-    let now = context.operations.replica().now();
+    let now = context.master.replica().now();
     let Some(reason) = due(row, &settings, now) else { return Ok(Progress::Idle) };
     // The random part keeps the names of two leaders apart.
     let time = jiff::Timestamp::from_millisecond(now.0.cast_signed()).unwrap_or_default();
@@ -104,7 +104,7 @@ fn record(row: &mut ControlPlane, snapshot: Snapshot, settings: &Settings) {
 /// Deletes the cluster's objects that are not among `kept`, including those of interrupted attempts. One that is
 /// newer than all of `kept` may belong to the next leader.
 async fn delete_others(context: &ClusterContext, kept: &[Snapshot]) -> Result<(), DriverError> {
-    let store = match context.operations.blobs() {
+    let store = match context.master.blobs() {
         Err(error) if error.kind == barque_context::ErrorKind::UnsupportedFeature => return Ok(()),
         store => store?,
     };
@@ -130,7 +130,7 @@ async fn take(context: &ClusterContext, path: &Path) -> Result<u64, DriverError>
         };
         match connect.await {
             Ok(etcd) => {
-                let upload = context.operations.blobs_for_write().await?.put_multipart(path).await?;
+                let upload = context.master.blobs_for_write().await?.put_multipart(path).await?;
                 let mut writer = WriteMultipart::new(upload);
                 return match copy(etcd, &mut writer).await {
                     Ok(size_bytes) => Ok(writer.finish().await.map(|_| size_bytes)?),

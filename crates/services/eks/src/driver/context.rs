@@ -39,7 +39,7 @@ impl DriverError {
 
 /// A snapshot of a cluster for one round of a reconciler.
 pub(crate) struct ClusterContext {
-    pub(crate) operations: MasterContext,
+    pub(crate) master: MasterContext,
     pub(crate) cluster: Cluster,
     pub(crate) control_plane: ControlPlane,
     pub(crate) pki: Arc<Pki>,
@@ -50,14 +50,14 @@ impl ClusterContext {
     /// Returns `None` if the cluster or its control plane does not exist. The read is linearizable, so a master that
     /// has lost its quorum starts no round.
     pub(super) async fn load(
-        operations: &MasterContext,
+        master: &MasterContext,
         services: Services,
         name: &str,
     ) -> Result<Option<Self>, DriverError> {
-        read(operations, Consistency::Linearizable, |view| {
+        read(master, Consistency::Linearizable, |view| {
             let found = view.get::<Cluster>(name)?.zip(control_plane::load(view, name)?);
             Ok(found.map(|(cluster, (control_plane, pki))| Self {
-                operations: operations.clone(),
+                master: master.clone(),
                 cluster: cluster.value,
                 control_plane,
                 pki: Arc::new(pki),
@@ -78,12 +78,12 @@ impl ClusterContext {
 
     /// Calls an action of an AWS service, such as `ecs:CreateService`, without restrictions.
     pub(crate) async fn invoke(&self, action: &str, input: Value) -> Result<Value, DriverError> {
-        Ok(Box::pin(self.services.invoke(&self.operations, &managed::requester(), action, input)).await?)
+        Ok(Box::pin(self.services.invoke(&self.master, &managed::requester(), action, input)).await?)
     }
 
     /// Returns a client that prefers the API servers that are healthy targets of the load balancer.
     pub(crate) fn kubernetes(&self) -> kubernetes::Client {
-        let mut servers = self.operations.replica().with_state(|state| {
+        let mut servers = self.master.replica().with_state(|state| {
             let zones = 0..self.control_plane.zones.len();
             let keys = zones.filter_map(|zone| self.service_key(&self.control_plane.api_service(zone)));
             let tasks = keys.flat_map(|key| Vec::from_iter(state.live_tasks_of_service(&key).cloned()));
@@ -94,7 +94,7 @@ impl ClusterContext {
             }))
         });
         servers.sort_by_key(|task| task.target_status() != Some(HealthStatus::Healthy));
-        kubernetes::Client::new(self.operations.clone(), Arc::clone(&self.pki), servers)
+        kubernetes::Client::new(self.master.clone(), Arc::clone(&self.pki), servers)
     }
 
     /// Returns the ECS cluster that hosts the tasks.
@@ -113,7 +113,7 @@ impl ClusterContext {
     }
 
     pub(crate) fn node_image(&self, version: &str) -> String {
-        settings::node_image(&self.operations, version)
+        settings::node_image(&self.master, version)
     }
 
     /// Returns an entry of a container's `secrets` that delivers the file `name` at `path`; see [`crate::files`].

@@ -33,7 +33,7 @@ impl ClusterContext {
     pub(crate) async fn ensure_task_definition(&self, mut input: Value) -> Result<String, DriverError> {
         let digest = definition_digest(&input);
         let family = Family::new(input["family"].as_str().unwrap_or_default());
-        let latest = self.operations.replica().with_state(|state| {
+        let latest = self.master.replica().with_state(|state| {
             let latest = state.latest_task_definition(family.as_ref().ok()?)?;
             (registered_digest(latest) == Some(&digest)).then(|| latest.id.to_string())
         });
@@ -50,7 +50,7 @@ impl ClusterContext {
         let (Some(key), Ok(family)) = (self.service_key(name), Family::new(name)) else {
             return Ok(Progress::Idle);
         };
-        let (is_active, has_tasks, definitions) = self.operations.replica().with_state(|state| {
+        let (is_active, has_tasks, definitions) = self.master.replica().with_state(|state| {
             (
                 state.service(&key).is_some_and(|service| service.status == ServiceStatus::Active),
                 state.tasks_of_service(&key).any(|task| !task.is_stopped()),
@@ -71,10 +71,10 @@ impl ClusterContext {
         }
         for (id, status) in definitions {
             if status == TaskDefinitionStatus::Active {
-                self.operations.ecs().deregister_task_definition(&self.caller(), &id).await?;
+                self.master.ecs().deregister_task_definition(&self.caller(), &id).await?;
             }
             if status != TaskDefinitionStatus::DeleteInProgress {
-                self.operations.ecs().delete_task_definitions(&self.caller(), &[id]).await?;
+                self.master.ecs().delete_task_definitions(&self.caller(), &[id]).await?;
             }
         }
         Ok(Progress::Idle)

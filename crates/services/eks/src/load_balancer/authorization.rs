@@ -14,12 +14,12 @@ pub(super) async fn check(
     network: &ClusterNetwork,
     owner: &ServiceLoadBalancer,
 ) -> Result<(), DriverError> {
-    let operations = &context.operations;
+    let master = &context.master;
     let cluster = &context.cluster;
-    let scope = operations.scope();
+    let scope = master.scope();
     let source = scope.arn("eks", format!("cluster/{}", cluster.name));
-    let requester = operations.assume_service_role(SERVICE_PRINCIPAL, &cluster.role_arn, &source)?;
-    let authorizer = Authorizer::load(operations, &requester).await?;
+    let requester = master.assume_service_role(SERVICE_PRINCIPAL, &cluster.role_arn, &source)?;
+    let authorizer = Authorizer::load(master, &requester).await?;
 
     let subnets = network.zones.iter().map(|zone| zone.subnet.clone()).collect();
     let group = security_groups::id(network, owner);

@@ -48,7 +48,7 @@ impl Pass<'_> {
                 outcome => (service, outcome?),
             },
         };
-        report::publish(&self.client, service, &outcome, self.context.operations.replica().now()).await
+        report::publish(&self.client, service, &outcome, self.context.master.replica().now()).await
     }
 
     async fn add_finalizer(&self, service: &Service) -> Result<Progress, DriverError> {
@@ -145,7 +145,7 @@ impl Pass<'_> {
         &self,
         mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        transact(&self.context.operations, &self.context.caller(), mutation).await
+        transact(&self.context.master, &self.context.caller(), mutation).await
     }
 }
 

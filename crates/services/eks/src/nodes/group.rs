@@ -81,8 +81,7 @@ impl Round<'_> {
     async fn goal(&self) -> Result<Goal, DriverError> {
         let row = self.row;
         let id = update_id(&row.cluster, &row.name, &row.update_id);
-        let update =
-            read(&self.context.operations, Consistency::Stale, |view| view.get::<Update>(&id)).await?;
+        let update = read(&self.context.master, Consistency::Stale, |view| view.get::<Update>(&id)).await?;
         let update = update.map(|update| update.value).unwrap_or_default();
         let operation = match row.status() {
             Status::Creating => Operation::Create,
@@ -160,7 +159,7 @@ impl Round<'_> {
                 let reason = format!("The node was removed from the node group {}/{}", row.cluster, row.name);
                 let cluster = Some(context.ecs_cluster());
                 let id = node.task.id.to_string();
-                context.operations.ecs().stop_task(&context.caller(), cluster, &id, Some(&reason)).await?;
+                context.master.ecs().stop_task(&context.caller(), cluster, &id, Some(&reason)).await?;
             } else if is_cancelled && self.observation.object(&node.name).is_some() {
                 drain::cordon(self.client, &node.name, false).await?;
             }
@@ -248,7 +247,7 @@ impl Round<'_> {
         &self,
         change: impl Fn(&mut Transaction<'_>, &mut Nodegroup) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        transact(&self.context.operations, &self.context.caller(), |tx| {
+        transact(&self.context.master, &self.context.caller(), |tx| {
             let current = tx.get::<Nodegroup>(&self.row.id())?.map(|stored| stored.value);
             let Some(mut row) = current.filter(|row| row == self.row) else { return Ok(()) };
             change(tx, &mut row)?;
@@ -266,9 +265,9 @@ impl Round<'_> {
         if stopping.iter().any(remains) || self.context.remove_service(family).await? == Progress::Busy {
             return Ok(Progress::Busy);
         }
-        let operations = &self.context.operations;
+        let master = &self.context.master;
         let caller = self.context.caller();
-        transact(operations, &caller, |tx| tx.delete::<Nodegroup>(&self.row.id())).await?;
+        transact(master, &caller, |tx| tx.delete::<Nodegroup>(&self.row.id())).await?;
         Ok(Progress::Idle)
     }
 }

@@ -70,7 +70,7 @@ fn unplaced(context: &ClusterContext, group: &Nodegroup, failures: &[Value]) -> 
     reasons.dedup();
     reasons.first()?;
     let cluster = context.ecs_cluster();
-    let allows_nodes = context.operations.replica().with_state(|state| {
+    let allows_nodes = context.master.replica().with_state(|state| {
         let mut instances = state.instances().filter(|instance| instance.cluster.as_str() == cluster);
         instances.any(|instance| instance.attribute(NODE_CAPABILITY).is_some())
     });
@@ -101,7 +101,7 @@ pub(super) fn failure(task: &Task) -> Issue {
 fn definition(context: &ClusterContext, group: &Nodegroup, version: &str) -> Result<Value, DriverError> {
     let size = instance_type::size(&group.instance_type)
         .ok_or_else(|| DriverError::Unexpected(format!("unknown instance type '{}'", group.instance_type)))?;
-    let scope = context.operations.scope();
+    let scope = context.master.scope();
     let aws_registry = format!("{}.dkr.ecr.{}.amazonaws.com", scope.account, scope.region);
     let environment = [
         ("CLUSTER_DNS", addons::dns_address(&context.cluster)?.to_string()),
@@ -109,10 +109,7 @@ fn definition(context: &ClusterContext, group: &Nodegroup, version: &str) -> Res
         ("NODE_MEMORY_MIB", size.memory_mib.to_string()),
         ("NODE_TAINTS", Value::from(metadata::taints(group)).to_string()),
         ("NODE_VCPUS", size.vcpus.to_string()),
-        (
-            "REGISTRY_HOSTS",
-            format!("{} {aws_registry}", context.operations.registry_address()).trim().to_owned(),
-        ),
+        ("REGISTRY_HOSTS", format!("{} {aws_registry}", context.master.registry_address()).trim().to_owned()),
         ("RUN_KUBE_PROXY", context.cluster.bootstrap_addons.to_string()),
     ];
     let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));

@@ -40,17 +40,17 @@ impl Observation {
             let named = |object: Value| Some((object["metadata"]["name"].as_str()?.to_owned(), object));
             Ok(items.into_iter().filter_map(named).collect())
         });
-        let operations = &context.operations;
-        operations.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
+        let master = &context.master;
+        master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
         let cluster =
-            operations.scope().parse_cluster(Some(context.ecs_cluster())).map_err(OperationError::from)?;
+            master.scope().parse_cluster(Some(context.ecs_cluster())).map_err(OperationError::from)?;
         let prefix = launch::family_prefix(context);
-        let tasks = operations.replica().with_state(|state| {
+        let tasks = master.replica().with_state(|state| {
             let own =
                 state.tasks_of(&cluster).filter(|task| task.definition.family.as_str().starts_with(&prefix));
             own.map(|task| NodeTask::new(state, task)).collect()
         });
-        Ok(Self { objects, tasks, now: operations.replica().now() })
+        Ok(Self { objects, tasks, now: master.replica().now() })
     }
 
     /// Returns the addresses of the nodes that are meant to run, by name.

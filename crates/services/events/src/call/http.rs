@@ -32,16 +32,16 @@ struct Sessions {
 }
 
 pub(super) async fn invoke(call: &Call<'_>, name: &str) -> Result<(), Failure> {
-    let operations = call.operations;
+    let master = call.master;
     let arn = &call.delivery.target_arn;
-    let load = read(operations, Consistency::Stale, |view| {
+    let load = read(master, Consistency::Stale, |view| {
         let destination = destination::find_by_arn(view, name, arn)?;
         let connection = connection::find_by_arn(view, &destination.connection_arn)?;
         let version = format!("{}/{}", connection.uuid, connection.modified_at_ms);
         Ok::<_, Error>((destination, version, connection::open(view, &connection)?))
     });
     let guard = Guard {
-        operations,
+        master,
         requester: &call.requester,
         action: "events:InvokeApiDestination",
         is_audited: false,
@@ -61,14 +61,13 @@ pub(super) async fn invoke(call: &Call<'_>, name: &str) -> Result<(), Failure> {
         to_headers(merged("HeaderParameters").chain(api_key), "application/json; charset=utf-8")?;
     let basic = &auth["BasicAuthParameters"];
     let token = match auth.get("OAuthParameters") {
-        Some(oauth) => Some(access_token(operations, &version, oauth).await?),
+        Some(oauth) => Some(access_token(master, &version, oauth).await?),
         None => None,
     };
     if token.is_some() || basic.is_object() {
         headers.remove(AUTHORIZATION);
     }
-    let mut request =
-        client(operations, &url).await?.request(method(&destination.method), url).headers(headers);
+    let mut request = client(master, &url).await?.request(method(&destination.method), url).headers(headers);
     if let Some(token) = token {
         request = request.bearer_auth(token);
     } else if let Some(user) = basic["Username"].as_str() {
@@ -77,7 +76,7 @@ pub(super) async fn invoke(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     if !matches!(destination.method.as_str(), "GET" | "HEAD") {
         request = request.body(body(&call.payload, &shared["BodyParameters"]));
     }
-    let sessions = operations.local::<Sessions>();
+    let sessions = master.local::<Sessions>();
     tokio::time::sleep_until(reserve(&sessions, &destination.uuid, destination.calls_per_second_max)).await;
     let response = send(request).await?;
     if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::PROXY_AUTHENTICATION_REQUIRED) {
@@ -96,8 +95,8 @@ fn reserve(sessions: &Sessions, destination: &str, calls_per_second: u32) -> Ins
 }
 
 /// Returns a cached access token, or requests one with the client credentials.
-async fn access_token(operations: &MasterContext, version: &str, oauth: &Value) -> Result<String, Failure> {
-    let sessions = operations.local::<Sessions>();
+async fn access_token(master: &MasterContext, version: &str, oauth: &Value) -> Result<String, Failure> {
+    let sessions = master.local::<Sessions>();
     sessions.tokens.lock().retain(|_, (_, expiry)| *expiry > Instant::now());
     if let Some((token, _)) = sessions.tokens.lock().get(version) {
         return Ok(token.clone());
@@ -112,9 +111,8 @@ async fn access_token(operations: &MasterContext, version: &str, oauth: &Value) 
         format!("{}={}", utf8_percent_encode(key, ESCAPED), utf8_percent_encode(value, ESCAPED))
     };
     let form: Vec<_> = fields.collect::<BTreeMap<_, _>>().into_iter().map(encode).collect();
-    let request = client(operations, &url)
-        .await?
-        .request(method(oauth["HttpMethod"].as_str().unwrap_or_default()), url);
+    let request =
+        client(master, &url).await?.request(method(oauth["HttpMethod"].as_str().unwrap_or_default()), url);
     let request = request
         .headers(to_headers(pairs(&parameters["HeaderParameters"]), "application/x-www-form-urlencoded")?)
         .basic_auth(

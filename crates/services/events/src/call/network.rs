@@ -25,8 +25,8 @@ struct Network {
 }
 
 /// Lets API destinations call any address in `networks`, also without TLS.
-pub fn allow_networks(operations: &MasterContext, networks: Vec<IpNet>) {
-    operations.set_local(Network { allowed: networks, ..Network::default() });
+pub fn allow_networks(master: &MasterContext, networks: Vec<IpNet>) {
+    master.set_local(Network { allowed: networks, ..Network::default() });
 }
 
 /// Parses the URL of an endpoint.
@@ -49,8 +49,8 @@ pub(super) fn forbidden() -> Failure {
 }
 
 /// Returns the client for a URL. It uses no proxy and follows no redirect.
-pub(super) async fn client(operations: &MasterContext, url: &Url) -> Result<Client, Failure> {
-    let network = operations.local::<Network>();
+pub(super) async fn client(master: &MasterContext, url: &Url) -> Result<Client, Failure> {
+    let network = master.local::<Network>();
     let is_tls = url.scheme() == "https";
     let allowed = network.allowed.clone();
     let policy = if is_tls { AddressPolicy::RoutableOr(allowed) } else { AddressPolicy::Only(allowed) };

@@ -130,10 +130,10 @@ impl Action<op::UpdateSchedule> for Save {
 
 /// Creates or replaces a schedule, and returns its ARN.
 async fn save(context: &Context, input: &CreateScheduleInput, is_new: bool) -> Result<String, Error> {
-    let operations = &context.operations;
+    let master = &context.master;
     let group = input.group_name.as_deref().unwrap_or(DEFAULT);
     let mut definition = Definition(input.target.clone());
-    definition.validate(operations, Owner::Schedule)?;
+    definition.validate(master, Owner::Schedule)?;
     let retry = definition.retry();
     definition.0["RetryPolicy"] = json!({"MaximumRetryAttempts": retry.attempts_max, "MaximumEventAgeInSeconds": retry.age_ms_max / 1000});
     let window = &input.flexible_time_window;
@@ -143,7 +143,7 @@ async fn save(context: &Context, input: &CreateScheduleInput, is_new: bool) -> R
         ));
     }
     let caller = barque_context::Caller { principal: context.caller.arn.clone() };
-    transact(operations, &caller, |tx| {
+    transact(master, &caller, |tx| {
         group::find(tx, group)?;
         let mut schedule = Schedule {
             group: group.to_owned(),
@@ -167,13 +167,13 @@ async fn save(context: &Context, input: &CreateScheduleInput, is_new: bool) -> R
                 Err(conflict)
             };
         }
-        operations
+        master
             .assume_service_role(SERVICE, definition.text("RoleArn"), &group::arn(tx.scope(), group))
             .map_err(|_| {
-            Error::invalid(
-                "The execution role you provide must allow AWS EventBridge Scheduler to assume the role.",
-            )
-        })?;
+                Error::invalid(
+                    "The execution role you provide must allow AWS EventBridge Scheduler to assume the role.",
+                )
+            })?;
         tx.put(&schedule)?;
         timer::set(tx, to_timer(&schedule, input)?)?;
         Ok(arn)

@@ -95,8 +95,8 @@ impl Definition {
     }
 
     /// Rejects a target that no call could be made to. Whether its resource exists is checked at each call.
-    pub(crate) fn validate(&self, operations: &MasterContext, owner: Owner) -> Result<(), Error> {
-        let kind = self.supported_kind(operations.scope(), owner)?;
+    pub(crate) fn validate(&self, master: &MasterContext, owner: Owner) -> Result<(), Error> {
+        let kind = self.supported_kind(master.scope(), owner)?;
         let is_destination = matches!(kind, TargetKind::ApiDestination(_));
         let members = [
             ("EcsParameters", kind == TargetKind::Cluster, true),
@@ -118,7 +118,7 @@ impl Definition {
             return Err(Error::invalid(format!("RoleArn is required for the target {}.", self.text("Arn"))));
         }
         self.validate_input(kind)?;
-        if kind == TargetKind::Cluster { ecs::validate(operations, self) } else { Ok(()) }
+        if kind == TargetKind::Cluster { ecs::validate(master, self) } else { Ok(()) }
     }
 
     fn supported_kind(&self, scope: &Scope, owner: Owner) -> Result<TargetKind<'_>, Error> {

@@ -50,7 +50,7 @@ fn to_camel_case(value: &Value) -> Value {
 }
 
 /// Rejects parameters and constant overrides that ECS does not support.
-pub(super) fn validate(operations: &MasterContext, definition: &Definition) -> Result<(), Error> {
+pub(super) fn validate(master: &MasterContext, definition: &Definition) -> Result<(), Error> {
     let mut request = request(definition, "events");
     if request["count"].as_u64().is_none_or(|count| count > barque_model::limits::RUN_TASK_COUNT_MAX.into()) {
         return Err(Error::invalid("TaskCount must be between 1 and 10."));
@@ -58,7 +58,7 @@ pub(super) fn validate(operations: &MasterContext, definition: &Definition) -> R
     if let Ok(overrides) = serde_json::from_str(definition.text("Input")) {
         request["overrides"] = overrides;
     }
-    let checked = operations.ecs_api().map_err(from_operation)?.validate("RunTask", &request);
+    let checked = master.ecs_api().map_err(from_operation)?.validate("RunTask", &request);
     checked.map_err(|error| {
         Error::invalid(format!("The target is not a valid RunTask request. {}", error.message))
     })

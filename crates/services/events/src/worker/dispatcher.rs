@@ -28,7 +28,7 @@ const ATTEMPT_DURATION_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MS_MAX: u64 = 300_000;
 
 pub(super) struct Dispatcher {
-    operations: MasterContext,
+    master: MasterContext,
     services: Services,
     /// The queues that have due deliveries, by name.
     queues: Mutex<HashMap<String, Weak<Queue>>>,
@@ -42,9 +42,9 @@ struct Queue {
 }
 
 impl Dispatcher {
-    pub(super) fn new(operations: MasterContext, services: Services) -> Self {
+    pub(super) fn new(master: MasterContext, services: Services) -> Self {
         Self {
-            operations,
+            master,
             services,
             queues: Mutex::default(),
             shared_slots: Semaphore::new(SHARED_CONCURRENCY_MAX),
@@ -55,7 +55,7 @@ impl Dispatcher {
         let mut queues = self.queues.lock();
         queues.get(&delivery.queue).and_then(Weak::upgrade).unwrap_or_else(|| {
             let is_cluster =
-                TargetKind::of(self.operations.scope(), &delivery.target_arn) == Some(TargetKind::Cluster);
+                TargetKind::of(self.master.scope(), &delivery.target_arn) == Some(TargetKind::Cluster);
             let slots = Semaphore::new(if is_cluster { 1 } else { QUEUE_CONCURRENCY_MAX });
             let queue = Arc::new(Queue { slots, own_slot: Semaphore::new(1) });
 
@@ -93,7 +93,7 @@ impl Reconciler for Dispatcher {
     }
 
     async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
-        let found = read(&self.operations, Consistency::Stale, |view| {
+        let found = read(&self.master, Consistency::Stale, |view| {
             let Some(delivery) = view.get::<Delivery>(&key.id)? else { return Ok::<_, StoreError>(None) };
             let due_at_ms = if is_withdrawn(view, &delivery)? { 0 } else { delivery.due_at_ms };
             Ok(Some((Timestamp(due_at_ms), self.queue_of(&delivery))))
@@ -111,7 +111,7 @@ impl Reconciler for Dispatcher {
         };
 
         // Thousands of passes may wait above, so the large state of an attempt is allocated only here.
-        let attempt = Box::pin(attempt(&self.operations, &self.services, &key.id));
+        let attempt = Box::pin(attempt(&self.master, &self.services, &key.id));
         let (result, ()) = tokio::join!(attempt, tokio::time::sleep(ATTEMPT_DURATION_MIN));
 
         // A retry changes the delivery, which causes the next pass.
@@ -121,23 +121,23 @@ impl Reconciler for Dispatcher {
 }
 
 /// Calls the target once, and deletes or reschedules the delivery.
-async fn attempt(operations: &MasterContext, services: &Services, id: &str) -> Result<(), StoreError> {
+async fn attempt(master: &MasterContext, services: &Services, id: &str) -> Result<(), StoreError> {
     // The barrier keeps a deposed leader from repeating calls.
-    let found = read(operations, Consistency::Linearizable, |view| {
+    let found = read(master, Consistency::Linearizable, |view| {
         let Some(delivery) = view.get::<Delivery>(id)? else { return Ok::<_, StoreError>(None) };
         Ok(Some((owner_exists(view, &delivery.queue)? == Some(false), delivery.value)))
     });
     let Some((is_orphan, delivery)) = found.await? else { return Ok(()) };
     let result = if is_orphan {
         None
-    } else if operations.replica().now().0 > delivery.expires_at_ms {
+    } else if master.replica().now().0 > delivery.expires_at_ms {
         Some(Err(Failure::permanent("The event expired before the target could be called.")))
     } else {
-        Some(call::call(operations, services, &delivery).await)
+        Some(call::call(master, services, &delivery).await)
     };
     let failure = result.as_ref().and_then(|result| result.as_ref().err());
-    let retry = failure.and_then(|failure| reschedule(&delivery, failure, operations.replica().now().0));
-    let is_settled = commit(operations, |tx| {
+    let retry = failure.and_then(|failure| reschedule(&delivery, failure, master.replica().now().0));
+    let is_settled = commit(master, |tx| {
         // Starting a task changes the delivery, even if the response was lost.
         if tx.get::<Delivery>(id)?.is_none_or(|stored| stored.value != delivery) {
             return Ok(false);
@@ -152,10 +152,10 @@ async fn attempt(operations: &MasterContext, services: &Services, id: &str) -> R
         None => Outcome::Succeeded,
     };
     if !is_orphan {
-        Reporter::record(operations, &delivery.queue, outcome);
+        Reporter::record(master, &delivery.queue, outcome);
     }
     if !delivery.blob.is_empty()
-        && let Err(error) = sweeper::delete_if_unused(operations, &delivery.blob).await
+        && let Err(error) = sweeper::delete_if_unused(master, &delivery.blob).await
     {
         tracing::debug!(%error, "failed to delete a payload; the next sweep deletes it");
     }

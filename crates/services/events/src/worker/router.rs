@@ -21,17 +21,16 @@ const PASS_LENGTH_MAX: usize = 128;
 /// How long the stored cursor may lag behind changes that matched no rule.
 const CURSOR_LAG_MS_MAX: u64 = 1000;
 
-async fn stored_cursor(operations: &MasterContext) -> Result<Option<Cursor>, StoreError> {
-    read(operations, Consistency::Stale, |view| Ok(view.get::<Cursor>(DEFAULT)?.map(|cursor| cursor.value)))
-        .await
+async fn stored_cursor(master: &MasterContext) -> Result<Option<Cursor>, StoreError> {
+    read(master, Consistency::Stale, |view| Ok(view.get::<Cursor>(DEFAULT)?.map(|cursor| cursor.value))).await
 }
 
 /// Releases the changes that the leader has consumed. Every master runs this.
-pub(super) async fn trim_feed(operations: MasterContext) -> Infallible {
-    let mut changes = operations.replica().subscribe_rows(&[Cursor::KIND]);
+pub(super) async fn trim_feed(master: MasterContext) -> Infallible {
+    let mut changes = master.replica().subscribe_rows(&[Cursor::KIND]);
     loop {
-        if let Ok(Some(cursor)) = stored_cursor(&operations).await {
-            operations.replica().trim_feed((cursor.index, cursor.ordinal));
+        if let Ok(Some(cursor)) = stored_cursor(&master).await {
+            master.replica().trim_feed((cursor.index, cursor.ordinal));
         }
 
         // The sender is a part of the replica.
@@ -77,19 +76,19 @@ impl Reconciler for Router {
 }
 
 /// Routes some of the outbox's events. Returns whether there were any.
-async fn route_pending(operations: &MasterContext) -> Result<bool, StoreError> {
-    let pending: Vec<_> = read(operations, Consistency::Stale, |view| {
+async fn route_pending(master: &MasterContext) -> Result<bool, StoreError> {
+    let pending: Vec<_> = read(master, Consistency::Stale, |view| {
         view.list::<PendingEvent>("", None).take(PASS_LENGTH_MAX).collect::<Result<_, _>>()
     })
     .await?;
-    let mut batch = Batch::new(operations);
+    let mut batch = Batch::new(master);
     let mut ids = Vec::new();
     while let Some(event) = pending.get(ids.len()).filter(|_| !batch.is_full()) {
         batch.add_event(DEFAULT, &serde_json::from_str(&event.document).unwrap_or_default()).await?;
         ids.push(&event.id);
     }
     if !ids.is_empty() {
-        let full = commit(operations, |tx| {
+        let full = commit(master, |tx| {
             for id in &ids {
                 if !tx.delete::<PendingEvent>(id)? {
                     return Err(StoreRejection::Conflict.into());
@@ -116,8 +115,8 @@ pub(super) struct Position {
 
 impl Position {
     /// Routes some of ECS's changes. Returns whether there were any.
-    async fn route_changes(&mut self, operations: &MasterContext) -> Result<bool, StoreError> {
-        let stored = stored_cursor(operations).await?;
+    async fn route_changes(&mut self, master: &MasterContext) -> Result<bool, StoreError> {
+        let stored = stored_cursor(master).await?;
         if stored != self.stored {
             *self = Self { stored, reached: stored.unwrap_or_default(), ..Self::default() };
         }
@@ -126,29 +125,29 @@ impl Position {
         }
         let before = self.reached;
         if self.backlog.is_empty() {
-            self.fill_backlog(operations);
+            self.fill_backlog(master);
         }
-        let mut batch = Batch::new(operations);
+        let mut batch = Batch::new(master);
         let mut count = 0;
-        let ecs = operations.ecs_api()?;
+        let ecs = master.ecs_api()?;
         while count < PASS_LENGTH_MAX
             && !batch.is_full()
             && let Some((item, reached)) = self.backlog.pop_front()
         {
-            if !operations.replica().with_state(|state| item.subject.is_function_task(state)) {
-                for event in ecs_events::of(&*ecs, operations.scope(), &item) {
+            if !master.replica().with_state(|state| item.subject.is_function_task(state)) {
+                for event in ecs_events::of(&*ecs, master.scope(), &item) {
                     batch.add_event(DEFAULT, &event).await?;
                 }
             }
             (self.reached, count) = (reached, count + 1);
         }
-        let now_ms = operations.replica().now().0;
+        let now_ms = master.replica().now().0;
         if Some(self.reached) != stored {
             self.store_at_ms.get_or_insert(now_ms + CURSOR_LAG_MS_MAX);
         }
         let mut full = Vec::new();
         if !batch.is_empty() || self.store_at_ms.is_some_and(|at_ms| at_ms <= now_ms) {
-            full = commit(operations, |tx| {
+            full = commit(master, |tx| {
                 if tx.get::<Cursor>(DEFAULT)?.map(|cursor| cursor.value) != stored {
                     return Err(StoreRejection::Conflict.into());
                 }
@@ -162,8 +161,8 @@ impl Position {
         Ok(count > 0 || self.reached != before)
     }
 
-    fn fill_backlog(&mut self, operations: &MasterContext) {
-        let replica = operations.replica();
+    fn fill_backlog(&mut self, master: &MasterContext) {
+        let replica = master.replica();
         let reached = self.reached;
         let cursor = |(index, ordinal), at: Timestamp| Cursor { index, ordinal, at_ms: at.0 };
         let FeedGap(end) = match replica.feed_after((reached.index, reached.ordinal), PASS_LENGTH_MAX) {

@@ -44,12 +44,12 @@ impl Periodic for Sweeper {
     }
 }
 
-pub(super) async fn delete_if_unused(operations: &MasterContext, blob: &str) -> Result<(), StoreError> {
-    let users = read(operations, Consistency::Linearizable, |view| {
+pub(super) async fn delete_if_unused(master: &MasterContext, blob: &str) -> Result<(), StoreError> {
+    let users = read(master, Consistency::Linearizable, |view| {
         Ok::<_, StoreError>(view.count::<Delivery>(BLOB_INDEX, blob, 1))
     });
     if users.await? == 0 {
-        operations.blobs()?.delete(&blob.into()).await.map_err(unavailable)?;
+        master.blobs()?.delete(&blob.into()).await.map_err(unavailable)?;
     }
     Ok(())
 }

@@ -69,8 +69,8 @@ fn is_current(view: &View<'_>, timer: &Timer) -> Result<bool, StoreError> {
     Ok(view.get::<Timer>(&timer.owner)?.is_some_and(|stored| stored.value == *timer))
 }
 
-async fn delete_owner(operations: &MasterContext, timer: &Timer) -> Result<(), StoreError> {
-    commit(operations, |tx| {
+async fn delete_owner(master: &MasterContext, timer: &Timer) -> Result<(), StoreError> {
+    commit(master, |tx| {
         if is_current(tx, timer)? {
             tx.delete::<Schedule>(&parse_key(&timer.owner).id)?;
         }
@@ -80,20 +80,20 @@ async fn delete_owner(operations: &MasterContext, timer: &Timer) -> Result<(), S
 }
 
 /// Queues the deliveries of the latest slot that is due, and advances the timer in the same transaction.
-async fn fire(operations: &MasterContext, timer: &Timer) -> Result<(), StoreError> {
-    let scope = operations.scope();
+async fn fire(master: &MasterContext, timer: &Timer) -> Result<(), StoreError> {
+    let scope = master.scope();
     let owner = parse_key(&timer.owner);
     let slots = timer::slots(timer)
         .map_err(|error| OperationError::new(ErrorKind::Server, format!("{owner}: {error}")))?;
-    let Some(due) = slots.due(timer.next_run_at_ms, operations.replica().now().0) else { return Ok(()) };
-    let mut batch = Batch::new(operations);
+    let Some(due) = slots.due(timer.next_run_at_ms, master.replica().now().0) else { return Ok(()) };
+    let mut batch = Batch::new(master);
     if owner.kind == Rule::KIND {
         let resources = vec![rule::arn(scope, &owner.id)];
         let event =
             Event { source: "aws.events", detail_type: "Scheduled Event", resources, detail: json!({}) };
         batch.add_rule(&owner.id, &event.into_document(scope, &uuid(), Timestamp(due.slot_ms))).await?;
     } else if let Some(schedule) =
-        read(operations, Consistency::Stale, |view| view.get::<Schedule>(&owner.id)).await?
+        read(master, Consistency::Stale, |view| view.get::<Schedule>(&owner.id)).await?
     {
         let (target, input) = scheduler::invocation(scope, &schedule, due.slot_ms);
         batch.add(target, input).await?;
@@ -101,7 +101,7 @@ async fn fire(operations: &MasterContext, timer: &Timer) -> Result<(), StoreErro
 
     // Only the latest slot waits, or a cluster that regains capacity would start a task for each slot that it missed.
     if let Some(next_ms) = due.next_ms {
-        batch.limit_task_runs(next_ms.saturating_sub(operations.replica().now().0));
+        batch.limit_task_runs(next_ms.saturating_sub(master.replica().now().0));
     }
 
     let advanced = Timer {
@@ -109,7 +109,7 @@ async fn fire(operations: &MasterContext, timer: &Timer) -> Result<(), StoreErro
         last_run_at_ms: due.slot_ms,
         ..timer.clone()
     };
-    let outcome = commit(operations, |tx| {
+    let outcome = commit(master, |tx| {
         // Another leader has fired this slot, or the timer has been updated.
         if !is_current(tx, timer)? {
             return Ok(None);

@@ -60,7 +60,7 @@ fn list<H: Holder>(
     entity::page("attached", marker, max_items)?.fill(entries.into_iter().map(Ok))
 }
 
-macro_rules! operations {
+macro_rules! master {
     ($kind:ty, $field:ident = $member:literal, $attach:ident, $detach:ident, $list:ident) => {
         impl Mutation for op::$attach {
             const FIELDS: &'static [&'static str] = &[$member, "PolicyArn"];
@@ -106,6 +106,6 @@ macro_rules! operations {
     };
 }
 
-operations!(Role, role_name = "RoleName", AttachRolePolicy, DetachRolePolicy, ListAttachedRolePolicies);
-operations!(User, user_name = "UserName", AttachUserPolicy, DetachUserPolicy, ListAttachedUserPolicies);
-operations!(Group, group_name = "GroupName", AttachGroupPolicy, DetachGroupPolicy, ListAttachedGroupPolicies);
+master!(Role, role_name = "RoleName", AttachRolePolicy, DetachRolePolicy, ListAttachedRolePolicies);
+master!(User, user_name = "UserName", AttachUserPolicy, DetachUserPolicy, ListAttachedUserPolicies);
+master!(Group, group_name = "GroupName", AttachGroupPolicy, DetachGroupPolicy, ListAttachedGroupPolicies);

@@ -29,7 +29,7 @@ pub(crate) fn to_shape(policies: &Policies) -> Option<AttachedPermissionsBoundar
     })
 }
 
-macro_rules! operations {
+macro_rules! master {
     ($kind:ty, $field:ident = $member:literal, $put:ident, $delete:ident) => {
         impl Mutation for op::$put {
             const FIELDS: &'static [&'static str] = &[$member, "PermissionsBoundary"];
@@ -67,5 +67,5 @@ macro_rules! operations {
     };
 }
 
-operations!(Role, role_name = "RoleName", PutRolePermissionsBoundary, DeleteRolePermissionsBoundary);
-operations!(User, user_name = "UserName", PutUserPermissionsBoundary, DeleteUserPermissionsBoundary);
+master!(Role, role_name = "RoleName", PutRolePermissionsBoundary, DeleteRolePermissionsBoundary);
+master!(User, user_name = "UserName", PutUserPermissionsBoundary, DeleteUserPermissionsBoundary);

@@ -41,7 +41,7 @@ fn not_found<H: Holder>(name: &str) -> Error {
     Error::new(code::NO_SUCH_ENTITY, format!("The {} policy with name {name} cannot be found.", H::TYPE))
 }
 
-macro_rules! operations {
+macro_rules! master {
     ($kind:ty, $field:ident = $member:literal, $put:ident, $delete:ident, $get:ident, $list:ident) => {
         impl Mutation for op::$put {
             const FIELDS: &'static [&'static str] = &[$member, "PolicyName", "PolicyDocument"];
@@ -100,9 +100,9 @@ macro_rules! operations {
     };
 }
 
-operations!(Role, role_name = "RoleName", PutRolePolicy, DeleteRolePolicy, GetRolePolicy, ListRolePolicies);
-operations!(User, user_name = "UserName", PutUserPolicy, DeleteUserPolicy, GetUserPolicy, ListUserPolicies);
-operations!(
+master!(Role, role_name = "RoleName", PutRolePolicy, DeleteRolePolicy, GetRolePolicy, ListRolePolicies);
+master!(User, user_name = "UserName", PutUserPolicy, DeleteUserPolicy, GetUserPolicy, ListUserPolicies);
+master!(
     Group,
     group_name = "GroupName",
     PutGroupPolicy,

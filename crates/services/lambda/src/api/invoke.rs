@@ -29,10 +29,10 @@ impl Action<op::Invoke> for Api {
     }
 
     async fn run(&self, context: &Context, input: &InvocationRequest) -> Result<InvocationResponse, Error> {
-        let operations = &context.operations;
+        let master = &context.master;
         let kind = input.invocation_type.unwrap_or(InvocationType::RequestResponse);
         let lookup = |view: &View<'_>| find(view, &input.function_name, input.qualifier.as_deref());
-        let name = read(operations, Consistency::Linearizable, lookup).await?.value.name;
+        let name = read(master, Consistency::Linearizable, lookup).await?.value.name;
         let payload = payload(input, kind)?;
         let client_context =
             input.client_context.as_deref().map(client_context).transpose()?.unwrap_or_default();
@@ -44,7 +44,7 @@ impl Action<op::Invoke> for Api {
             InvocationType::RequestResponse => {
                 let wants_log = input.log_type == Some(LogType::Tail);
                 let invocation = Invocation { name, payload: payload.into(), client_context, wants_log };
-                let result = pool::invoke(operations, self.pool.clone(), invocation).await?;
+                let result = pool::invoke(master, self.pool.clone(), invocation).await?;
                 Ok(InvocationResponse {
                     executed_version: Some(LATEST.to_owned()),
                     function_error: (result.status() != Status::Succeeded).then(|| "Unhandled".to_owned()),
@@ -85,11 +85,11 @@ fn client_context(encoded: &str) -> Result<String, Error> {
 }
 
 async fn enqueue(context: &Context, name: &str, payload: Vec<u8>) -> Result<(), Error> {
-    let operations = &context.operations;
-    let target = Target::function(arn(operations.scope(), name), Authority::Granted);
+    let master = &context.master;
+    let target = Target::function(arn(master.scope(), name), Authority::Granted);
     // A flood must not write payloads to the blob store.
-    if admit(operations, &target.queue, payload.len()).await? {
-        let payload = Payload::store(operations, payload).await?;
+    if admit(master, &target.queue, payload.len()).await? {
+        let payload = Payload::store(master, payload).await?;
         if change(context, |tx| Ok(deliver(tx, &target, &payload)?)).await? {
             return Ok(());
         }

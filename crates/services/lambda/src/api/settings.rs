@@ -52,12 +52,12 @@ impl Settings<'_> {
     /// Applies the settings to `function`, and stores it under a new revision.
     pub(super) fn save(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         tx: &mut Transaction<'_>,
         mut function: Function,
     ) -> Result<(), Error> {
         self.apply(&mut function);
-        self.check(operations, &function)?;
+        self.check(master, &function)?;
         save(tx, function.clone())?;
         let Some(environment) = self.environment else { return Ok(()) };
         let plaintext = environment.variables.as_ref().filter(|variables| !variables.is_empty());
@@ -90,7 +90,7 @@ impl Settings<'_> {
         function.memory_mib = self.memory_mib.unwrap_or(function.memory_mib);
     }
 
-    fn check(&self, operations: &MasterContext, function: &Function) -> Result<(), Error> {
+    fn check(&self, master: &MasterContext, function: &Function) -> Result<(), Error> {
         if function.timeout_s > TIMEOUT_S_MAX {
             return Err(invalid(format!("Timeout must be at most {TIMEOUT_S_MAX} seconds.")));
         }
@@ -120,12 +120,11 @@ impl Settings<'_> {
             ));
         }
         if self.runtime.is_some() {
-            runtime_image(operations, &function.runtime).map_err(|error| invalid(error.to_string()))?;
+            runtime_image(master, &function.runtime).map_err(|error| invalid(error.to_string()))?;
         }
         if let Some(role) = self.role {
-            let arn = arn(operations.scope(), &function.name);
-            let trusted =
-                operations.replica().with_state(|state| operations.check_function_role(state, role, &arn));
+            let arn = arn(master.scope(), &function.name);
+            let trusted = master.replica().with_state(|state| master.check_function_role(state, role, &arn));
             trusted.map_err(|_| invalid("The role defined for the function cannot be assumed by Lambda."))?;
         }
         Ok(())

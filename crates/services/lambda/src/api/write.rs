@@ -51,7 +51,7 @@ pub(super) async fn change<T>(
     context: &Context,
     mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    transact(&context.operations, &Caller { principal: context.caller.arn.clone() }, mutation).await
+    transact(&context.master, &Caller { principal: context.caller.arn.clone() }, mutation).await
 }
 
 fn architecture(architectures: Option<&Vec<Architecture>>) -> Option<String> {
@@ -75,7 +75,7 @@ impl Action<op::CreateFunction> for Api {
         context: &Context,
         input: &CreateFunctionRequest,
     ) -> Result<FunctionConfiguration, Error> {
-        let operations = &context.operations;
+        let master = &context.master;
         let image = input.code.image_uri.as_deref();
         if image.is_some() != (input.package_type == Some(PackageType::Image)) {
             return Err(invalid("Specify ImageUri if and only if PackageType is Image."));
@@ -94,11 +94,11 @@ impl Action<op::CreateFunction> for Api {
                 architecture: architecture(input.architectures.as_ref()).unwrap_or_default(),
                 ..Function::default()
             };
-            settings!(input, Some(&input.role)).save(operations, tx, function)?;
+            settings!(input, Some(&input.role)).save(master, tx, function)?;
             tags::add::<Function>(tx, name, tags::from_map(input.tags.as_ref()))?;
             configuration(tx, &find(tx, name, None)?)
         });
-        code::discard_if_rejected(operations, &code, created.await).await
+        code::discard_if_rejected(master, &code, created.await).await
     }
 }
 
@@ -119,11 +119,11 @@ impl Action<op::UpdateFunctionConfiguration> for Api {
             let function = find(tx, &input.function_name, None)?.value;
             check_revision(&function.revision, input.revision_id.as_deref())?;
             let name = function.name.clone();
-            settings!(input, input.role.as_ref()).save(&context.operations, tx, function)?;
+            settings!(input, input.role.as_ref()).save(&context.master, tx, function)?;
             configuration(tx, &find(tx, &name, None)?).map(|updated| (name, updated))
         })
         .await?;
-        pool::remove_outdated(&context.operations, &self.pool, &name).await;
+        pool::remove_outdated(&context.master, &self.pool, &name).await;
         Ok(updated)
     }
 }
@@ -141,7 +141,7 @@ impl Action<op::UpdateFunctionCode> for Api {
         context: &Context,
         input: &UpdateFunctionCodeRequest,
     ) -> Result<FunctionConfiguration, Error> {
-        let operations = &context.operations;
+        let master = &context.master;
         let image = input.image_uri.as_deref();
         let code = code::prepare(context, input.zip_file.as_ref(), image).await?;
         let updated = change(context, |tx| {
@@ -155,9 +155,9 @@ impl Action<op::UpdateFunctionCode> for Api {
             save(tx, Function { code: Some(code.clone()), architecture, ..before.clone() })?;
             configuration(tx, &find(tx, &before.name, None)?).map(|updated| (before, updated))
         });
-        let (before, updated) = code::discard_if_rejected(operations, &code, updated.await).await?;
-        code::discard(operations, &before.code()).await;
-        pool::remove_outdated(operations, &self.pool, &before.name).await;
+        let (before, updated) = code::discard_if_rejected(master, &code, updated.await).await?;
+        code::discard(master, &before.code()).await;
+        pool::remove_outdated(master, &self.pool, &before.name).await;
         Ok(updated)
     }
 }
@@ -180,8 +180,8 @@ impl Action<op::DeleteFunction> for Api {
             Ok(function)
         });
         let function = deleted.await?;
-        code::discard(&context.operations, &function.code()).await;
-        pool::remove_outdated(&context.operations, &self.pool, &function.name).await;
+        code::discard(&context.master, &function.code()).await;
+        pool::remove_outdated(&context.master, &self.pool, &function.name).await;
         Ok(DeleteFunctionResponse { status_code: Some(204) })
     }
 }

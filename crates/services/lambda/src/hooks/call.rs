@@ -52,8 +52,8 @@ enum Failure {
 
 impl Hook {
     /// Continues or rolls back the deployment. The caller cancels this when the pause ends, also by its timeout.
-    pub(super) async fn decide(self, operations: MasterContext, services: Services) {
-        let outcome = self.poll(&operations, &services).await;
+    pub(super) async fn decide(self, master: MasterContext, services: Services) {
+        let outcome = self.poll(&master, &services).await;
         if let Err(failure) = &outcome {
             let Self { key, stage, function, .. } = &self;
             let mut message = format!(
@@ -65,25 +65,24 @@ impl Hook {
                 key: key.clone(),
                 messages: vec![message],
             });
-            if let Err(error) = operations.replica().propose(PRINCIPAL, event).await {
+            if let Err(error) = master.replica().propose(PRINCIPAL, event).await {
                 tracing::warn!(service = %key, %failure, %error, "failed to record the failure of a lifecycle hook");
             }
         }
         let action = if outcome.is_ok() { HookAction::Continue } else { HookAction::Rollback };
-        let arn = operations.scope().service_deployment(&self.key, self.deployment);
+        let arn = master.scope().service_deployment(&self.key, self.deployment);
         let pause = self.pause.to_string();
-        while let Err(error) =
-            operations.ecs().continue_service_deployment(&caller(), &arn, &pause, action).await
+        while let Err(error) = master.ecs().continue_service_deployment(&caller(), &arn, &pause, action).await
         {
             tracing::warn!(service = %self.key, %error, "failed to end a lifecycle hook; retrying");
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn poll(&self, operations: &MasterContext, services: &Services) -> Result<(), Failure> {
-        let mut event = self.event(operations.scope());
+    async fn poll(&self, master: &MasterContext, services: &Services) -> Result<(), Failure> {
+        let mut event = self.event(master.scope());
         loop {
-            let output = match self.invoke(operations, services, &event).await {
+            let output = match self.invoke(master, services, &event).await {
                 Ok(output) if output["FunctionError"].is_null() => output,
                 Ok(_) => return Err(Failure::Function),
                 Err(error)
@@ -119,15 +118,15 @@ impl Hook {
     /// Invokes the function as the hook's role.
     async fn invoke(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         services: &Services,
         event: &Value,
     ) -> Result<Value, Error> {
-        let service = operations.scope().service(&self.key);
-        let requester = operations.assume_service_role(ECS_PRINCIPAL, &self.function.role_arn, &service);
+        let service = master.scope().service(&self.key);
+        let requester = master.assume_service_role(ECS_PRINCIPAL, &self.function.role_arn, &service);
         let input =
             json!({"FunctionName": self.function.arn, "Payload": Blob(event.to_string().into_bytes())});
-        services.invoke(operations, &requester.map_err(from_operation)?, "lambda:Invoke", input).await
+        services.invoke(master, &requester.map_err(from_operation)?, "lambda:Invoke", input).await
     }
 
     fn event(&self, scope: &Scope) -> Value {

@@ -31,8 +31,8 @@ const CODE_PATH: &str = "/var/task";
 pub(crate) struct UnknownRuntime(String);
 
 /// Returns the image in which the zip files of a runtime run.
-pub(crate) fn runtime_image(operations: &MasterContext, runtime: &str) -> Result<String, UnknownRuntime> {
-    operations
+pub(crate) fn runtime_image(master: &MasterContext, runtime: &str) -> Result<String, UnknownRuntime> {
+    master
         .settings()
         .functions
         .runtimes
@@ -54,21 +54,21 @@ fn definitions(state: &State, name: &str) -> Vec<Arc<TaskDefinition>> {
 
 /// Returns an active definition for the function's revision, and registers one if there is none.
 pub(super) async fn ensure(
-    operations: &MasterContext,
+    master: &MasterContext,
     function: &Function,
 ) -> Result<Arc<TaskDefinition>, Error> {
-    let spec = spec(operations, function)?;
-    let existing = operations.replica().with_state(|state| definitions(state, &function.name));
+    let spec = spec(master, function)?;
+    let existing = master.replica().with_state(|state| definitions(state, &function.name));
     let is_current = |own: &Arc<TaskDefinition>| {
         own.status == TaskDefinitionStatus::Active && own.spec.containers == spec.containers
     };
     match existing.into_iter().find(is_current) {
         Some(definition) => Ok(definition),
-        None => operations.ecs().register_task_definition(&caller(), spec).await.map_err(from_operation),
+        None => master.ecs().register_task_definition(&caller(), spec).await.map_err(from_operation),
     }
 }
 
-fn spec(operations: &MasterContext, function: &Function) -> Result<TaskDefinitionSpec, Error> {
+fn spec(master: &MasterContext, function: &Function) -> Result<TaskDefinitionSpec, Error> {
     let family = Family::new(&family(&function.name)).map_err(|error| Error::invalid(error.to_string()))?;
     let cpu_architecture = CpuArchitecture::parse(&function.architecture.to_ascii_uppercase());
     Ok(TaskDefinitionSpec {
@@ -77,16 +77,16 @@ fn spec(operations: &MasterContext, function: &Function) -> Result<TaskDefinitio
         placement_constraints: vec![PlacementConstraint::MemberOf(format!("attribute:{CAPABILITY} exists"))],
         runtime_platform: cpu_architecture
             .map(|_| RuntimePlatform { cpu_architecture, operating_system_family: None }),
-        ..TaskDefinitionSpec::new(family, vec![container(operations, function)?])
+        ..TaskDefinitionSpec::new(family, vec![container(master, function)?])
     })
 }
 
-fn container(operations: &MasterContext, function: &Function) -> Result<ContainerDefinition, Error> {
+fn container(master: &MasterContext, function: &Function) -> Result<ContainerDefinition, Error> {
     let code = function.code();
     let log_group = function.log_group();
     let options = [
         ("awslogs-group", log_group.as_str()),
-        ("awslogs-region", &operations.scope().region),
+        ("awslogs-region", &master.scope().region),
         ("awslogs-stream-prefix", LATEST),
         ("awslogs-create-group", "true"),
         ("mode", "non-blocking"),
@@ -118,9 +118,9 @@ fn container(operations: &MasterContext, function: &Function) -> Result<Containe
     let image;
     let mut repository = code.repository.as_str();
     if !function.is_image() {
-        image = runtime_image(operations, &function.runtime)
+        image = runtime_image(master, &function.runtime)
             .map_err(|error| not_ready(&format!("of its runtime. {error}")))?;
-        repository = parse_builtin(operations, &image).map_or("", |(repository, _)| repository);
+        repository = parse_builtin(master, &image).map_or("", |(repository, _)| repository);
         (container.image, container.working_directory) = (image.clone(), CODE_PATH.to_owned());
         if function.runtime.starts_with("provided") {
             container.entry_point = vec![format!("{CODE_PATH}/bootstrap")];
@@ -130,7 +130,7 @@ fn container(operations: &MasterContext, function: &Function) -> Result<Containe
     container.docker_labels = map([
         (NAME_LABEL, &function.name),
         (REVISION_LABEL, &function.revision),
-        (IDLE_TIMEOUT_LABEL, &operations.settings().functions.idle_timeout_s.to_string()),
+        (IDLE_TIMEOUT_LABEL, &master.settings().functions.idle_timeout_s.to_string()),
         (REPOSITORY_LABEL, repository),
     ]);
     Ok(container)
@@ -144,22 +144,18 @@ fn map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
 
 /// Removes the definitions and tasks of a function's earlier revisions, or all of them if it has been deleted. A
 /// task that this misses receives no more invocations, and stops after its idle timeout.
-pub(crate) async fn remove_outdated(operations: &MasterContext, pool: &Pool, name: &str) {
-    if let Err(error) = try_remove_outdated(operations, pool, name).await {
+pub(crate) async fn remove_outdated(master: &MasterContext, pool: &Pool, name: &str) {
+    if let Err(error) = try_remove_outdated(master, pool, name).await {
         tracing::warn!(function = name, %error, "failed to remove the tasks of a function's earlier revisions");
     }
 }
 
-async fn try_remove_outdated(
-    operations: &MasterContext,
-    pool: &Pool,
-    name: &str,
-) -> Result<(), OperationError> {
+async fn try_remove_outdated(master: &MasterContext, pool: &Pool, name: &str) -> Result<(), OperationError> {
     // The revision is read last, so that nothing newer than it is taken for outdated.
-    let (mut definitions, mut tasks) = operations
+    let (mut definitions, mut tasks) = master
         .replica()
         .with_state(|state| (definitions(state, name), tasks_of(state, name).cloned().collect::<Vec<_>>()));
-    let function = read(operations, Consistency::Stale, |view| view.get::<Function>(name)).await?;
+    let function = read(master, Consistency::Stale, |view| view.get::<Function>(name)).await?;
     let revision = function.as_ref().map(|function| function.revision.as_str());
     let current = definitions.extract_if(.., |definition| label(definition, REVISION_LABEL) == revision);
     let current: Vec<_> = current.map(|definition| definition.id.clone()).collect();
@@ -167,17 +163,17 @@ async fn try_remove_outdated(
     pool.known.lock().remove(name);
     for task in tasks {
         if function.is_none() {
-            stop(operations, &task, "The function was deleted").await;
+            stop(master, &task, "The function was deleted").await;
         } else {
-            let operations = operations.clone();
+            let master = master.clone();
             // An unreachable agent must not delay the update.
-            tokio::spawn(async move { exchange::retire(&operations, &task).await });
+            tokio::spawn(async move { exchange::retire(&master, &task).await });
         }
     }
     for definition in definitions {
         let id = definition.id.to_string();
-        operations.ecs().deregister_task_definition(&caller(), &id).await?;
-        operations.ecs().delete_task_definitions(&caller(), &[id]).await?;
+        master.ecs().deregister_task_definition(&caller(), &id).await?;
+        master.ecs().delete_task_definitions(&caller(), &[id]).await?;
     }
     Ok(())
 }

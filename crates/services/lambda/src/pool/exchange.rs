@@ -40,7 +40,7 @@ enum ExchangeError {
 ///
 /// Returns `ServiceException` if it is unknown whether the function has run.
 pub(super) async fn offer(
-    operations: &MasterContext,
+    master: &MasterContext,
     task: &Task,
     function: &Function,
     invocation: &Invocation,
@@ -49,14 +49,14 @@ pub(super) async fn offer(
         task: task.id.to_string(),
         retire: false,
         request_id: request_id(),
-        function_arn: arn(operations.scope(), &function.name),
+        function_arn: arn(master.scope(), &function.name),
         timeout_ms: function.timeout_s.unsigned_abs() * 1000,
         client_context: invocation.client_context.clone(),
         wants_log: invocation.wants_log,
     };
     let timeout = START_TIMEOUT + Duration::from_millis(request.timeout_ms.into());
     let mut payload = Some(invocation.payload.clone());
-    let exchanged = tokio::time::timeout(timeout, exchange(operations, task, request, &mut payload)).await;
+    let exchanged = tokio::time::timeout(timeout, exchange(master, task, request, &mut payload)).await;
     match exchanged.unwrap_or(Err(ExchangeError::TimedOut)) {
         Ok(result) => Ok(result),
         Err(error) if payload.is_some() => Ok(FunctionResult {
@@ -72,21 +72,21 @@ pub(super) async fn offer(
 }
 
 /// Has a task stop as soon as it is free. If that fails, the task stops after its idle timeout.
-pub(super) async fn retire(operations: &MasterContext, task: &Task) {
+pub(super) async fn retire(master: &MasterContext, task: &Task) {
     let request = FunctionRequest { task: task.id.to_string(), retire: true, ..FunctionRequest::default() };
-    let _ = tokio::time::timeout(RETIRE_TIMEOUT, exchange(operations, task, request, &mut None)).await;
+    let _ = tokio::time::timeout(RETIRE_TIMEOUT, exchange(master, task, request, &mut None)).await;
 }
 
 /// Takes `payload` when the agent asks for it.
 async fn exchange(
-    operations: &MasterContext,
+    master: &MasterContext,
     task: &Task,
     request: FunctionRequest,
     payload: &mut Option<Bytes>,
 ) -> Result<FunctionResult, ExchangeError> {
     let instance =
         task.instance.ok_or_else(|| ExchangeError::Failed("the task has no instance".to_owned()))?;
-    let opened = operations.streams().open(instance, StreamRequest::Function(request)).await;
+    let opened = master.streams().open(instance, StreamRequest::Function(request)).await;
     let AgentStream { to_agent, mut from_agent } =
         opened.map_err(|error| ExchangeError::Failed(error.to_string()))?;
     let mut result = BytesMut::new();

@@ -109,7 +109,7 @@ impl Action<op::GetLogEvents> for Api {
         let token = input.next_token.as_deref();
         let is_backward = input.start_from_head != Some(true);
         let request = Request::new(input.start_time, input.end_time, token, is_backward, input.limit)?;
-        let (mut found, group, stream) = read(&context.operations, Consistency::Linearizable, |view| {
+        let (mut found, group, stream) = read(&context.master, Consistency::Linearizable, |view| {
             let name = requested(view, input.log_group_name.as_ref(), input.log_group_identifier.as_ref())?;
             let group = Group::find(view, name)?;
             let stream = Stream::find(view, &group, &input.log_stream_name)?;
@@ -118,7 +118,7 @@ impl Action<op::GetLogEvents> for Api {
         .await?;
         let criteria =
             Criteria { group, names: vec![stream.name], prefixes: Vec::new(), pattern: Pattern::default() };
-        found.search(&context.operations, criteria, &[stream.uid]).await?;
+        found.search(&context.master, criteria, &[stream.uid]).await?;
         // Without events, both tokens stay where they were. That is how clients detect the end of the stream.
         let resumed = found.is_truncated.then(|| found.far_end());
         let unmoved =
@@ -178,7 +178,7 @@ impl Action<op::FilterLogEvents> for Api {
         if !names.is_empty() && !prefixes.is_empty() {
             return Err(Error::invalid("logStreamNames and logStreamNamePrefix are mutually exclusive."));
         }
-        let (mut found, criteria, keys) = read(&context.operations, Consistency::Linearizable, |view| {
+        let (mut found, criteria, keys) = read(&context.master, Consistency::Linearizable, |view| {
             let name = requested(view, input.log_group_name.as_ref(), input.log_group_identifier.as_ref())?;
             let criteria = Criteria { group: Group::find(view, name)?, names, prefixes, pattern };
             let keys = keys(view, &criteria)?;
@@ -186,7 +186,7 @@ impl Action<op::FilterLogEvents> for Api {
         })
         .await?;
         if let Some(keys) = keys {
-            found.search(&context.operations, criteria, &keys).await?;
+            found.search(&context.master, criteria, &keys).await?;
         }
         let next_token = Token::format(request.is_backward, found.far_end()).filter(|_| found.is_truncated);
         let describe = |(id, event): (EventId, Event)| FilteredLogEvent {

@@ -53,7 +53,7 @@ impl Action<op::PutLogEvents> for Api {
             ));
         }
         let destination =
-            Destination::find(&context.operations, &input.log_group_name, &input.log_stream_name).await?;
+            Destination::find(&context.master, &input.log_group_name, &input.log_stream_name).await?;
         let too_old = inputs.partition_point(|input| destination.is_too_old(input));
         let expired = inputs.partition_point(|input| destination.is_expired(input));
         let too_new = inputs.partition_point(|input| !destination.is_too_new(input));
@@ -71,8 +71,8 @@ impl Action<op::PutLogEvents> for Api {
             too_old_log_event_end_index: index(too_old, 0),
         };
         let has_rejected = too_old > 0 || expired > 0 || too_new < inputs.len();
-        let source = context.operations.local::<LastSource>().next(destination.now_ms);
-        destination.append(&context.operations, source, inputs).await?;
+        let source = context.master.local::<LastSource>().next(destination.now_ms);
+        destination.append(&context.master, source, inputs).await?;
         Ok(PutLogEventsResponse {
             // Older clients require a token, and send it back.
             next_sequence_token: Some(EventId { source, ..EventId::default() }.to_string()),

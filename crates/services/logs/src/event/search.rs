@@ -108,13 +108,12 @@ impl Found {
     /// Adds the matching events of some blocks.
     pub(super) async fn scan(
         &mut self,
-        operations: &MasterContext,
+        master: &MasterContext,
         criteria: &Arc<Criteria>,
         blocks: &[Block],
     ) -> Result<(), Error> {
         let empty = || Self::new(self.range.clone(), self.is_backward, self.limit);
-        let scans: Vec<_> =
-            blocks.iter().map(|block| empty().scan_block(operations, criteria, block)).collect();
+        let scans: Vec<_> = blocks.iter().map(|block| empty().scan_block(master, criteria, block)).collect();
         for found in futures::future::try_join_all(scans).await? {
             if found.is_truncated {
                 self.truncate(found.far_end());
@@ -130,15 +129,15 @@ impl Found {
 
     async fn scan_block(
         mut self,
-        operations: &MasterContext,
+        master: &MasterContext,
         criteria: &Arc<Criteria>,
         block: &Block,
     ) -> Result<Self, Error> {
-        let scans = operations.local::<Scans>();
+        let scans = master.local::<Scans>();
         let _permit = scans.0.acquire().await;
-        let records = block.load(operations).await?;
+        let records = block.load(master).await?;
         let criteria = Arc::clone(criteria);
-        let streams = criteria.streams(operations, &records).await?;
+        let streams = criteria.streams(master, &records).await?;
         blocking(move || {
             let mut records: Vec<_> = records.iter().collect();
             if self.is_backward {
@@ -166,7 +165,7 @@ impl Found {
     /// Adds the group's matching events. `keys` are the UIDs of the selected streams, or empty if they are unknown.
     pub(super) async fn search(
         &mut self,
-        operations: &MasterContext,
+        master: &MasterContext,
         criteria: Criteria,
         keys: &[u64],
     ) -> Result<(), Error> {
@@ -175,7 +174,7 @@ impl Found {
         let time_ms = self.range.start.timestamp_ms..=self.range.end.timestamp_ms;
         let selection = Selection { partition: &criteria.group.uid, time_ms, keys };
         // The caller has read the group after a barrier.
-        let mut blocks = LOGS.list(operations, Consistency::Stale, &selection).await?;
+        let mut blocks = LOGS.list(master, Consistency::Stale, &selection).await?;
         // The selection includes the end of the range. A block that starts there would end a backward search.
         blocks.retain(|block| self.overlaps(block.start_ms(), block.end_ms()));
         if self.is_backward {
@@ -191,7 +190,7 @@ impl Found {
                 break;
             }
             let (wave, after) = rest.split_at(rest.len().min(wave_size));
-            self.scan(operations, &criteria, wave).await?;
+            self.scan(master, &criteria, wave).await?;
             (rest, wave_size) = (after, WAVE_BLOCKS_MAX.min(wave_size * 2));
         }
         Ok(())
@@ -202,10 +201,10 @@ impl Criteria {
     /// Returns the stream's name for each key of the records, or `None` if it is not selected or has been deleted.
     async fn streams(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         records: &[Record],
     ) -> Result<HashMap<u64, Option<Arc<str>>>, Error> {
-        read(operations, Consistency::Stale, |view| {
+        read(master, Consistency::Stale, |view| {
             let samples: HashMap<_, _> = records.iter().map(|record| (record.key, &record.data)).collect();
             let resolve = |(key, data): (u64, &bytes::Bytes)| {
                 let name = EventsHeader::decode(data.as_ref()).map_err(undecodable)?.stream;

@@ -39,7 +39,7 @@ impl Default for Sessions {
 
 struct Session {
     _permit: OwnedSemaphorePermit,
-    operations: MasterContext,
+    master: MasterContext,
     /// The ARN and the criteria of each group, by UID.
     groups: BTreeMap<String, (String, Arc<Criteria>)>,
     follower: Follower,
@@ -72,14 +72,14 @@ impl Streaming<op::StartLiveTail> for Api {
                 "Specify either logStreamNames or logStreamNamePrefixes, and only with one log group.",
             ));
         }
-        let operations = context.operations.clone();
-        let permit = Arc::clone(&operations.local::<Sessions>().0).try_acquire_owned().map_err(|_| {
+        let master = context.master.clone();
+        let permit = Arc::clone(&master.local::<Sessions>().0).try_acquire_owned().map_err(|_| {
             let message = format!(
                 "A master serves at most {SESSIONS_MAX} Live Tail sessions. Close one, or retry later."
             );
             Error::new(code::LIMIT_EXCEEDED, message)
         })?;
-        let groups = read(&operations, Consistency::Linearizable, |view| {
+        let groups = read(&master, Consistency::Linearizable, |view| {
             let select = |identifier: &String| {
                 let group = Group::find(view, identified(view, identifier)?)?;
                 let uid = group.uid.clone();
@@ -105,8 +105,8 @@ impl Streaming<op::StartLiveTail> for Api {
         };
         let session = Session {
             _permit: permit,
-            follower: LOGS.follow(&operations),
-            operations,
+            follower: LOGS.follow(&master),
+            master,
             groups,
             ends_at: Instant::now() + SESSION_TIME,
         };
@@ -133,8 +133,8 @@ impl Streaming<op::StartLiveTail> for Api {
 impl Session {
     async fn update(&mut self) -> Result<LiveTailSessionUpdate, Error> {
         // Fails on a master that has lost its quorum, which would otherwise report that there are no events.
-        read(&self.operations, Consistency::Linearizable, |_| Ok::<_, Error>(())).await?;
-        let mut blocks = self.follower.poll(&self.operations, |uid| self.groups.contains_key(uid))?;
+        read(&self.master, Consistency::Linearizable, |_| Ok::<_, Error>(())).await?;
+        let mut blocks = self.follower.poll(&self.master, |uid| self.groups.contains_key(uid))?;
         let count = blocks.len();
         let mut scan_bytes = 0;
         blocks.retain(|block| {
@@ -147,7 +147,7 @@ impl Session {
             let own: Vec<_> = blocks.iter().filter(|block| block.partition() == uid).cloned().collect();
             let mut found =
                 Found::new(EventId::first_at(0)..EventId::first_at(u64::MAX), false, UPDATE_EVENTS_MAX);
-            found.scan(&self.operations, criteria, &own).await?;
+            found.scan(&self.master, criteria, &own).await?;
             is_sampled |= found.is_truncated;
             results.extend(found.events.into_iter().map(|(id, event)| LiveTailSessionLogEvent {
                 ingestion_time: long(event.ingested_at_ms),

@@ -75,7 +75,7 @@ impl Pending {
         self.turns.is_empty()
     }
 
-    pub(super) fn extend(&mut self, operations: &MasterContext, all: Vec<Matched>) {
+    pub(super) fn extend(&mut self, master: &MasterContext, all: Vec<Matched>) {
         for matched in all {
             let queued_bytes =
                 self.queues.get(&matched.subscription.id()).map_or(0, |streams| streams.size_bytes);
@@ -84,7 +84,7 @@ impl Pending {
             } else {
                 let cause = "events match a subscription faster than they can be delivered";
                 report(
-                    operations,
+                    master,
                     Counter::NotDelivered,
                     matched.events.len(),
                     &matched.subscription.group,
@@ -134,15 +134,15 @@ impl Pending {
     }
 
     /// After a failure, the events wait for the next pass.
-    pub(super) async fn deliver(&mut self, operations: &MasterContext) {
+    pub(super) async fn deliver(&mut self, master: &MasterContext) {
         let batch: Vec<_> =
             std::iter::from_fn(|| self.pop()).take(PAYLOADS_PER_PASS_MAX).map(Arc::new).collect();
         if batch.is_empty() {
             return;
         }
-        match queue(operations, &batch).await {
+        match queue(master, &batch).await {
             Ok(refused) => {
-                report(operations, Counter::NotDelivered, refused, "", "the queue of a function is full")
+                report(master, Counter::NotDelivered, refused, "", "the queue of a function is full")
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to queue the events of subscriptions; retrying");
@@ -164,10 +164,10 @@ fn target((subscription, source_arn): &(Subscription, String)) -> Target<'_> {
 }
 
 /// Adds one delivery for each element of `batch`. Returns the number of events for which there was no room.
-async fn queue(operations: &MasterContext, batch: &[Arc<Matched>]) -> Result<usize, Error> {
-    let payloads = join_all(batch.iter().map(|matched| payload(operations, Arc::clone(matched)))).await;
+async fn queue(master: &MasterContext, batch: &[Arc<Matched>]) -> Result<usize, Error> {
+    let payloads = join_all(batch.iter().map(|matched| payload(master, Arc::clone(matched)))).await;
     let payloads = payloads.into_iter().collect::<Result<Vec<_>, _>>()?;
-    transact(operations, &caller(), |tx| {
+    transact(master, &caller(), |tx| {
         let mut refused = 0;
         for (matched, payload) in batch.iter().zip(&payloads) {
             let Some(current) = current(tx, matched)? else { continue };
@@ -183,19 +183,19 @@ async fn queue(operations: &MasterContext, batch: &[Arc<Matched>]) -> Result<usi
 }
 
 /// Returns `None` instead of storing a payload that no delivery would use.
-async fn payload(operations: &MasterContext, matched: Arc<Matched>) -> Result<Option<Payload>, Error> {
-    let subscription = read(operations, Consistency::Stale, |view| current(view, &matched)).await?;
+async fn payload(master: &MasterContext, matched: Arc<Matched>) -> Result<Option<Payload>, Error> {
+    let subscription = read(master, Consistency::Stale, |view| current(view, &matched)).await?;
     let Some(subscription) = subscription else { return Ok(None) };
 
-    let owner = operations.scope().account.clone();
+    let owner = master.scope().account.clone();
     let encoded = blocking(move || encode(&owner, &matched)).await?;
     let encoded =
         encoded.map_err(|error| Error::new(Code::Internal, format!("Failed to compress events: {error}")))?;
 
-    if !barque_outbox::admit(operations, &target(&subscription).queue, encoded.len()).await? {
+    if !barque_outbox::admit(master, &target(&subscription).queue, encoded.len()).await? {
         return Ok(None);
     }
-    Ok(Some(Payload::store(operations, encoded).await?))
+    Ok(Some(Payload::store(master, encoded).await?))
 }
 
 fn encode(owner: &str, Matched { subscription, stream, events }: &Matched) -> std::io::Result<String> {

@@ -135,8 +135,8 @@ impl Points {
     }
 
     /// A retry can count an event twice, which AWS also permits.
-    pub(super) async fn publish(self, operations: &MasterContext) {
-        report(operations, Counter::NotFiltered, self.dropped, "", "metric filters yield too many series");
+    pub(super) async fn publish(self, master: &MasterContext) {
+        report(master, Counter::NotFiltered, self.dropped, "", "metric filters yield too many series");
         let slots: Vec<_> = self.slots.into_iter().collect();
         let point =
             |((namespace, name, unit, dimensions, at_ms), (statistics, _)): &(Slot, (Statistics, usize))| {
@@ -150,13 +150,13 @@ impl Points {
             };
         for slots in slots.chunks(POINTS_MAX) {
             for retry in 0..=RETRIES_MAX {
-                let Err(error) = barque_monitoring::put(operations, slots.iter().map(point).collect()).await
+                let Err(error) = barque_monitoring::put(master, slots.iter().map(point).collect()).await
                 else {
                     break;
                 };
                 if retry == RETRIES_MAX {
                     report(
-                        operations,
+                        master,
                         Counter::NotFiltered,
                         slots.iter().map(|(_, (_, events))| events).sum(),
                         "",

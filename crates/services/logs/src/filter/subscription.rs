@@ -43,11 +43,11 @@ pub(crate) struct Subscriber;
 impl Subscriber {
     /// Returns the service principal that may invoke the function. AWS has a global and a regional one.
     async fn principal(&self, context: &Context, function: &str, source_arn: &str) -> Result<String, Error> {
-        let regional = format!("logs.{}.amazonaws.com", context.operations.scope().region);
+        let regional = format!("logs.{}.amazonaws.com", context.master.scope().region);
         for principal in ["logs.amazonaws.com".to_owned(), regional] {
             let requester = Requester::service(&principal, source_arn);
             let input = json!({"FunctionName": function, "InvocationType": "DryRun"});
-            match context.services.invoke(&context.operations, &requester, "lambda:Invoke", input).await {
+            match context.services.invoke(&context.master, &requester, "lambda:Invoke", input).await {
                 Ok(_) => return Ok(principal),
                 Err(error) if error.code.is_fault() => return Err(Error::new(Code::Internal, error.message)),
                 Err(error) if error.code == Code::Throttled => return Err(error),
@@ -71,8 +71,8 @@ impl Action<op::PutSubscriptionFilter> for Subscriber {
     }
 
     async fn run(&self, context: &Context, input: &PutSubscriptionFilterRequest) -> Result<Empty, Error> {
-        let operations = &context.operations;
-        let scope = context.operations.scope();
+        let master = &context.master;
+        let scope = context.master.scope();
         let name = &input.log_group_name;
         Pattern::parse(&input.filter_pattern)?;
         let prefix = scope.arn("lambda", "function:");
@@ -83,9 +83,9 @@ impl Action<op::PutSubscriptionFilter> for Subscriber {
             return Err(Error::invalid("A function cannot subscribe to its own log group."));
         }
         let source = |view: &View<'_>| Group::find(view, name).map(|_| source_arn(view, name));
-        let source_arn = read(operations, Consistency::Linearizable, source).await?;
+        let source_arn = read(master, Consistency::Linearizable, source).await?;
         let principal = self.principal(context, &input.destination_arn, &source_arn).await?;
-        transact(operations, &barque_context::Caller { principal: context.caller.arn.clone() }, |tx| {
+        transact(master, &barque_context::Caller { principal: context.caller.arn.clone() }, |tx| {
             let group = Group::find(tx, name)?;
             let previous = tx.get::<Subscription>(&group.child_id(&input.filter_name))?;
             let subscription = Subscription {

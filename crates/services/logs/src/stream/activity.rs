@@ -80,12 +80,12 @@ impl Unsaved {
         fitting.map(|(uid, update)| (*uid, update.clone())).collect()
     }
 
-    async fn save(&self, operations: &MasterContext) -> Result<(), StoreError> {
+    async fn save(&self, master: &MasterContext) -> Result<(), StoreError> {
         let due = self.due();
         if due.is_empty() {
             return Ok(());
         }
-        transact(operations, &caller(), |tx| {
+        transact(master, &caller(), |tx| {
             for (uid, update) in &due {
                 if let Some(stream) = tx.get::<Stream>(&update.id)?.filter(|stream| stream.uid == *uid) {
                     tx.put(&Stream {
@@ -110,14 +110,14 @@ impl Unsaved {
 /// Stores the activity of a batch at once if its automatic stream has long been silent. [`super::upkeep`] would
 /// otherwise mistake the stream for empty, and delete it with the batch.
 pub(crate) async fn save_if_stale(
-    operations: &MasterContext,
+    master: &MasterContext,
     stream: &Stream,
     activity: Activity,
 ) -> Result<(), Error> {
     if !stream.is_automatic || activity.last_ingested_at_ms <= stream.active_at_ms() + LAG_MS_MAX {
         return Ok(());
     }
-    transact(operations, &caller(), |tx| {
+    transact(master, &caller(), |tx| {
         let missing = || Error::new(code::RESOURCE_NOT_FOUND, "The specified log stream does not exist.");
         let current = tx.get::<Stream>(&stream.id())?.filter(|current| current.uid == stream.uid);
         let current = current.ok_or_else(missing)?.value;
@@ -126,14 +126,14 @@ pub(crate) async fn save_if_stale(
     .await
 }
 
-pub(crate) async fn run(operations: MasterContext) -> Infallible {
-    let unsaved = operations.local::<Unsaved>();
+pub(crate) async fn run(master: MasterContext) -> Infallible {
+    let unsaved = master.local::<Unsaved>();
     loop {
         while unsaved.updates.lock().is_empty() {
             unsaved.added.notified().await;
         }
         sleep(PASS_INTERVAL).await;
-        if let Err(error) = unsaved.save(&operations).await {
+        if let Err(error) = unsaved.save(&master).await {
             tracing::warn!(%error, "failed to store the activity of log streams; retrying");
         }
     }

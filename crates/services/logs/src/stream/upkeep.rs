@@ -40,13 +40,13 @@ impl Periodic for Upkeep {
 /// # Errors
 ///
 /// Returns an error if the store is unavailable.
-pub async fn remove_streams(operations: &MasterContext, now_ms: u64) -> Result<(), Error> {
+pub async fn remove_streams(master: &MasterContext, now_ms: u64) -> Result<(), Error> {
     let mut after = None;
     let mut horizons = BTreeMap::new();
     let mut kept = 0;
     let mut silent = Vec::new();
     loop {
-        let page = read(operations, Consistency::Linearizable, |view| {
+        let page = read(master, Consistency::Linearizable, |view| {
             view.list::<Stream>("", after.as_deref()).take(PAGE_SIZE).collect::<Result<Vec<_>, _>>()
         });
         let page = page.await?;
@@ -55,8 +55,7 @@ pub async fn remove_streams(operations: &MasterContext, now_ms: u64) -> Result<(
         after = Some(last.id());
         for stream in page {
             if !horizons.contains_key(&stream.group_uid) {
-                horizons
-                    .insert(stream.group_uid.clone(), oldest_event_ms(operations, &stream.group_uid).await?);
+                horizons.insert(stream.group_uid.clone(), oldest_event_ms(master, &stream.group_uid).await?);
             }
             let active_at_ms = stream.active_at_ms();
             // The margin of a day covers activity that has not been stored, which `save_if_stale` bounds.
@@ -71,28 +70,28 @@ pub async fn remove_streams(operations: &MasterContext, now_ms: u64) -> Result<(
                 silent.push((active_at_ms, stream.id(), stream.uid));
             }
         }
-        delete(operations, &unused).await?;
+        delete(master, &unused).await?;
         tokio::task::yield_now().await;
     }
     silent.sort_unstable();
     silent.truncate(usize::saturating_sub(kept, STREAMS_KEPT_MAX));
-    delete(operations, &silent).await?;
-    report(operations, Counter::EvictedStreams, silent.len(), "", "the number of streams is near its quota");
+    delete(master, &silent).await?;
+    report(master, Counter::EvictedStreams, silent.len(), "", "the number of streams is near its quota");
     Ok(())
 }
 
 /// Returns the earliest timestamp in a group's chunks, or `None` if the group was deleted.
-async fn oldest_event_ms(operations: &MasterContext, group_uid: &str) -> Result<Option<u64>, Error> {
-    let group = read(operations, Consistency::Stale, |view| Group::with_uid(view, group_uid)).await?;
+async fn oldest_event_ms(master: &MasterContext, group_uid: &str) -> Result<Option<u64>, Error> {
+    let group = read(master, Consistency::Stale, |view| Group::with_uid(view, group_uid)).await?;
     let Some(group) = group else { return Ok(None) };
-    let blocks = LOGS.list(operations, Consistency::Stale, &group.all_records()).await?;
+    let blocks = LOGS.list(master, Consistency::Stale, &group.all_records()).await?;
     Ok(Some(blocks.first().map_or(u64::MAX, Block::start_ms)))
 }
 
 /// Deletes streams, given by time of activity, ID and UID, unless they have been active since.
-async fn delete(operations: &MasterContext, streams: &[(u64, String, u64)]) -> Result<(), StoreError> {
+async fn delete(master: &MasterContext, streams: &[(u64, String, u64)]) -> Result<(), StoreError> {
     for streams in streams.chunks(DELETES_PER_COMMIT) {
-        transact(operations, &caller(), |tx| {
+        transact(master, &caller(), |tx| {
             for (active_at_ms, id, uid) in streams {
                 let stream = tx.get::<Stream>(id)?;
                 if stream.is_some_and(|stream| stream.uid == *uid && stream.active_at_ms() == *active_at_ms) {

@@ -43,14 +43,13 @@ pub(super) fn request(
 
 /// Sends the request. A failure yields an empty report, and the request is repeated later.
 pub(super) async fn send(
-    operations: &MasterContext,
+    master: &MasterContext,
     invocation: &Invocation,
     request: InvocationRequest,
 ) -> Report {
     let exchange = async {
         let instance = invocation.container_instance_id.parse::<InstanceId>().ok()?;
-        let mut stream =
-            operations.streams().open(instance, StreamRequest::Invocation(request)).await.ok()?;
+        let mut stream = master.streams().open(instance, StreamRequest::Invocation(request)).await.ok()?;
         stream.from_agent.recv().await?.frame
     };
     let frame = tokio::time::timeout(TIMEOUT, exchange).await.ok().flatten();

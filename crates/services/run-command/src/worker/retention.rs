@@ -56,8 +56,8 @@ pub(super) fn used_bytes(view: &View<'_>) -> Result<u64, StoreError> {
 }
 
 /// Deletes the oldest commands if space is short. With `is_due`, deletes expired commands in any case.
-async fn clean_up(operations: &MasterContext, caller: &Caller, is_due: bool) -> Result<(), StoreError> {
-    let mut obsolete = read(operations, Consistency::Stale, |view| select(view, is_due)).await?;
+async fn clean_up(master: &MasterContext, caller: &Caller, is_due: bool) -> Result<(), StoreError> {
+    let mut obsolete = read(master, Consistency::Stale, |view| select(view, is_due)).await?;
     while !obsolete.is_empty() {
         let mut rows = 0;
         let fitting = obsolete.iter().take_while(|command| {
@@ -66,7 +66,7 @@ async fn clean_up(operations: &MasterContext, caller: &Caller, is_due: bool) -> 
         });
         let count = fitting.count().max(1);
         let batch: Vec<Command> = obsolete.drain(..count).collect();
-        transact(operations, caller, |tx| {
+        transact(master, caller, |tx| {
             let mut size_bytes = used_bytes(tx)?;
             for command in &batch {
                 if tx.delete::<Command>(&command.command_id)? {

@@ -86,10 +86,10 @@ pub(crate) struct Index {
 
 impl Index {
     /// Returns the rows that this master has applied. Rows never change, so only new ones are decoded.
-    pub(crate) fn load(operations: &MasterContext, family: &'static str) -> Result<Self, StoreError> {
-        let local = Local::of(operations, family);
+    pub(crate) fn load(master: &MasterContext, family: &'static str) -> Result<Self, StoreError> {
+        let local = Local::of(master, family);
         let mut cached = local.index.lock();
-        let store = operations.replica().with_state(|state| state.store().clone());
+        let store = master.replica().with_state(|state| state.store().clone());
         let mut known = cached.entries.iter().peekable();
         let known_count = cached.entries.len();
         let mut kept_count = 0;
@@ -103,7 +103,7 @@ impl Index {
         });
         cached.entries = entries.collect::<Result<_, _>>()?;
         if kept_count < known_count {
-            operations.local::<Mutex<Cache>>().lock().evict_deleted();
+            master.local::<Mutex<Cache>>().lock().evict_deleted();
         }
         Ok(cached.clone())
     }

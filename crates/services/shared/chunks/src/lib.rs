@@ -124,8 +124,8 @@ struct Local {
 }
 
 impl Local {
-    fn of(operations: &MasterContext, family: &'static str) -> Arc<Self> {
-        let families = operations.local::<Mutex<BTreeMap<&'static str, Arc<Self>>>>();
+    fn of(master: &MasterContext, family: &'static str) -> Arc<Self> {
+        let families = master.local::<Mutex<BTreeMap<&'static str, Arc<Self>>>>();
         Arc::clone(families.lock().entry(family).or_default())
     }
 
@@ -136,15 +136,15 @@ impl Local {
 
 /// Sets the stored size beyond which this master, while it is the leader, evicts records of the family
 /// with this name.
-pub fn set_budget(operations: &MasterContext, family: &'static str, budget_bytes: u64) {
-    Local::of(operations, family).budget_bytes.store(budget_bytes.max(1), Relaxed);
+pub fn set_budget(master: &MasterContext, family: &'static str, budget_bytes: u64) {
+    Local::of(master, family).budget_bytes.store(budget_bytes.max(1), Relaxed);
 }
 
 /// Returns the state of the family with this name, without contacting other masters.
 #[must_use]
-pub fn usage(operations: &MasterContext, family: &'static str) -> Usage {
-    let local = Local::of(operations, family);
-    let index = index::Index::load(operations, family);
+pub fn usage(master: &MasterContext, family: &'static str) -> Usage {
+    let local = Local::of(master, family);
+    let index = index::Index::load(master, family);
     let index = index.unwrap_or_default();
     Usage {
         chunks: index.entries.len() as u64,

@@ -36,7 +36,7 @@ type Cutoffs = BTreeMap<String, u64>;
 /// The steps of a pass, which [`Family::maintainer`] runs on the leader. Their `now_ms` is the current time.
 pub struct Maintenance<'a> {
     family: &'static Family,
-    operations: &'a MasterContext,
+    master: &'a MasterContext,
     /// The chunks that compaction failed to read since the last sweep.
     unreadable: BTreeSet<String>,
     /// The objects that no row named during the previous sweep.
@@ -46,15 +46,15 @@ pub struct Maintenance<'a> {
 impl Family {
     /// Returns the control loop that maintains the family, under the given name.
     #[must_use]
-    pub fn maintainer(&'static self, name: &'static str, operations: MasterContext) -> impl Periodic {
-        Maintainer { name, family: self, operations }
+    pub fn maintainer(&'static self, name: &'static str, master: MasterContext) -> impl Periodic {
+        Maintainer { name, family: self, master }
     }
 }
 
 struct Maintainer {
     name: &'static str,
     family: &'static Family,
-    operations: MasterContext,
+    master: MasterContext,
 }
 
 #[derive(Default)]
@@ -90,7 +90,7 @@ impl Periodic for Maintainer {
     /// A step that fails does not hold up the others, because eviction must go on.
     async fn run(&self, leader: &Leader, progress: &mut Progress) -> Result<(), ProviderError> {
         let now_ms = leader.now().0;
-        let mut steps = Maintenance::new(self.family, &self.operations);
+        let mut steps = Maintenance::new(self.family, &self.master);
         steps.unreadable = std::mem::take(&mut progress.unreadable);
         steps.unnamed = std::mem::take(&mut progress.unnamed);
 
@@ -122,13 +122,13 @@ impl Periodic for Maintainer {
 impl<'a> Maintenance<'a> {
     /// Creates the state of the loop.
     #[must_use]
-    pub const fn new(family: &'static Family, operations: &'a MasterContext) -> Self {
-        Self { family, operations, unreadable: BTreeSet::new(), unnamed: BTreeSet::new() }
+    pub const fn new(family: &'static Family, master: &'a MasterContext) -> Self {
+        Self { family, master, unreadable: BTreeSet::new(), unnamed: BTreeSet::new() }
     }
 
     /// Returns the chunks, oldest first.
     fn entries(&self) -> Result<Vec<Arc<Entry>>, ChunkError> {
-        let mut entries = Index::load(self.operations, self.family.name)?.entries.to_vec();
+        let mut entries = Index::load(self.master, self.family.name)?.entries.to_vec();
         entries.sort_by_key(|entry| (entry.chunk.appended_at_ms, entry.version));
         Ok(entries)
     }
@@ -141,7 +141,7 @@ impl<'a> Maintenance<'a> {
     async fn cutoffs(&self, entries: &[Arc<Entry>]) -> Result<Cutoffs, StoreError> {
         let infos = entries.iter().flat_map(|entry| &entry.chunk.blocks);
         let partitions: BTreeSet<&String> = infos.map(|info| &info.partition).collect();
-        read(self.operations, Consistency::Stale, |view| {
+        read(self.master, Consistency::Stale, |view| {
             let cutoff = |name: &String| Ok((name.clone(), (self.family.expires_before_ms)(view, name)?));
             partitions.into_iter().map(cutoff).collect()
         })
@@ -192,7 +192,7 @@ impl<'a> Maintenance<'a> {
     /// Replaces the rows of `old` with `new`. If one of them is gone, only `new` is retired.
     async fn replace(&self, old: &[Arc<Entry>], new: Option<&Chunk>) -> Result<(), ChunkError> {
         let ids: Vec<String> = old.iter().map(|entry| entry.chunk.id.clone()).collect();
-        transact(self.operations, &caller(), |tx| {
+        transact(self.master, &caller(), |tx| {
             let mut retired = Retired { ids: Vec::new(), retired_at_ms: tx.now().0 };
             if ids.iter().try_fold(true, |all, id| tx.get::<Chunk>(id).map(|row| all && row.is_some()))? {
                 ids.iter().try_for_each(|id| tx.delete::<Chunk>(id).map(drop))?;

@@ -26,19 +26,19 @@ pub(crate) fn path(id: &str) -> Path {
 /// A bucket can hold chunks that this state has never known: those written after the backup that it was restored
 /// from, or those of another installation. A directory's name is therefore random and is not used again after a
 /// restore, and orphans are removed only from the directories that have this prefix and that the index names.
-pub(crate) fn own_prefix(operations: &MasterContext, family: &str) -> String {
-    format!("{family}/{}-", operations.replica().consensus().former_cluster_ids().len())
+pub(crate) fn own_prefix(master: &MasterContext, family: &str) -> String {
+    format!("{family}/{}-", master.replica().consensus().former_cluster_ids().len())
 }
 
 /// Writes a durable object, and returns its row at level 0.
 pub(crate) async fn write(
-    operations: &MasterContext,
+    master: &MasterContext,
     family: &str,
     index: &Index,
     mut builder: Builder,
 ) -> Result<Chunk, ChunkError> {
-    let prefix = own_prefix(operations, family);
-    let now_ms = operations.replica().now().0;
+    let prefix = own_prefix(master, family);
+    let now_ms = master.replica().now().0;
     let directory = match index.entries.iter().find(|entry| entry.chunk.id.starts_with(&prefix)) {
         Some(entry) => entry.directory().to_owned(),
         None => format!("{prefix}{:08x}", rand::random::<u32>()),
@@ -47,31 +47,27 @@ pub(crate) async fn write(
     builder.blocks.sort_by(|(a, _), (b, _)| a.partition.cmp(&b.partition));
     let (blocks, content): (Vec<_>, Vec<Bytes>) = builder.blocks.into_iter().unzip();
     // One buffer, because the embedded store sends each part of a payload as a message.
-    let store = operations.blobs_for_write().await?;
+    let store = master.blobs_for_write().await?;
     let content = content.concat();
     access(&id, store.put(&path(&id), content.into())).await?;
     Ok(Chunk { id, level: 0, created_at_ms: now_ms, appended_at_ms: now_ms, appended_version: 0, blocks })
 }
 
-pub(crate) async fn read(
-    operations: &MasterContext,
-    id: &str,
-    range: Range<u64>,
-) -> Result<Bytes, ChunkError> {
+pub(crate) async fn read(master: &MasterContext, id: &str, range: Range<u64>) -> Result<Bytes, ChunkError> {
     let size_bytes = range.end - range.start;
-    let content = access(id, operations.blobs()?.get_range(&path(id), range)).await?;
+    let content = access(id, master.blobs()?.get_range(&path(id), range)).await?;
     if content.len() as u64 == size_bytes { Ok(content) } else { Err(ChunkError::Undecodable(id.to_owned())) }
 }
 
-pub(crate) async fn exists(operations: &MasterContext, id: &str) -> Result<bool, ChunkError> {
-    match access(id, operations.blobs()?.head(&path(id))).await {
+pub(crate) async fn exists(master: &MasterContext, id: &str) -> Result<bool, ChunkError> {
+    match access(id, master.blobs()?.head(&path(id))).await {
         Err(error) if error.lost_chunk().is_some() => Ok(false),
         outcome => outcome.map(|_| true),
     }
 }
 
-pub(crate) async fn delete(operations: &MasterContext, id: &str) -> Result<(), ChunkError> {
-    match access(id, operations.blobs()?.delete(&path(id))).await {
+pub(crate) async fn delete(master: &MasterContext, id: &str) -> Result<(), ChunkError> {
+    match access(id, master.blobs()?.delete(&path(id))).await {
         Err(error) if error.lost_chunk().is_some() => Ok(()),
         outcome => outcome,
     }

@@ -94,16 +94,15 @@ impl Block {
     /// # Errors
     ///
     /// Returns an error if the object cannot be read or decoded.
-    pub async fn load(&self, operations: &MasterContext) -> Result<Arc<[Record]>, ChunkError> {
-        let cache = operations.local::<Mutex<Cache>>();
+    pub async fn load(&self, master: &MasterContext) -> Result<Arc<[Record]>, ChunkError> {
+        let cache = master.local::<Mutex<Cache>>();
         if let Some(records) = cache.lock().get(self.id()) {
             return Ok(records);
         }
-        let sealed = object::read(operations, &self.entry.chunk.id, self.entry.range(self.position)).await?;
+        let sealed = object::read(master, &self.entry.chunk.id, self.entry.range(self.position)).await?;
         let block = self.clone();
-        let operations = operations.clone();
-        let decode =
-            move || block::decode(&block.entry.chunk.id, operations.sealer()?, block.info(), &sealed);
+        let master = master.clone();
+        let decode = move || block::decode(&block.entry.chunk.id, master.sealer()?, block.info(), &sealed);
         let records: Arc<[Record]> = blocking(decode).await?.into();
         cache.lock().insert(self.id(), &self.entry, Arc::clone(&records));
         Ok(records)
@@ -118,14 +117,14 @@ impl Family {
     /// Returns an error if no leader confirms the read, or the index cannot be decoded.
     pub async fn list(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         consistency: Consistency,
         selection: &Selection<'_>,
     ) -> Result<Vec<Block>, ChunkError> {
-        operations.ready(consistency).await.map_err(OperationError::from)?;
+        master.ready(consistency).await.map_err(OperationError::from)?;
         let Selection { partition, keys, .. } = selection;
         let mut blocks = Vec::new();
-        for entry in Index::load(operations, self.name)?.entries.iter() {
+        for entry in Index::load(master, self.name)?.entries.iter() {
             let first = entry.chunk.blocks.partition_point(|info| info.partition.as_str() < *partition);
             let infos = entry.chunk.blocks[first..].iter().take_while(|info| info.partition == *partition);
             for (position, info) in (first..).zip(infos) {
@@ -147,14 +146,14 @@ impl Family {
     /// [`Block::load`].
     pub async fn read(
         &self,
-        operations: &MasterContext,
+        master: &MasterContext,
         selection: &Selection<'_>,
     ) -> Result<Vec<Record>, ChunkError> {
-        let blocks = self.list(operations, Consistency::Linearizable, selection).await?;
+        let blocks = self.list(master, Consistency::Linearizable, selection).await?;
         if blocks.iter().map(Block::raw_bytes).sum::<u64>() > READ_BYTES_MAX {
             return Err(ChunkError::TooLarge);
         }
-        let loads = stream::iter(blocks).map(|block| async move { block.load(operations).await });
+        let loads = stream::iter(blocks).map(|block| async move { block.load(master).await });
         let mut loads = loads.buffered(CONCURRENT_LOADS).boxed();
         let mut records = Vec::new();
         while let Some(loaded) = loads.next().await {
@@ -168,16 +167,16 @@ impl Family {
     /// # Errors
     ///
     /// Returns an error if the index cannot be decoded.
-    pub fn partitions(&self, operations: &MasterContext) -> Result<BTreeSet<String>, ChunkError> {
-        let index = Index::load(operations, self.name)?;
+    pub fn partitions(&self, master: &MasterContext) -> Result<BTreeSet<String>, ChunkError> {
+        let index = Index::load(master, self.name)?;
         let infos = index.entries.iter().flat_map(|entry| &entry.chunk.blocks);
         Ok(infos.map(|info| &info.partition).collect::<BTreeSet<_>>().into_iter().cloned().collect())
     }
 
     /// Starts to follow the appends of all masters, from what this master has applied.
     #[must_use]
-    pub fn follow(&self, operations: &MasterContext) -> Follower {
-        Follower { family: self.name, version: *operations.replica().applied().borrow(), has_missed: false }
+    pub fn follow(&self, master: &MasterContext) -> Follower {
+        Follower { family: self.name, version: *master.replica().applied().borrow(), has_missed: false }
     }
 }
 
@@ -197,10 +196,10 @@ impl Follower {
     /// Returns an error if the index cannot be decoded.
     pub fn poll(
         &mut self,
-        operations: &MasterContext,
+        master: &MasterContext,
         wants: impl Fn(&str) -> bool,
     ) -> Result<Vec<Block>, ChunkError> {
-        let index = Index::load(operations, self.family)?;
+        let index = Index::load(master, self.family)?;
         let mut blocks = Vec::new();
         self.has_missed = index.entries.iter().any(|entry| entry.chunk.appended_version > self.version);
         for entry in

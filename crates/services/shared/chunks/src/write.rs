@@ -62,7 +62,7 @@ impl Family {
     /// master cannot keep up. After any other error, the records may have been stored.
     pub async fn append(
         &'static self,
-        operations: &MasterContext,
+        master: &MasterContext,
         records: Vec<Record>,
     ) -> Result<(), ChunkError> {
         if records.is_empty() {
@@ -74,13 +74,12 @@ impl Family {
         if size_bytes > APPEND_BYTES_MAX || row_bytes > ROW_BYTES_MAX || has_long_partition {
             return Err(ChunkError::TooLarge);
         }
-        let local = Local::of(operations, self.name);
+        let local = Local::of(master, self.name);
         let (outcome, receiver) = oneshot::channel();
-        let outcome =
-            match self.enqueue(operations, &local, Append { records, size_bytes, row_bytes, outcome }) {
-                Ok(()) => receiver.await.unwrap_or(Err(ChunkError::Interrupted)),
-                Err(error) => Err(error),
-            };
+        let outcome = match self.enqueue(master, &local, Append { records, size_bytes, row_bytes, outcome }) {
+            Ok(()) => receiver.await.unwrap_or(Err(ChunkError::Interrupted)),
+            Err(error) => Err(error),
+        };
         match outcome {
             Ok(()) => local.appended_bytes.fetch_add(size_bytes as u64, Relaxed),
             Err(_) => local.failed_appends.fetch_add(1, Relaxed),
@@ -90,7 +89,7 @@ impl Family {
 
     fn enqueue(
         &'static self,
-        operations: &MasterContext,
+        master: &MasterContext,
         local: &Arc<Local>,
         append: Append,
     ) -> Result<(), ChunkError> {
@@ -103,7 +102,7 @@ impl Family {
             }
         }
         if !std::mem::replace(&mut queue.is_draining, true) {
-            task.spawn(self.drain(operations.clone(), Arc::clone(local)));
+            task.spawn(self.drain(master.clone(), Arc::clone(local)));
         }
         if queue.size_bytes + append.size_bytes > QUEUE_BYTES_MAX {
             return Err(ChunkError::Throttled);
@@ -113,7 +112,7 @@ impl Family {
         Ok(())
     }
 
-    async fn drain(&'static self, operations: MasterContext, local: Arc<Local>) {
+    async fn drain(&'static self, master: MasterContext, local: Arc<Local>) {
         loop {
             let due_at = local.writer.queue.lock().next_chunk_at();
             let Some(due_at) = due_at else { return };
@@ -121,14 +120,14 @@ impl Family {
                 sleep_until(due_at).await;
             }
             let mut appends = local.writer.queue.lock().take_chunk();
-            self.throttle(&operations, &local, &mut appends);
+            self.throttle(&master, &local, &mut appends);
             if appends.is_empty() {
                 continue;
             }
 
             let (records, senders): (Vec<_>, Vec<_>) =
                 appends.into_iter().map(|append| (append.records, append.outcome)).unzip();
-            let outcome = self.write(&operations, records.into_iter().flatten().collect()).await;
+            let outcome = self.write(&master, records.into_iter().flatten().collect()).await;
             for sender in senders {
                 // The caller may have been cancelled.
                 let _ = sender.send(outcome.clone());
@@ -137,9 +136,9 @@ impl Family {
     }
 
     /// Rejects the appends to the largest partitions while eviction is not keeping up.
-    fn throttle(&'static self, operations: &MasterContext, local: &Local, appends: &mut Vec<Append>) {
+    fn throttle(&'static self, master: &MasterContext, local: &Local, appends: &mut Vec<Append>) {
         // `write` reports an index that cannot be loaded.
-        let index = Index::load(operations, self.name).unwrap_or_default();
+        let index = Index::load(master, self.name).unwrap_or_default();
         let Some(shares) = Shares::beyond(&index.entries, local.budget_bytes(), THROTTLE_PERCENT) else {
             return;
         };
@@ -155,28 +154,24 @@ impl Family {
         }
     }
 
-    async fn write(
-        &'static self,
-        operations: &MasterContext,
-        records: Vec<Record>,
-    ) -> Result<(), ChunkError> {
-        let index = Index::load(operations, self.name)?;
+    async fn write(&'static self, master: &MasterContext, records: Vec<Record>) -> Result<(), ChunkError> {
+        let index = Index::load(master, self.name)?;
         // The leader normally evicts long before this.
         if index.index_bytes() / 2 > INDEX_BYTES_MAX {
             return Err(ChunkError::Throttled);
         }
 
         // Without a store, compressing the records would be wasted.
-        operations.blobs()?;
+        master.blobs()?;
 
-        let master = operations.clone();
+        let owned = master.clone();
         let builder = blocking(move || {
             let mut builder = Builder::default();
-            builder.add(self.name, master.sealer()?, records)?;
+            builder.add(self.name, owned.sealer()?, records)?;
             Ok(builder)
         });
-        let chunk = object::write(operations, self.name, &index, builder.await?).await?;
-        Ok(transact(operations, &caller(), |tx| tx.put(&chunk)).await?)
+        let chunk = object::write(master, self.name, &index, builder.await?).await?;
+        Ok(transact(master, &caller(), |tx| tx.put(&chunk)).await?)
     }
 }
 

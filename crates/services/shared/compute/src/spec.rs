@@ -21,8 +21,8 @@ fn instance_profile(settings: &Value) -> &str {
 }
 
 fn role_of(view: &View<'_>, profile: &str) -> Option<String> {
-    let operations = view.operations()?;
-    view.with_state(|state| operations.instance_profile_role_arn(state, profile).ok())?
+    let master = view.master()?;
+    view.with_state(|state| master.instance_profile_role_arn(state, profile).ok())?
 }
 
 fn pass_role(view: &View<'_>, profile: &str) -> Option<Access> {
@@ -81,7 +81,7 @@ impl LaunchSpec {
             instance_profile: instance_profile(&settings).to_owned(),
             settings: settings.to_string(),
             is_user_data_trusted: view
-                .operations()
+                .master()
                 .is_some_and(|master| master.is_administrator(&caller.principal)),
         };
         if spec.settings.len() > SETTINGS_BYTES_MAX {

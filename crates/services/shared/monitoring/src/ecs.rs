@@ -134,9 +134,9 @@ fn is_needed(state: &State) -> bool {
 }
 
 /// Reads one instance at a time, so that a large fleet does not hold up the state machine.
-async fn sample(operations: &MasterContext) -> Vec<(Metric, Reading)> {
-    let replica = operations.replica();
-    let mut sampler = Sampler::new(&operations.streams().usage().await, replica.now());
+async fn sample(master: &MasterContext) -> Vec<(Metric, Reading)> {
+    let replica = master.replica();
+    let mut sampler = Sampler::new(&master.streams().usage().await, replica.now());
     let instances: Vec<InstanceId> = replica.with_state(|state| state.instances().map(|it| it.id).collect());
     for instance in instances {
         replica.with_state(|state| sampler.add_instance(state, instance));

@@ -53,10 +53,10 @@ impl SeriesUsage {
 /// Marks series as active, and returns those that exceed their quota. It writes only for a new series and once a day
 /// for the others.
 pub(crate) async fn activate<'a>(
-    operations: &MasterContext,
+    master: &MasterContext,
     ids: BTreeSet<&'a str>,
 ) -> Result<BTreeSet<&'a str>, StoreError> {
-    let due = read(operations, Consistency::Stale, |view| {
+    let due = read(master, Consistency::Stale, |view| {
         let mut due = Vec::new();
         for id in ids {
             if view.get::<Series>(id)?.is_none_or(|series| series.active_at_ms + DAY_MS < view.now().0) {
@@ -68,7 +68,7 @@ pub(crate) async fn activate<'a>(
     .await?;
     let mut rejected = BTreeSet::new();
     for batch in due.chunks(BATCH_MAX) {
-        rejected.extend(transact(operations, &caller(), |tx| put_rows(tx, batch)).await?);
+        rejected.extend(transact(master, &caller(), |tx| put_rows(tx, batch)).await?);
     }
     Ok(rejected)
 }
@@ -96,15 +96,15 @@ fn put_rows<'a>(tx: &mut Transaction<'_>, ids: &[&'a str]) -> Result<Vec<&'a str
 /// # Errors
 ///
 /// Returns an error if the masters are unavailable.
-pub async fn expire_series(operations: &MasterContext, now_ms: u64) -> Result<(), StoreError> {
+pub async fn expire_series(master: &MasterContext, now_ms: u64) -> Result<(), StoreError> {
     let is_inactive = |series: &Series| series.active_at_ms + ACTIVE_MS < now_ms;
-    let inactive: Vec<_> = read(operations, Consistency::Stale, |view| {
+    let inactive: Vec<_> = read(master, Consistency::Stale, |view| {
         let all = view.list::<Series>("", None);
         all.filter(|series| series.as_ref().map_or(true, |series| is_inactive(series))).collect()
     })
     .await?;
     for batch in inactive.chunks(BATCH_MAX) {
-        transact(operations, &caller(), |tx| {
+        transact(master, &caller(), |tx| {
             let mut usage = SeriesUsage::load(tx)?;
             for series in batch {
                 if tx.get::<Series>(&series.id)?.is_some_and(|series| is_inactive(&series)) {

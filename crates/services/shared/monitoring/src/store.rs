@@ -54,11 +54,11 @@ pub struct PutOutcome {
 /// # Errors
 ///
 /// Returns an error if the write was throttled or the masters are unavailable.
-pub async fn put(operations: &MasterContext, points: Vec<Point>) -> Result<PutOutcome, MetricError> {
+pub async fn put(master: &MasterContext, points: Vec<Point>) -> Result<PutOutcome, MetricError> {
     let total = points.len();
     let is_valid = |point: &Point| point.statistics.is_valid() && point.metric.validate().is_ok();
     let valid: Vec<_> = points.into_iter().filter(is_valid).map(|point| (point.metric.id(), point)).collect();
-    let over_quota = series::activate(operations, valid.iter().map(|(id, _)| id.as_str()).collect()).await?;
+    let over_quota = series::activate(master, valid.iter().map(|(id, _)| id.as_str()).collect()).await?;
 
     let mut batch = Batch::default();
     let mut rejected = total - valid.len();
@@ -71,7 +71,7 @@ pub async fn put(operations: &MasterContext, points: Vec<Point>) -> Result<PutOu
             points.entry(at_ms).or_default().merge(&point.statistics);
         }
     }
-    report(operations, rejected, over_quota.first().copied());
+    report(master, rejected, over_quota.first().copied());
 
     let mut records = batch.into_records(HOUR_MS).into_iter().peekable();
     while records.peek().is_some() {
@@ -82,7 +82,7 @@ pub async fn put(operations: &MasterContext, points: Vec<Point>) -> Result<PutOu
             Some(record)
         };
         let appended = std::iter::from_fn(next).collect();
-        METRICS.append(operations, appended).await?;
+        METRICS.append(master, appended).await?;
     }
     Ok(PutOutcome { rejected })
 }
@@ -91,15 +91,15 @@ pub async fn put(operations: &MasterContext, points: Vec<Point>) -> Result<PutOu
 #[derive(Default)]
 struct LastWarning(AtomicU64);
 
-fn report(operations: &MasterContext, rejected: usize, over_quota: Option<&str>) {
+fn report(master: &MasterContext, rejected: usize, over_quota: Option<&str>) {
     if rejected == 0 {
         return;
     }
     if let Some(metrics) = barque_telemetry::metrics::master() {
         metrics.points_rejected.inc_by(rejected as u64);
     }
-    let minute = operations.replica().now().0 / MINUTE_MS;
-    if operations.local::<LastWarning>().0.swap(minute, Relaxed) != minute {
+    let minute = master.replica().now().0 / MINUTE_MS;
+    if master.local::<LastWarning>().0.swap(minute, Relaxed) != minute {
         let example = over_quota.map(Metric::from_id);
         tracing::warn!(
             rejected,
@@ -142,7 +142,7 @@ pub struct Datapoint {
 ///
 /// Returns an error if some point cannot be read, never a partial result.
 pub async fn query(
-    operations: &MasterContext,
+    master: &MasterContext,
     selections: &[Selection],
 ) -> Result<Vec<Vec<Datapoint>>, MetricError> {
     let mut reads = BTreeMap::<_, BTreeMap<String, Vec<usize>>>::new();
@@ -157,7 +157,7 @@ pub async fn query(
     for ((partition, start_ms, end_ms), wanted) in reads {
         let keys = Vec::from_iter(wanted.keys().map(|id| key(id)).collect::<BTreeSet<_>>());
         let records = barque_chunks::Selection { partition, time_ms: start_ms..=end_ms - 1, keys: &keys };
-        for record in METRICS.read(operations, &records).await? {
+        for record in METRICS.read(master, &records).await? {
             tokio::task::coop::consume_budget().await;
             let SeriesPoints { id, unit, points } = SeriesPoints::decode(record.data)?;
             let indexes = wanted.get(&id).map_or(&[][..], Vec::as_slice);
@@ -190,13 +190,13 @@ pub async fn query(
 ///
 /// Same as [`query`].
 pub async fn active_since(
-    operations: &MasterContext,
+    master: &MasterContext,
     namespace: &str,
     start_ms: u64,
 ) -> Result<BTreeSet<String>, MetricError> {
     let selection =
         barque_chunks::Selection { partition: namespace, time_ms: start_ms..=u64::MAX, keys: &[] };
-    let records = METRICS.read(operations, &selection).await?.into_iter();
+    let records = METRICS.read(master, &selection).await?.into_iter();
     let one_per_series: BTreeMap<_, _> = records.map(|record| (record.key, record.data)).collect();
     one_per_series.into_values().map(|data| Ok(SeriesPoints::decode(data)?.id)).collect()
 }

@@ -25,8 +25,8 @@ impl Default for Budget {
 }
 
 /// Sets the size of all payloads in the blob store beyond which this master admits no more. It is capped at 128 MiB.
-pub fn set_budget(operations: &MasterContext, budget_bytes: u64) {
-    operations.local::<Budget>().0.store(budget_bytes.min(BUDGET_BYTES_MAX), Relaxed);
+pub fn set_budget(master: &MasterContext, budget_bytes: u64) {
+    master.local::<Budget>().0.store(budget_bytes.min(BUDGET_BYTES_MAX), Relaxed);
 }
 
 /// Returns whether a queue has room for a payload, and raises an alarm otherwise. Call it before
@@ -35,9 +35,9 @@ pub fn set_budget(operations: &MasterContext, budget_bytes: u64) {
 /// # Errors
 ///
 /// Returns an error if the queues cannot be read.
-pub async fn admit(operations: &MasterContext, queue: &str, size_bytes: usize) -> Result<bool, StoreError> {
-    let budget_bytes = operations.local::<Budget>().0.load(Relaxed);
-    let has_room = read(operations, Consistency::Stale, |view| {
+pub async fn admit(master: &MasterContext, queue: &str, size_bytes: usize) -> Result<bool, StoreError> {
+    let budget_bytes = master.local::<Budget>().0.load(Relaxed);
+    let has_room = read(master, Consistency::Stale, |view| {
         let fits =
             size_bytes <= INLINE_BYTES_MAX || size_bytes as u64 <= room_bytes(view, queue, budget_bytes)?;
         Ok::<_, StoreError>(fits && !is_full(view, queue))
@@ -46,7 +46,7 @@ pub async fn admit(operations: &MasterContext, queue: &str, size_bytes: usize) -
 
     if !has_room {
         let message = format!("the queue of {queue} was full, so deliveries were refused");
-        operations.replica().alarms().record_incident(AlarmKind::QueueFull, message);
+        master.replica().alarms().record_incident(AlarmKind::QueueFull, message);
     }
     Ok(has_room)
 }

@@ -35,14 +35,14 @@ impl Payload {
     /// # Errors
     ///
     /// Returns an error if the blob store is unavailable or full.
-    pub async fn store(operations: &MasterContext, bytes: impl Into<Vec<u8>>) -> Result<Self, StoreError> {
+    pub async fn store(master: &MasterContext, bytes: impl Into<Vec<u8>>) -> Result<Self, StoreError> {
         let bytes = bytes.into();
         if bytes.len() <= INLINE_BYTES_MAX {
             return Ok(Self(Content::Inline(bytes)));
         }
         let name = format!("{BLOB_DIRECTORY}/{:032x}", rand::random::<u128>());
-        let sealed = operations.sealer()?.seal(&name, &bytes).map_err(|error| failed("encrypt", &error))?;
-        let blobs = operations.blobs_for_write().await?;
+        let sealed = master.sealer()?.seal(&name, &bytes).map_err(|error| failed("encrypt", &error))?;
+        let blobs = master.blobs_for_write().await?;
         blobs.put(&name.as_str().into(), sealed.into()).await.map_err(|error| failed("store", &error))?;
         Ok(Self(Content::Blob { name, size_bytes: bytes.len() as u64 }))
     }
@@ -52,14 +52,14 @@ impl Payload {
     /// # Errors
     ///
     /// Returns an error if the blob cannot be read.
-    pub async fn load(operations: &MasterContext, delivery: &Delivery) -> Result<Vec<u8>, StoreError> {
+    pub async fn load(master: &MasterContext, delivery: &Delivery) -> Result<Vec<u8>, StoreError> {
         if delivery.blob.is_empty() {
             return Ok(delivery.payload.clone());
         }
-        let blobs = operations.blobs()?;
+        let blobs = master.blobs()?;
         let sealed = async { blobs.get(&delivery.blob.as_str().into()).await?.bytes().await };
         let sealed = sealed.await.map_err(|error| failed("read", &error))?;
-        let opened = operations.sealer()?.open(&delivery.blob, &sealed);
+        let opened = master.sealer()?.open(&delivery.blob, &sealed);
         opened.ok_or_else(|| failed("decrypt", &"its key is not on this master"))
     }
 }

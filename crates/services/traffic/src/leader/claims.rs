@@ -8,7 +8,7 @@ use super::Pass;
 
 pub(super) async fn record(pass: Pass) -> Result<(), StoreError> {
     // Claims that appear together get the same time, so that the order of the commits does not rank them.
-    let now_ms = pass.traffic.operations.replica().now().0;
+    let now_ms = pass.traffic.master.replica().now().0;
     let mut outcome = Ok(());
     for (id, claims) in pass.model.balancers.values().flat_map(|balancer| &balancer.changed_claims) {
         let commit = pass.traffic.transact(|tx| {

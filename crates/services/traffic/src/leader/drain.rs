@@ -34,7 +34,7 @@ pub(super) async fn release(pass: Pass) -> Result<(), StoreError> {
 }
 
 fn drained_tasks(pass: &Pass) -> Result<Vec<TaskId>, StoreError> {
-    let replica = pass.traffic.operations.replica();
+    let replica = pass.traffic.master.replica();
     let (view, draining): (_, Vec<Arc<Task>>) =
         replica.with_state(|state| (pass.traffic.view(state), state.draining_tasks().cloned().collect()));
     if draining.is_empty() {
@@ -89,7 +89,7 @@ fn service_connect_clients(pass: &Pass, task: &Task) -> Vec<Sender> {
     }
     let is_client = |node: &Node| !node.target_groups().is_disjoint(&groups);
     let hosts: Vec<_> = proxies.nodes.iter().filter(|(_, nodes)| nodes.values().any(is_client)).collect();
-    pass.traffic.operations.replica().with_state(|state| {
+    pass.traffic.master.replica().with_state(|state| {
         let senders = hosts.into_iter().map(|(instance, _)| Sender {
             instance: *instance,
             is_connected: state.instance(*instance).is_some_and(|host| host.connected),

@@ -25,7 +25,7 @@ enum Write<'a> {
 /// Tasks follow the committed rows, one pass later. Every proxy therefore learns that a new task is healthy before
 /// it learns that the task it replaces is draining.
 pub(super) async fn record(pass: Pass) -> Result<(), StoreError> {
-    let replica = pass.traffic.operations.replica();
+    let replica = pass.traffic.master.replica();
     let tasks: Vec<Arc<Task>> = replica.with_state(|state| state.routed_tasks().cloned().collect());
     for batch in changed_tasks(&pass.model, &tasks).chunks(BATCH_MAX) {
         pass.propose(Command::SetTargetHealth(SetTargetHealth { tasks: batch.to_vec() })).await?;

@@ -28,8 +28,7 @@ impl Maintenance<'_> {
     ///
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn compact(&mut self, now_ms: u64) -> Result<(), ChunkError> {
-        let bytes_max =
-            MERGED_BYTES_MAX.min(Local::of(self.operations, self.family.name).budget_bytes() / 16);
+        let bytes_max = MERGED_BYTES_MAX.min(Local::of(self.master, self.family.name).budget_bytes() / 16);
         let mut levels = BTreeMap::<u32, Vec<Arc<Entry>>>::new();
         for entry in self.entries()? {
             if entry.size_bytes < bytes_max / 2 && self.may_rewrite(&entry, now_ms) {
@@ -64,23 +63,21 @@ impl Maintenance<'_> {
         level: u32,
         now_ms: u64,
     ) -> Result<(), ChunkError> {
-        let Self { family, operations, .. } = *self;
+        let Self { family, master, .. } = *self;
         let mut cutoffs = self.cutoffs(&inputs).await?;
         cutoffs.extend(evicted.iter().map(|partition| (partition.clone(), u64::MAX)));
 
         let reads = stream::iter(inputs.clone()).map(|entry| async move {
-            object::read(operations, &entry.chunk.id, 0..entry.size_bytes)
-                .await
-                .map(|content| (entry, content))
+            object::read(master, &entry.chunk.id, 0..entry.size_bytes).await.map(|content| (entry, content))
         });
         let contents: Vec<_> = reads.buffered(CONCURRENT_READS).boxed().try_collect().await?;
-        let master = operations.clone();
-        let builder = blocking(move || merge(family, master.sealer()?, &contents, &cutoffs, now_ms)).await?;
+        let owned = master.clone();
+        let builder = blocking(move || merge(family, owned.sealer()?, &contents, &cutoffs, now_ms)).await?;
         if builder.blocks.is_empty() {
             return self.replace(&inputs, None).await;
         }
         let mut chunk =
-            object::write(operations, family.name, &Index::load(operations, family.name)?, builder).await?;
+            object::write(master, family.name, &Index::load(master, family.name)?, builder).await?;
         (chunk.level, chunk.appended_at_ms) = (level, 0);
         for input in &inputs {
             let version = if input.chunk.level == 0 { input.version } else { input.chunk.appended_version };

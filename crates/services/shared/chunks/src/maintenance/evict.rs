@@ -28,7 +28,7 @@ impl Maintenance<'_> {
     ///
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn evict(&self, now_ms: u64) -> Result<(), ChunkError> {
-        let local = Local::of(self.operations, self.family.name);
+        let local = Local::of(self.master, self.family.name);
         let entries = self.entries()?;
         let Some(shares) = Shares::beyond(&entries, local.budget_bytes(), 100) else { return Ok(()) };
         self.raise_alarm(shares.largest()).await?;
@@ -62,14 +62,14 @@ impl Maintenance<'_> {
     async fn raise_alarm(&self, partition: &str) -> Result<(), ChunkError> {
         let family = self.family;
         let largest =
-            read(self.operations, Consistency::Stale, |view| (family.describe)(view, partition)).await?;
+            read(self.master, Consistency::Stale, |view| (family.describe)(view, partition)).await?;
         tracing::warn!(family = family.name, largest, "evicting data before it has expired");
 
         let message = format!(
             "the {} have exceeded their budget, so {largest}, the largest, loses data early",
             family.name
         );
-        self.operations.replica().alarms().record_incident(family.alarm, message);
+        self.master.replica().alarms().record_incident(family.alarm, message);
         Ok(())
     }
 }

@@ -16,14 +16,14 @@ const CONCURRENT_REQUESTS: usize = 16;
 impl Maintenance<'_> {
     async fn retired(&self) -> Result<Vec<Retired>, StoreError> {
         let prefix = format!("{}/", self.family.name);
-        read(self.operations, Consistency::Stale, |view| {
+        read(self.master, Consistency::Stale, |view| {
             view.list::<Retired>(&prefix, None).map(|row| Ok(row?.value)).collect()
         })
         .await
     }
 
     async fn delete_objects(&self, ids: Vec<String>) -> Result<(), ChunkError> {
-        let deletes = stream::iter(ids).map(|id| async move { object::delete(self.operations, &id).await });
+        let deletes = stream::iter(ids).map(|id| async move { object::delete(self.master, &id).await });
         deletes.buffer_unordered(CONCURRENT_REQUESTS).boxed().try_collect().await
     }
 
@@ -37,7 +37,7 @@ impl Maintenance<'_> {
             if let Some(id) = ids.first().cloned().filter(|_| retired_at_ms.abs_diff(now_ms) >= READ_GRACE_MS)
             {
                 self.delete_objects(ids).await?;
-                transact(self.operations, &caller(), |tx| tx.delete::<Retired>(&id)).await?;
+                transact(self.master, &caller(), |tx| tx.delete::<Retired>(&id)).await?;
             }
         }
         Ok(())
@@ -51,19 +51,19 @@ impl Maintenance<'_> {
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn sweep(&mut self) -> Result<(), ChunkError> {
         self.unreadable.clear();
-        self.operations.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
+        self.master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
         // A chunk that is retired between these two reads appears in both.
         let entries = self.entries()?;
         let retired = self.retired().await?;
         let ids = entries.iter().map(|entry| &entry.chunk.id).chain(retired.iter().flat_map(|row| &row.ids));
         let named: BTreeSet<_> = ids.collect();
-        let prefix = object::own_prefix(self.operations, self.family.name);
+        let prefix = object::own_prefix(self.master, self.family.name);
         let directories =
             entries.iter().map(|entry| entry.directory()).filter(|name| name.starts_with(&prefix));
         let directories: BTreeSet<_> = directories.collect();
         let mut unnamed = BTreeSet::new();
         for directory in directories {
-            let mut objects = self.operations.blobs()?.list(Some(&object::path(directory)));
+            let mut objects = self.master.blobs()?.list(Some(&object::path(directory)));
             while let Some(listed) =
                 objects.try_next().await.map_err(|cause| ChunkError::blob(directory, cause))?
             {
@@ -85,12 +85,12 @@ impl Maintenance<'_> {
     ///
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn remove_lost(&self) -> Result<(), ChunkError> {
-        self.operations.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
+        self.master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
         let mut entries = self.entries()?;
-        let prefix = object::own_prefix(self.operations, self.family.name);
+        let prefix = object::own_prefix(self.master, self.family.name);
         entries.retain(|entry| !entry.chunk.id.starts_with(&prefix));
         let checks = stream::iter(entries).map(|entry| async move {
-            object::exists(self.operations, &entry.chunk.id).await.map(|exists| (!exists).then_some(entry))
+            object::exists(self.master, &entry.chunk.id).await.map(|exists| (!exists).then_some(entry))
         });
         let lost: Vec<_> = checks.buffered(CONCURRENT_REQUESTS).boxed().try_collect().await?;
         let lost: Vec<_> = lost.into_iter().flatten().collect();
