@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 93] = [
+pub const LAYERS: [(&str, u8); 94] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -61,6 +61,7 @@ pub const LAYERS: [(&str, u8); 93] = [
     ("barque-operations", 6),
     ("barque-agent", 6),
     ("barque-service-kit", 7),
+    ("barque-elb-client", 7),
     ("barque-gateway", 8),
     ("barque-control", 8),
     ("barque-cli", 8),

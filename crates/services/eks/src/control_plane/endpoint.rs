@@ -6,6 +6,9 @@ use super::{API_SERVER_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT, update, update_cl
 use crate::driver::{ClusterContext, DriverError, Progress};
 use crate::stored::{ControlPlane, Issue};
 use barque_context::{Consistency, DEFAULT_LOAD_BALANCER_DOMAIN};
+use barque_elb_client::{
+    HealthCheck, ListenerSpec, LoadBalancerSpec, Protocol, TargetGroupSpec, ensure_attributes,
+};
 use barque_routing::elb::{Action, Arn, BY_NAME, Listener, LoadBalancer, Node, Status, TargetGroup};
 use barque_service_kit::{StoreError, View, read, transact};
 use serde_json::{Value, json};
@@ -15,6 +18,8 @@ use std::net::Ipv4Addr;
 const GROUPS: [&str; 3] = ["etcd", "endpoint", "cluster"];
 /// The suffix of the names of the load balancer and the target group.
 const BALANCER: &str = "api";
+/// Watches never end by themselves. After this delay, the API server asks its clients to reconnect.
+const DEREGISTRATION_DELAY_S: u32 = 3;
 
 /// The state of the load balancer.
 struct Balancer {
@@ -187,43 +192,45 @@ fn from_group(group: &str, port: u16) -> Value {
 async fn create_balancer(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
     let row = &context.control_plane;
     let name = context.resource_name(BALANCER);
-    let target_group = json!({
-        "Name": name, "Protocol": "TCP", "Port": API_SERVER_PORT, "VpcId": context.cluster.vpc_id, "TargetType": "ip",
-        "HealthCheckProtocol": "HTTPS", "HealthCheckPath": "/readyz", "HealthCheckIntervalSeconds": 5,
-        "HealthCheckTimeoutSeconds": 4, "HealthyThresholdCount": 2, "UnhealthyThresholdCount": 2,
-    });
-    let target_group =
-        text(&elb(context, "CreateTargetGroup", target_group).await?["TargetGroups"][0]["TargetGroupArn"])?;
-    // Watches never end by themselves. After the delay, the API server asks its clients to reconnect.
-    let attributes = json!([
-        {"Key": "deregistration_delay.timeout_seconds", "Value": "3"},
-        {"Key": "load_balancing.cross_zone.enabled", "Value": "true"},
-    ]);
-    elb(
-        context,
-        "ModifyTargetGroupAttributes",
-        json!({"TargetGroupArn": target_group, "Attributes": attributes}),
-    )
-    .await?;
-    let balancer = json!({
-        "Name": name, "Type": "network", "SecurityGroups": [row.endpoint_security_group],
-        "Subnets": Vec::from_iter(row.zones.iter().map(|zone| &zone.subnet)),
-        "Scheme": if context.cluster.endpoint_public_access { "internet-facing" } else { "internal" },
-    });
-    let balancer = &elb(context, "CreateLoadBalancer", balancer).await?["LoadBalancers"][0];
-    let dns_name =
-        if row.dns_name.is_empty() { text(&balancer["DNSName"])? } else { restore_dns_name(context).await? };
-    let mut listener = json!({
-        "Protocol": "TCP", "Port": row.port,
-        "DefaultActions": [{"Type": "forward", "TargetGroupArn": target_group}],
-    });
-    if let Some(arn) = find_balancer(context).await?.and_then(|it| it.listener) {
-        listener["ListenerArn"] = arn.into();
-        elb(context, "ModifyListener", listener).await?;
-    } else {
-        listener["LoadBalancerArn"] = balancer["LoadBalancerArn"].clone();
-        elb(context, "CreateListener", listener).await?;
-    }
+    let invoke = move |operation: &'static str, input: Value| elb(context, operation, input);
+
+    let target_group = TargetGroupSpec {
+        name: &name,
+        protocol: Protocol::Tcp,
+        port: API_SERVER_PORT,
+        vpc_id: &context.cluster.vpc_id,
+        has_ip_targets: true,
+        health_check: HealthCheck {
+            protocol: Protocol::Https,
+            path: Some("/readyz"),
+            unhealthy_threshold_count: 2,
+            ..HealthCheck::TCP
+        },
+        tags: None,
+    };
+    let target_group = target_group.ensure(invoke).await?.ok_or_else(missing_id)?;
+    ensure_attributes(&target_group, DEREGISTRATION_DELAY_S, invoke).await?;
+
+    let balancer = LoadBalancerSpec {
+        name: &name,
+        is_network: true,
+        is_internal: !context.cluster.endpoint_public_access,
+        subnets: row.zones.iter().map(|zone| zone.subnet.clone()).collect(),
+        security_group: &row.endpoint_security_group,
+        tags: None,
+    };
+    let (arn, dns_name) = balancer.ensure(invoke).await?.ok_or_else(missing_id)?;
+    let dns_name = if row.dns_name.is_empty() { dns_name } else { restore_dns_name(context).await? };
+
+    let listener = ListenerSpec {
+        load_balancer_arn: &arn,
+        protocol: Protocol::Tcp,
+        port: row.port,
+        target_group_arns: vec![target_group.clone()],
+    };
+    let existing_arn = find_balancer(context).await?.and_then(|it| it.listener);
+    listener.ensure(existing_arn.as_deref(), invoke).await?;
+
     let row = update(context, |row| {
         row.dns_name.clone_from(&dns_name);
         row.target_group_arn.clone_from(&target_group);
@@ -288,6 +295,9 @@ fn ignore(result: Result<Value, DriverError>, code: &str) -> Result<Option<Value
 }
 
 fn text(value: &Value) -> Result<String, DriverError> {
-    let missing = || DriverError::Unexpected("a response lacks the ID of the created resource".to_owned());
-    value.as_str().map(str::to_owned).ok_or_else(missing)
+    value.as_str().map(str::to_owned).ok_or_else(missing_id)
+}
+
+fn missing_id() -> DriverError {
+    DriverError::Unexpected("a response lacks the ID of the created resource".to_owned())
 }

@@ -10,6 +10,9 @@ use crate::error::Error;
 use crate::invoke::text;
 use crate::wait::{self, Progress};
 use barque_compose::{NetworkMode, Port, Project, Reference, Resolved};
+use barque_elb_client::{
+    HealthCheck, ListenerSpec, LoadBalancerSpec, Protocol, TargetGroupSpec, ensure_attributes,
+};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +36,18 @@ async fn find(session: &Session) -> Result<Option<(Balancer, Vec<Value>)>, Error
 async fn tags(session: &Session, arn: &Value) -> Result<Value, Error> {
     let mut described = session.invoker.call(&elb("DescribeTags"), json!({"ResourceArns": [arn]})).await?;
     Ok(described["TagDescriptions"][0]["Tags"].take())
+}
+
+async fn write(session: &Session, operation: &str, input: Value) -> Result<Value, Error> {
+    session.write(&elb(operation), input).await
+}
+
+const fn protocol(port: &Port) -> Protocol {
+    match port.protocol {
+        barque_compose::Protocol::Tcp => Protocol::Tcp,
+        barque_compose::Protocol::Udp => Protocol::Udp,
+        barque_compose::Protocol::TcpUdp => Protocol::TcpUdp,
+    }
 }
 
 fn target_group(listener: &Value) -> String {
@@ -70,28 +85,27 @@ pub(super) async fn put(
     }
     let group = put_security_groups(session, groups, &ports, &kept, resolved).await?;
     let arn = match balancer {
-        Some(balancer) => json!(balancer.arn),
+        Some(balancer) => balancer.arn,
         None => create(session, &groups.vpc, &group).await?,
     };
     for (port, mode) in ports {
         let group = put_target_group(session, (port, mode), &groups.vpc, resolved).await?;
-        let mut input = json!({"Protocol": port.protocol, "Port": port.published,
-            "DefaultActions": [{"Type": "forward", "TargetGroupArn": group}]});
-        match listeners.iter().find(|listener| listener["Port"] == port.published) {
-            Some(listener) if target_group(listener) == group => {}
-            Some(listener) => {
-                input["ListenerArn"] = listener["ListenerArn"].clone();
-                session
-                    .change(format!("~ listener {}", port.published), &elb("ModifyListener"), input)
-                    .await?;
-            }
-            None => {
-                input["LoadBalancerArn"] = arn.clone();
-                session
-                    .change(format!("+ listener {}", port.published), &elb("CreateListener"), input)
-                    .await?;
-            }
+        let existing = listeners.iter().find(|listener| listener["Port"] == port.published);
+        if existing.is_some_and(|listener| target_group(listener) == group) {
+            continue;
         }
+
+        let sign = if existing.is_some() { '~' } else { '+' };
+        session.announce(format!("{sign} listener {}", port.published))?;
+
+        let listener = ListenerSpec {
+            load_balancer_arn: &arn,
+            protocol: protocol(port),
+            port: port.published.into(),
+            target_group_arns: vec![group],
+        };
+        let existing_arn = existing.and_then(|listener| listener["ListenerArn"].as_str());
+        listener.ensure(existing_arn, |operation, input| write(session, operation, input)).await?;
     }
     Ok(())
 }
@@ -126,17 +140,26 @@ async fn put_security_groups(
     Ok(id)
 }
 
-async fn create(session: &Session, vpc: &str, group: &str) -> Result<Value, Error> {
+/// Returns the new load balancer's ARN, which is empty if this pass changes nothing.
+async fn create(session: &Session, vpc: &str, group: &str) -> Result<String, Error> {
     let input = json!({"Filters": [{"Name": "vpc-id", "Values": [vpc]}]});
     let subnets = session.invoker.list("ec2:DescribeSubnets", input, ("Subnets", "NextToken")).await?;
     let by_zone: BTreeMap<_, _> =
         subnets.iter().map(|it| (text(&it["AvailabilityZone"]), &it["SubnetId"])).collect();
     let name = session.names.load_balancer();
-    let input = json!({"Name": name, "Type": "network", "Subnets": by_zone.values().collect::<Vec<_>>(),
-        "SecurityGroups": [group], "Tags": session.tags()});
-    let created =
-        session.change(format!("+ load balancer {name}"), &elb("CreateLoadBalancer"), input).await?;
-    Ok(created["LoadBalancers"][0]["LoadBalancerArn"].clone())
+    let balancer = LoadBalancerSpec {
+        name: &name,
+        is_network: true,
+        is_internal: false,
+        subnets: by_zone.into_values().map(text).collect(),
+        security_group: group,
+        tags: Some(session.tags()),
+    };
+
+    session.announce(format!("+ load balancer {name}"))?;
+    let (arn, _) =
+        balancer.ensure(|operation, input| write(session, operation, input)).await?.unwrap_or_default();
+    Ok(arn)
 }
 
 /// Returns the ARN of the port's target group.
@@ -152,28 +175,34 @@ async fn put_target_group(
         return Ok(arn.clone());
     }
     let found = session.invoker.call(&elb("DescribeTargetGroups"), json!({"Names": [name]})).await;
-    let group = match optional(found, "TargetGroupNotFound")? {
-        Some(found) => found,
-        None => {
-            let input = json!({"Name": name, "Protocol": port.protocol, "Port": port.target, "VpcId": vpc,
-                "TargetType": if mode == NetworkMode::Awsvpc { "ip" } else { "instance" }, "Tags": session.tags(),
-                "HealthCheckPort": port.health_port.map_or("traffic-port".into(), |port| port.to_string()),
-                "HealthCheckProtocol": "TCP", "HealthCheckIntervalSeconds": 5, "HealthCheckTimeoutSeconds": 4,
-                "HealthyThresholdCount": 2, "UnhealthyThresholdCount": 3});
-            session.change(format!("+ target group {name}"), &elb("CreateTargetGroup"), input).await?
-        }
+    let found = optional(found, "TargetGroupNotFound")?.unwrap_or_default();
+    let group = &found["TargetGroups"][0];
+
+    let arn = if group.is_object() {
+        Some(text(&group["TargetGroupArn"]))
+    } else {
+        let spec = TargetGroupSpec {
+            name,
+            protocol: protocol(port),
+            port: port.target,
+            vpc_id: vpc,
+            has_ip_targets: mode == NetworkMode::Awsvpc,
+            health_check: HealthCheck { port: port.health_port, ..HealthCheck::TCP },
+            tags: Some(session.tags()),
+        };
+        session.announce(format!("+ target group {name}"))?;
+        spec.ensure(|operation, input| write(session, operation, input)).await?
     };
-    let group = &group["TargetGroups"][0];
+
     // A group gets its listener last, so one without a listener may be the remainder of an interrupted command.
-    if group.is_object() && items(&group["LoadBalancerArns"]).next().is_none() {
-        session
-            .require_owned(format!("target group {name}"), &tags(session, &group["TargetGroupArn"]).await?)?;
-        let input = json!({"TargetGroupArn": group["TargetGroupArn"], "Attributes": [
-            {"Key": "deregistration_delay.timeout_seconds", "Value": DEREGISTRATION_DELAY_S.to_string()},
-            {"Key": "load_balancing.cross_zone.enabled", "Value": "true"}]});
-        session.write(&elb("ModifyTargetGroupAttributes"), input).await?;
+    if let Some(arn) = &arn
+        && items(&group["LoadBalancerArns"]).next().is_none()
+    {
+        session.require_owned(format!("target group {name}"), &tags(session, &json!(arn)).await?)?;
+        ensure_attributes(arn, DEREGISTRATION_DELAY_S, |operation, input| write(session, operation, input))
+            .await?;
     }
-    Ok(resolve(resolved, reference, group["TargetGroupArn"].as_str().map(Into::into)))
+    Ok(resolve(resolved, reference, arn))
 }
 
 /// Deletes the target groups that are not `used` and, if none is, the load balancer.

@@ -7,6 +7,9 @@ use super::{elb, items, unpublish};
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
 use crate::wait::{self, Progress};
+use barque_elb_client::{
+    HealthCheck, ListenerSpec, LoadBalancerSpec, Protocol, TargetGroupSpec, ensure_attributes,
+};
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
 use barque_proto::control::v1::{CreateServiceRequest, GetTaskDefinitionRequest};
 use barque_proto::types::v1::{AdvancedConfiguration, LoadBalancer, Routing, TargetGroup, target_group};
@@ -129,10 +132,18 @@ impl Publisher<'_> {
             self.allow(&self.find_security_group(&vpc, tasks_group).await?, self.ports.container, source)
                 .await?;
         }
-        let kind = if self.ports.is_tcp { "network" } else { "application" };
-        let input = json!({"Name": self.name, "Type": kind, "Subnets": subnets, "SecurityGroups": [security_group],
-            "Tags": self.tags});
-        let created = self.invoker.call(&elb("CreateLoadBalancer"), input).await?;
+
+        let balancer = LoadBalancerSpec {
+            name: &self.name,
+            is_network: self.ports.is_tcp,
+            is_internal: false,
+            subnets,
+            security_group: &security_group,
+            tags: Some(self.tags.clone()),
+        };
+        let (arn, _) =
+            balancer.ensure(|operation, input| self.elb(operation, input)).await?.unwrap_or_default();
+
         let primary = self.create_target_group(self.name.clone(), &vpc, is_awsvpc).await?;
         let rollout = request.deployment_configuration.as_ref().and_then(|it| it.rollout.as_ref());
         let alternate = if rollout
@@ -143,11 +154,9 @@ impl Publisher<'_> {
         } else {
             None
         };
-        let groups = [(Some(&primary), 1), (alternate.as_ref(), 0)].into_iter();
-        let groups =
-            groups.filter_map(|(arn, weight)| Some(json!({"TargetGroupArn": arn?, "Weight": weight})));
-        let rule =
-            self.create_listener(&created["LoadBalancers"][0]["LoadBalancerArn"], groups.collect()).await?;
+
+        let groups = std::iter::once(primary.clone()).chain(alternate.clone()).collect();
+        let rule = self.create_listener(&arn, groups).await?;
         Ok(LoadBalancer {
             group: Some(TargetGroup { kind: Some(target_group::Kind::Arn(primary)) }),
             container_port: self.ports.container.into(),
@@ -207,46 +216,54 @@ impl Publisher<'_> {
     }
 
     async fn create_target_group(&self, name: String, vpc: &str, is_awsvpc: bool) -> Result<String, Error> {
-        let mut input = json!({"Name": name, "Protocol": self.protocol(), "Port": self.ports.container, "VpcId": vpc,
-            "TargetType": if is_awsvpc { "ip" } else { "instance" }, "Tags": self.tags,
-            "HealthCheckIntervalSeconds": 5, "HealthCheckTimeoutSeconds": 4,
-            "HealthyThresholdCount": 2, "UnhealthyThresholdCount": 3});
+        let mut health_check = HealthCheck::TCP;
         if !self.ports.is_tcp || self.health_path.is_some() {
-            input["HealthCheckProtocol"] = json!("HTTP");
-            input["HealthCheckPath"] = json!(self.health_path.unwrap_or("/"));
-            input["Matcher"] =
-                json!({"HttpCode": if self.health_path.is_some() { "200-399" } else { "200-499" }});
+            health_check.protocol = Protocol::Http;
+            health_check.path = Some(self.health_path.unwrap_or("/"));
+            health_check.http_code = Some(if self.health_path.is_some() { "200-399" } else { "200-499" });
         }
-        let arn = text(
-            &self.invoker.call(&elb("CreateTargetGroup"), input).await?["TargetGroups"][0]["TargetGroupArn"],
-        );
-        let attributes = json!([
-            {"Key": "deregistration_delay.timeout_seconds", "Value": DEREGISTRATION_DELAY_S.to_string()},
-            {"Key": "load_balancing.cross_zone.enabled", "Value": "true"},
-        ]);
-        let input = json!({"TargetGroupArn": arn, "Attributes": attributes});
-        self.invoker.call(&elb("ModifyTargetGroupAttributes"), input).await?;
+        let group = TargetGroupSpec {
+            name: &name,
+            protocol: self.protocol(),
+            port: self.ports.container,
+            vpc_id: vpc,
+            has_ip_targets: is_awsvpc,
+            health_check,
+            tags: Some(self.tags.clone()),
+        };
+
+        let arn = group.ensure(|operation, input| self.elb(operation, input)).await?.unwrap_or_default();
+        ensure_attributes(&arn, DEREGISTRATION_DELAY_S, |operation, input| self.elb(operation, input))
+            .await?;
         Ok(arn)
     }
 
     /// Returns the ARN through which deployments shift traffic: that of the default rule, or of a TCP listener.
-    async fn create_listener(&self, balancer: &Value, groups: Vec<Value>) -> Result<String, Error> {
-        let input = json!({"LoadBalancerArn": balancer, "Protocol": self.protocol(), "Port": self.ports.listener,
-            "DefaultActions": [{"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}]});
+    async fn create_listener(&self, balancer: &str, groups: Vec<String>) -> Result<String, Error> {
+        let spec = ListenerSpec {
+            load_balancer_arn: balancer,
+            protocol: self.protocol(),
+            port: self.ports.listener.into(),
+            target_group_arns: groups,
+        };
         let listener =
-            text(&self.invoker.call(&elb("CreateListener"), input).await?["Listeners"][0]["ListenerArn"]);
+            spec.ensure(None, |operation, input| self.elb(operation, input)).await?.unwrap_or_default();
         if self.ports.is_tcp {
             return Ok(listener);
         }
-        let rules = self.invoker.call(&elb("DescribeRules"), json!({"ListenerArn": listener})).await?;
+        let rules = self.elb("DescribeRules", json!({"ListenerArn": listener})).await?;
         Ok(items(&rules["Rules"])
             .find(|rule| rule["IsDefault"] == true)
             .map(|it| text(&it["RuleArn"]))
             .unwrap_or_default())
     }
 
-    const fn protocol(&self) -> &'static str {
-        if self.ports.is_tcp { "TCP" } else { "HTTP" }
+    async fn elb(&self, operation: &str, input: Value) -> Result<Value, Error> {
+        self.invoker.call(&elb(operation), input).await
+    }
+
+    const fn protocol(&self) -> Protocol {
+        if self.ports.is_tcp { Protocol::Tcp } else { Protocol::Http }
     }
 }
 
