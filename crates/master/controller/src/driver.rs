@@ -33,6 +33,9 @@ const ROUND_TIME_MAX: Duration = Duration::from_millis(5);
 const COOLDOWN_FACTOR: u32 = 4;
 /// Maximum cooldown, in case the host stalled during a pass.
 const COOLDOWN_MAX: Duration = Duration::from_millis(500);
+/// The cooldown that each repeated failure adds. A change bypasses the backoff, and a failing pass may cause one.
+const FAILURE_COOLDOWN_MS: u64 = 50;
+const FAILURE_COOLDOWN_MS_MAX: u64 = 1000;
 /// The longest sleep until a timer, which bounds the effect of a step of the clock.
 const SLEEP_MS_MAX: u64 = 5000;
 /// Interval at which a leader that has work checks whether it holds the lease.
@@ -213,11 +216,14 @@ impl<R: Reconciler> Driver<R> {
         let now = self.replica.now();
         self.status.record(&key, result.as_ref().err(), now);
 
+        let repeats = u64::from(self.status.failures(&key).saturating_sub(1));
+        let pause_ms = (repeats * FAILURE_COOLDOWN_MS).min(FAILURE_COOLDOWN_MS_MAX).max(R::PAUSE_MS);
+
         let others = u32::try_from(self.queue.cooldown_count()).unwrap_or(u32::MAX);
         let cooldown = busy.saturating_mul(COOLDOWN_FACTOR.saturating_mul(others.saturating_add(1)));
         let cooldown_ms = u64::try_from(cooldown.min(COOLDOWN_MAX).as_millis()).unwrap_or_default();
-        if cooldown_ms >= COOLDOWN_FACTOR.into() || R::PAUSE_MS > 0 {
-            self.queue.cool_down(key.clone(), started_at.plus_ms(cooldown_ms).max(now.plus_ms(R::PAUSE_MS)));
+        if cooldown_ms >= COOLDOWN_FACTOR.into() || pause_ms > 0 {
+            self.queue.cool_down(key.clone(), started_at.plus_ms(cooldown_ms).max(now.plus_ms(pause_ms)));
         }
 
         let wake_at =

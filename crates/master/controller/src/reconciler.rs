@@ -60,6 +60,7 @@ pub trait Reconciler: Send + Sync + 'static {
     ) -> impl Future<Output = PassResult> + Send;
 
     /// Returns when to repeat a pass after `failures` consecutive failures, unless a change affects the key earlier.
+    /// After repeated failures, such a change waits for up to a second.
     fn retry_at(&self, now: Timestamp, failures: u32) -> Timestamp {
         now.plus_ms(backoff_ms(failures, rand::random()))
     }

@@ -149,3 +149,29 @@ async fn snapshot_ending_with_raft_entries_wakes_all_jobs_once() {
     });
     assert_eq!(woken, [3, 0, 0]);
 }
+
+#[tokio::test]
+async fn repeated_failures_delay_a_woken_key_for_at_most_a_second() {
+    let masters = Masters::one().await;
+    let replica = masters.only();
+    let mut driver = Driver::new(replica, &Arc::new(Rows::default()), 1);
+    let key = Key::new(KIND, "fails");
+
+    for failures in 1..=30 {
+        let result = Err("refused".into());
+        driver.finish(Finished {
+            key: key.clone(),
+            memory: (),
+            result,
+            started_at: replica.now(),
+            busy: Duration::ZERO,
+        });
+        driver.queue.wake([key.clone()]);
+
+        if failures > 1 {
+            assert_eq!(driver.queue.take(), None);
+            driver.queue.advance(replica.now().plus_ms(1000));
+        }
+        assert_eq!(driver.queue.take(), Some(key.clone()));
+    }
+}
