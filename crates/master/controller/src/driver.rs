@@ -36,6 +36,8 @@ const COOLDOWN_MAX: Duration = Duration::from_millis(500);
 /// The cooldown that each repeated failure adds. A change bypasses the backoff, and a failing pass may cause one.
 const FAILURE_COOLDOWN_MS: u64 = 50;
 const FAILURE_COOLDOWN_MS_MAX: u64 = 1000;
+/// Interval at which a loop checks whether the rows that it has skipped were replaced or deleted.
+const REVIEW_INTERVAL_MS: u64 = 500;
 /// The longest sleep until a timer, which bounds the effect of a step of the clock.
 const SLEEP_MS_MAX: u64 = 5000;
 /// Interval at which a leader that has work checks whether it holds the lease.
@@ -113,6 +115,7 @@ impl<R: Reconciler> Driver<R> {
 
         loop {
             self.read_changes();
+            self.status.review_skipped();
             while let Poll::Ready(Some(finished)) = futures::poll!(self.passes.next()) {
                 self.finish(finished);
             }
@@ -212,8 +215,9 @@ impl<R: Reconciler> Driver<R> {
         Some(started.elapsed().min(COOLDOWN_MAX))
     }
 
-    fn finish(&mut self, Finished { key, memory, result, started_at, busy }: Finished<R>) {
+    fn finish(&mut self, Finished { key, memory, result, skipped, index, started_at, busy }: Finished<R>) {
         let now = self.replica.now();
+        self.status.record_skipped(skipped, index);
         self.status.record(&key, result.as_ref().err(), now);
 
         let repeats = u64::from(self.status.failures(&key).saturating_sub(1));
@@ -235,7 +239,8 @@ impl<R: Reconciler> Driver<R> {
     }
 
     fn idle_delay(&self) -> Option<Duration> {
-        let next_at = self.queue.next_at().into_iter().chain(self.resync_at).min()?;
+        let review_at = self.status.has_skipped().then(|| self.replica.now().plus_ms(REVIEW_INTERVAL_MS));
+        let next_at = self.queue.next_at().into_iter().chain(self.resync_at).chain(review_at).min()?;
         Some(Duration::from_millis(next_at.since_ms(self.replica.now()).clamp(1, SLEEP_MS_MAX)))
     }
 }

@@ -13,7 +13,7 @@
 //!   it has not applied yet. A command with an unknown outcome is retried under the same request ID before
 //!   anything else is planned for its key.
 //! - A pass that fails or panics is retried with backoff, without affecting other keys. A panic, or a minute of
-//!   failures, raises an alarm that names the key.
+//!   failures, raises an alarm that names the key. So does a row that a pass over many rows has to `skip`.
 //! - Each key has at most one pass in progress. A change during that pass triggers another.
 //! - An unused loop has no timer, and entries that do not concern a loop do not wake it.
 //!
@@ -38,6 +38,7 @@ mod launch;
 mod periodic;
 mod reconciler;
 mod scheduler;
+mod skip;
 mod traffic;
 mod wake_queue;
 
@@ -52,4 +53,5 @@ pub use follower::follow_leader;
 pub use launch::{Credentials, Launch};
 pub use periodic::{EVERYTHING, Periodic, repeat};
 pub use reconciler::{Leader, PassResult, Reconciler};
+pub use skip::{contain_row, skip_row};
 pub use traffic::{NoLoadBalancer, Traffic};

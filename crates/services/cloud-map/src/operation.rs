@@ -3,7 +3,7 @@
 use barque_aws_protocol::shape::Timestamp;
 use barque_context::MasterContext;
 use barque_routing::cloud_map::Operation;
-use barque_service_kit::control::{Leader, Periodic, ProviderError};
+use barque_service_kit::control::{Leader, Periodic, ProviderError, decodable};
 use barque_service_kit::{Access, Error, Page, Query, Resource, Transaction, View, transact};
 
 use crate::filter::Filter;
@@ -102,8 +102,9 @@ impl Query for op::ListOperations {
 pub async fn purge_operations(master: &MasterContext, now_ms: u64) -> Result<bool, Error> {
     // The list is read outside the transaction, which would otherwise conflict with every new operation.
     let expired = barque_service_kit::read(master, barque_context::Consistency::Linearizable, |view| {
-        let oldest = view.list::<Operation>("", None).take(PURGE_BATCH_MAX).collect::<Result<Vec<_>, _>>()?;
-        let expired = oldest.into_iter().filter(|operation| operation.created_at_ms + RETENTION_MS < now_ms);
+        let oldest = view.list::<Operation>("", None).filter_map(decodable).take(PURGE_BATCH_MAX);
+        let expired =
+            oldest.filter(|operation| operation.created_at_ms.saturating_add(RETENTION_MS) < now_ms);
         Ok::<Vec<String>, Error>(expired.map(|operation| operation.value.id).collect())
     })
     .await?;

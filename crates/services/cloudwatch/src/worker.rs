@@ -4,7 +4,7 @@ use barque_context::MasterContext;
 use barque_monitoring::alarm::CHILD_INDEX;
 use barque_monitoring::{Alarm, EVALUATION_DELAY_MS, EvaluatorProgress, Series, expire_series};
 use barque_service_kit::control::{
-    self, Event, Leader, PassResult, Periodic, ProviderError, Reconciler, State,
+    self, Event, Leader, PassResult, Periodic, ProviderError, Reconciler, State, skip_undecodable,
 };
 use barque_service_kit::{Key, Resource};
 
@@ -43,7 +43,7 @@ impl Periodic for SeriesExpiry {
     }
 
     async fn run(&self, leader: &Leader, (): &mut ()) -> Result<(), ProviderError> {
-        expire_series(&self.0, leader.now().0).await?;
+        skip_undecodable(expire_series(&self.0, leader.now().0).await)?;
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use barque_context::{Consistency, MasterContext};
 use barque_outbox::{Authority, INLINE_BYTES_MAX, Payload, admit};
-use barque_service_kit::control::{ProviderError, contain};
+use barque_service_kit::control::{ProviderError, contain, contain_row};
 use barque_service_kit::{Resource, StoreError, Transaction, read};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -123,41 +123,47 @@ impl<'a> Batch<'a> {
     /// Adds the deliveries of an event to the targets of one rule.
     pub(crate) async fn add_rule(&mut self, rule_id: &str, event: &Value) -> Result<(), StoreError> {
         self.triggered.push(rule_id.to_owned());
-        let scope = self.master.scope();
-        let now_ms = self.master.replica().now().0;
         for stored in self.targets(rule_id).await? {
-            let queue = Target::key(&stored.id()).to_string();
-            let definition = Definition::parse(&stored.definition);
-            let source_arn = rule::arn(scope, rule_id);
-            let arn = definition.text("Arn");
-            let input = match definition.input(event, &source_arn, now_ms) {
-                Ok(input) => input,
-                Err(error) => {
-                    self.drop_event(&queue, &error.to_string());
-                    continue;
-                }
-            };
-            let whole_event = || event.to_string();
-            let (parameters, input) = match TargetKind::of(scope, arn) {
-                Some(TargetKind::Cluster) => {
-                    let started_by =
-                        format!("events-rule/{}", rule_id.rsplit('/').next().unwrap_or_default());
-                    (target::ecs::request(&definition, &started_by), input.unwrap_or_default())
-                }
-                Some(TargetKind::LogGroup(_)) => log_event(input, event, now_ms),
-                _ => (fill_paths(&definition.0["HttpParameters"], event), input.unwrap_or_else(whole_event)),
-            };
-            let authority = match definition.text("RoleArn") {
-                "" => Authority::Service { name: rule::SERVICE, source_arn },
-                role => Authority::Role { service: rule::SERVICE, role_arn: role.to_owned(), source_arn },
-            };
-            let arn = arn.to_owned();
-            let retry = definition.retry();
-            let parameters = parameters.to_string();
-            self.add(barque_outbox::Target { arn, queue, authority, retry, parameters, delay_ms: 0 }, input)
-                .await?;
+            let key = Target::key(&stored.id());
+            let added = contain_row(key.clone(), self.add_target(rule_id, &stored, event)).await;
+            if added.transpose()?.is_none() {
+                self.drop_event(&key.to_string(), "The event was dropped because of an internal error.");
+            }
         }
         Ok(())
+    }
+
+    async fn add_target(&mut self, rule_id: &str, stored: &Target, event: &Value) -> Result<(), StoreError> {
+        let scope = self.master.scope();
+        let now_ms = self.master.replica().now().0;
+        let queue = Target::key(&stored.id()).to_string();
+        let definition = Definition::parse(&stored.definition);
+        let source_arn = rule::arn(scope, rule_id);
+        let arn = definition.text("Arn");
+        let input = match definition.input(event, &source_arn, now_ms) {
+            Ok(input) => input,
+            Err(error) => {
+                self.drop_event(&queue, &error.to_string());
+                return Ok(());
+            }
+        };
+        let whole_event = || event.to_string();
+        let (parameters, input) = match TargetKind::of(scope, arn) {
+            Some(TargetKind::Cluster) => {
+                let started_by = format!("events-rule/{}", rule_id.rsplit('/').next().unwrap_or_default());
+                (target::ecs::request(&definition, &started_by), input.unwrap_or_default())
+            }
+            Some(TargetKind::LogGroup(_)) => log_event(input, event, now_ms),
+            _ => (fill_paths(&definition.0["HttpParameters"], event), input.unwrap_or_else(whole_event)),
+        };
+        let authority = match definition.text("RoleArn") {
+            "" => Authority::Service { name: rule::SERVICE, source_arn },
+            role => Authority::Role { service: rule::SERVICE, role_arn: role.to_owned(), source_arn },
+        };
+        let arn = arn.to_owned();
+        let retry = definition.retry();
+        let parameters = parameters.to_string();
+        self.add(barque_outbox::Target { arn, queue, authority, retry, parameters, delay_ms: 0 }, input).await
     }
 
     /// Adds one delivery, or reports why it is dropped.
@@ -247,8 +253,11 @@ impl<'a> Batch<'a> {
     }
 
     async fn targets(&self, rule_id: &str) -> Result<Vec<Target>, StoreError> {
-        read(self.master, Consistency::Stale, |view| Ok(target::of_rule(view, rule_id).unwrap_or_default()))
-            .await
+        read(self.master, Consistency::Stale, |view| {
+            let targets = view.list::<Target>(&format!("{rule_id}/"), None);
+            Ok(targets.flatten().map(|target| target.value).collect())
+        })
+        .await
     }
 }
 

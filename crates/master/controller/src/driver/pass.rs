@@ -2,8 +2,10 @@
 
 use crate::error::contain;
 use crate::reconciler::{Leader, PassResult, Reconciler};
+use crate::skip::{self, Skipped};
 use barque_model::Timestamp;
 use barque_replica::Consistency;
+use barque_state::State;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,6 +18,9 @@ pub(super) struct Finished<R: Reconciler> {
     pub(super) key: R::Key,
     pub(super) memory: R::Memory,
     pub(super) result: PassResult,
+    pub(super) skipped: Skipped,
+    /// The applied log index at the start of the pass.
+    pub(super) index: u64,
     pub(super) started_at: Timestamp,
     /// The time for which the pass occupied its thread.
     pub(super) busy: Duration,
@@ -29,6 +34,8 @@ pub(super) async fn run<R: Reconciler>(
     mut memory: R::Memory,
 ) -> Finished<R> {
     let started_at = leader.now();
+    let index = leader.replica.with_state(State::last_applied);
+    let mut skipped = Skipped::new();
     let mut busy = Duration::ZERO;
 
     let outcome = {
@@ -39,7 +46,7 @@ pub(super) async fn run<R: Reconciler>(
 
         poll_fn(|context| {
             let started = Instant::now();
-            let polled = contain(|| work.as_mut().poll(context));
+            let polled = skip::collect(&mut skipped, || contain(|| work.as_mut().poll(context)));
             busy += started.elapsed();
 
             polled.map_or_else(|panic| Poll::Ready(Err(panic)), |poll| poll.map(Ok))
@@ -52,5 +59,5 @@ pub(super) async fn run<R: Reconciler>(
         memory = R::Memory::default();
         Err(panic.into())
     });
-    Finished { key, memory, result, started_at, busy }
+    Finished { key, memory, result, skipped, index, started_at, busy }
 }

@@ -1,8 +1,10 @@
 //! Counts the failures of each key, and reports a loop's state and alarm.
 
 use crate::error::{Panic, ProviderError};
+use crate::skip::Skipped;
 use barque_model::Timestamp;
 use barque_replica::Replica;
+use barque_state::store::Key;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
@@ -19,11 +21,13 @@ pub(super) struct Status<K> {
     streaks: BTreeMap<K, (u32, Timestamp)>,
     /// The last failure of each key that needs an operator.
     alarming: BTreeMap<K, String>,
+    /// The skipped rows, each with the log index at which its pass started, and its failure.
+    skipped: BTreeMap<Key, (u64, String)>,
 }
 
 impl<K: Clone + Ord + Display> Status<K> {
     pub(super) const fn new(replica: Replica, name: &'static str) -> Self {
-        Self { replica, name, streaks: BTreeMap::new(), alarming: BTreeMap::new() }
+        Self { replica, name, streaks: BTreeMap::new(), alarming: BTreeMap::new(), skipped: BTreeMap::new() }
     }
 
     pub(super) fn failures(&self, key: &K) -> u32 {
@@ -42,7 +46,7 @@ impl<K: Clone + Ord + Display> Status<K> {
 
         self.replica.control_loops().update(self.name, |report| {
             report.pass_count += 1;
-            report.failing_count = self.streaks.len() as u64;
+            report.failing_count = self.failing_count();
 
             if let Some(message) = failure {
                 report.last_error_at_ms = now.0;
@@ -51,6 +55,41 @@ impl<K: Clone + Ord + Display> Status<K> {
                 report.last_success_at_ms = now.0;
             }
         });
+    }
+
+    pub(super) fn has_skipped(&self) -> bool {
+        !self.skipped.is_empty()
+    }
+
+    pub(super) fn record_skipped(&mut self, rows: Skipped, index: u64) {
+        for (key, cause) in rows {
+            if self.skipped.insert(key.clone(), (index, describe(&key, &cause))).is_none() {
+                tracing::warn!(control_loop = self.name, %key, %cause, "skipping a resource");
+                self.update_alarm();
+            }
+        }
+    }
+
+    /// Forgets the skipped rows that have been replaced or deleted.
+    pub(super) fn review_skipped(&mut self) {
+        let count = self.skipped.len();
+        if count == 0 {
+            return;
+        }
+
+        let store = self.replica.with_state(|state| state.store().clone());
+        self.skipped.retain(|key, (index, _)| store.get(key).is_some_and(|found| found.version <= *index));
+
+        if self.skipped.len() < count {
+            self.replica
+                .control_loops()
+                .update(self.name, |report| report.failing_count = self.failing_count());
+            self.update_alarm();
+        }
+    }
+
+    fn failing_count(&self) -> u64 {
+        (self.streaks.len() + self.skipped.len()) as u64
     }
 
     fn record_failure(&mut self, key: &K, error: &ProviderError, now: Timestamp) -> String {
@@ -64,10 +103,7 @@ impl<K: Clone + Ord + Display> Status<K> {
             tracing::debug!(control_loop = self.name, %key, failures, %error, "a pass failed; retrying");
         }
 
-        // The cause may quote a user's input, and ends up on an operator's terminal.
-        let message = format!("{key}: {error}").replace(char::is_control, " ");
-        let message: String = message.chars().take(MESSAGE_CHARS_MAX).collect();
-
+        let message = describe(key, error);
         if error.is::<Panic>() || now.since_ms(*since) >= ALARM_AFTER_MS {
             self.alarming.insert(key.clone(), message.clone());
             self.update_alarm();
@@ -76,12 +112,19 @@ impl<K: Clone + Ord + Display> Status<K> {
     }
 
     fn update_alarm(&self) {
-        let message = self.alarming.values().next().map(|first| match self.alarming.len() {
+        let mut failures = self.alarming.values().chain(self.skipped.values().map(|(_, message)| message));
+        let message = failures.next().map(|first| match self.alarming.len() + self.skipped.len() {
             1 => format!("the control loop {} fails for {first}", self.name),
             count => format!("the control loop {} fails for {count} resources, such as {first}", self.name),
         });
         self.replica.control_loops().set_alarm(self.name, message);
     }
+}
+
+fn describe(key: &impl Display, cause: &impl Display) -> String {
+    // The cause may quote a user's input, and ends up on an operator's terminal.
+    let message = format!("{key}: {cause}").replace(char::is_control, " ");
+    message.chars().take(MESSAGE_CHARS_MAX).collect()
 }
 
 impl<K> Drop for Status<K> {

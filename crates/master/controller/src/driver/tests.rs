@@ -37,6 +37,10 @@ impl Reconciler for Rows {
             self.0.lock().push(key.id.clone());
 
             assert!(key.id != "panics", "a bug");
+            if key.id == "sweeps" {
+                let work = async { assert!(key.id.is_empty(), "a bug") };
+                crate::contain_row(Key::new("test:other", "bad"), work).await;
+            }
             if key.id == "hangs" {
                 std::future::pending::<()>().await;
             }
@@ -163,6 +167,8 @@ async fn repeated_failures_delay_a_woken_key_for_at_most_a_second() {
             key: key.clone(),
             memory: (),
             result,
+            skipped: BTreeMap::new(),
+            index: 0,
             started_at: replica.now(),
             busy: Duration::ZERO,
         });
@@ -174,4 +180,21 @@ async fn repeated_failures_delay_a_woken_key_for_at_most_a_second() {
         }
         assert_eq!(driver.queue.take(), Some(key.clone()));
     }
+}
+
+#[tokio::test]
+async fn alarm_of_skipped_row_ends_without_another_pass() {
+    let masters = Masters::one().await;
+    let replica = masters.only();
+    put(replica, "test:other", "bad").await;
+    let (rows, _controller) = Rows::start(replica);
+    rows.wait_for_pass("bad").await;
+
+    put(replica, KIND, "sweeps").await;
+    let message = wait::until_some("the alarm is raised", || alarm(replica)).await;
+    assert_eq!(message, "the control loop rows fails for test:other/bad: it panicked: a bug");
+
+    write(replica, Write::Delete(Key::new("test:other", "bad"))).await;
+    wait::until_true("the alarm ends", async || alarm(replica).is_none()).await;
+    assert_eq!(*rows.0.lock(), ["bad", "sweeps"]);
 }

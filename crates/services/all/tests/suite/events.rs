@@ -7,7 +7,7 @@ mod webhooks;
 
 use barque_model::{ClusterName, InstanceId, Resources, Verbatim};
 use barque_operations::access::{Principal, Requester};
-use barque_service_kit::Code;
+use barque_service_kit::{Code, Key};
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
 use barque_test_support::master::until_applied;
@@ -234,4 +234,15 @@ async fn stuck_target_leaves_blob_space_for_others() {
     assert_eq!(fixture.rows("events:delivery").len(), 4);
     let alarms = fixture.master.operations.health().alarms;
     assert!(alarms.iter().any(|alarm| alarm.message.contains("stuck")), "{alarms:?}");
+}
+
+#[tokio::test]
+async fn bad_target_does_not_affect_the_other_targets_of_its_rule() {
+    let mut fixture = Fixture::start().await;
+    fixture.workers.shutdown().await;
+    fixture.add_rule("jobs", json!({"source": ["shop"]}), ecs_target(1)).await;
+    crate::bad_rows::put(&fixture.master, Key::new("events:target", "default/jobs/0")).await;
+
+    fixture.put_event("shop", json!({})).await;
+    assert_eq!(fixture.rows("events:delivery").len(), 1);
 }

@@ -4,6 +4,7 @@
 
 mod application_autoscaling;
 mod autoscaling;
+mod bad_rows;
 mod chunks;
 mod cloud_map;
 mod cloudwatch;

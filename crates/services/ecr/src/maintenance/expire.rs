@@ -1,6 +1,7 @@
 //! Applies lifecycle policies.
 
 use barque_context::Consistency;
+use barque_service_kit::control::{contain_row, decodable, skip_undecodable};
 use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 
@@ -20,13 +21,18 @@ impl Maintenance<'_> {
     ///
     /// Returns the last error. The failure of one repository does not stop the others.
     pub async fn expire_images(&self) -> Result<(), EcrError> {
-        let list =
-            |view: &View<'_>| view.list::<LifecyclePolicy>("", None).map(|each| Ok(each?.value)).collect();
+        let list = |view: &View<'_>| {
+            Ok(view.list::<LifecyclePolicy>("", None).filter_map(decodable).map(|each| each.value).collect())
+        };
         let policies: Result<Vec<_>, StoreError> = read(self.master, Consistency::Linearizable, list).await;
         let mut outcome = Ok(());
         for policy in policies? {
-            match self.apply(&policy).await {
+            let applied = contain_row(LifecyclePolicy::key(&policy.repository), self.apply(&policy)).await;
+            match applied.unwrap_or(Ok(())) {
                 Ok(()) | Err(EcrError::RepositoryNotFound(_)) => {}
+                Err(EcrError::Store(error @ StoreError::Undecodable { .. })) => {
+                    skip_undecodable::<()>(Err(error))?;
+                }
                 Err(error) => outcome = Err(error),
             }
             tokio::task::yield_now().await;

@@ -1,6 +1,7 @@
 //! Deletes the rows that nothing needs, and then their objects.
 
 use barque_context::Consistency;
+use barque_service_kit::control::decodable;
 use barque_service_kit::{Resource, StoreError, View, read, transact};
 
 use super::Maintenance;
@@ -80,8 +81,7 @@ impl Maintenance<'_> {
         loop {
             let garbage = read(self.master, Consistency::Stale, |view| {
                 let mut garbage = Vec::new();
-                for row in view.list::<R>("", after.take().as_deref()).take(SCAN_ROWS) {
-                    let row = row?;
+                for row in view.list::<R>("", after.take().as_deref()).filter_map(decodable).take(SCAN_ROWS) {
                     garbage.extend(row.is_garbage(view).then(|| row.id()));
                     after = Some(row.id());
                 }

@@ -1,6 +1,7 @@
 //! Deletes objects that no row names, such as those of a master that crashed between a write and its commit.
 
 use barque_context::Consistency;
+use barque_service_kit::control::skip_undecodable;
 use barque_service_kit::{StoreError, View, read};
 use futures::TryStreamExt;
 use object_store::path::Path;
@@ -27,7 +28,11 @@ impl Maintenance<'_> {
     ///
     /// Returns an error if the rows cannot be read or the objects cannot be listed. Nothing is deleted then.
     pub async fn sweep_objects(&mut self) -> Result<(), EcrError> {
-        let named = read(self.master, Consistency::Linearizable, named_objects).await?;
+        let named = read(self.master, Consistency::Linearizable, named_objects).await;
+
+        // A row that cannot be decoded may name any object.
+        let Some(named) = skip_undecodable(named)? else { return Ok(()) };
+
         let mut objects = self.master.blobs()?.list(Some(&Path::from(object::DIRECTORY)));
         let mut unnamed = BTreeSet::new();
         let mut orphans = Vec::new();

@@ -7,7 +7,7 @@ use barque_context::{Consistency, MasterContext};
 use barque_model::Timestamp;
 use barque_outbox::stored::PendingEvent;
 use barque_replica::{FeedGap, FeedItem};
-use barque_service_kit::control::{EVERYTHING, Event, Leader, PassResult, Reconciler, State};
+use barque_service_kit::control::{EVERYTHING, Event, Leader, PassResult, Reconciler, State, decodable};
 use barque_service_kit::{Resource, StoreError, StoreRejection, read};
 
 use super::commit;
@@ -78,7 +78,9 @@ impl Reconciler for Router {
 /// Routes some of the outbox's events. Returns whether there were any.
 async fn route_pending(master: &MasterContext) -> Result<bool, StoreError> {
     let pending: Vec<_> = read(master, Consistency::Stale, |view| {
-        view.list::<PendingEvent>("", None).take(PASS_LENGTH_MAX).collect::<Result<_, _>>()
+        Ok::<_, StoreError>(
+            view.list::<PendingEvent>("", None).filter_map(decodable).take(PASS_LENGTH_MAX).collect(),
+        )
     })
     .await?;
     let mut batch = Batch::new(master);

@@ -2,7 +2,7 @@
 
 use barque_chunks::Block;
 use barque_context::{Consistency, MasterContext};
-use barque_service_kit::control::{Leader, Periodic, ProviderError};
+use barque_service_kit::control::{Leader, Periodic, ProviderError, decodable, skip_undecodable};
 use barque_service_kit::{Error, Resource, StoreError, read, transact};
 use std::collections::BTreeMap;
 
@@ -47,7 +47,8 @@ pub async fn remove_streams(master: &MasterContext, now_ms: u64) -> Result<(), E
     let mut silent = Vec::new();
     loop {
         let page = read(master, Consistency::Linearizable, |view| {
-            view.list::<Stream>("", after.as_deref()).take(PAGE_SIZE).collect::<Result<Vec<_>, _>>()
+            let streams = view.list::<Stream>("", after.as_deref()).filter_map(decodable);
+            Ok::<Vec<_>, StoreError>(streams.take(PAGE_SIZE).collect())
         });
         let page = page.await?;
         let mut unused = Vec::new();
@@ -59,14 +60,15 @@ pub async fn remove_streams(master: &MasterContext, now_ms: u64) -> Result<(), E
             }
             let active_at_ms = stream.active_at_ms();
             // The margin of a day covers activity that has not been stored, which `save_if_stale` bounds.
-            let is_empty =
-                |oldest_ms: u64| stream.is_automatic && active_at_ms + DAY_MS < oldest_ms.min(now_ms);
+            let is_empty = |oldest_ms: u64| {
+                stream.is_automatic && active_at_ms.saturating_add(DAY_MS) < oldest_ms.min(now_ms)
+            };
             if horizons[&stream.group_uid].is_none_or(is_empty) {
                 unused.push((active_at_ms, stream.id(), stream.uid));
                 continue;
             }
             kept += 1;
-            if stream.is_automatic && active_at_ms + HOUR_MS < now_ms {
+            if stream.is_automatic && active_at_ms.saturating_add(HOUR_MS) < now_ms {
                 silent.push((active_at_ms, stream.id(), stream.uid));
             }
         }
@@ -82,7 +84,10 @@ pub async fn remove_streams(master: &MasterContext, now_ms: u64) -> Result<(), E
 
 /// Returns the earliest timestamp in a group's chunks, or `None` if the group was deleted.
 async fn oldest_event_ms(master: &MasterContext, group_uid: &str) -> Result<Option<u64>, Error> {
-    let group = read(master, Consistency::Stale, |view| Group::with_uid(view, group_uid)).await?;
+    let group = read(master, Consistency::Stale, |view| Group::with_uid(view, group_uid)).await;
+
+    // A group that cannot be read may have events of any age.
+    let Some(group) = skip_undecodable(group)? else { return Ok(Some(0)) };
     let Some(group) = group else { return Ok(None) };
     let blocks = LOGS.list(master, Consistency::Stale, &group.all_records()).await?;
     Ok(Some(blocks.first().map_or(u64::MAX, Block::start_ms)))

@@ -2,7 +2,7 @@
 
 use barque_context::{Caller, Consistency, MasterContext};
 use barque_service_kit::control::{
-    self, EVERYTHING, Event, Leader, PassResult, Reconciler, State, Timestamp,
+    self, EVERYTHING, Event, Leader, PassResult, Reconciler, State, Timestamp, decodable,
 };
 use barque_service_kit::{Resource, StoreError, View, read, transact};
 
@@ -87,13 +87,13 @@ fn select(view: &View<'_>, is_due: bool) -> Result<Vec<Command>, StoreError> {
     if !is_short && !is_due {
         return Ok(Vec::new());
     }
-    let newest_first: Vec<_> = view.list::<Command>("", None).collect::<Result<_, _>>()?;
+    let newest_first: Vec<_> = view.list::<Command>("", None).filter_map(decodable).collect();
     let finished =
         newest_first.into_iter().rev().map(|each| each.value).filter(|each| each.state().is_final());
     let obsolete = finished.take_while(|command| {
         let needs_space = is_short && size_bytes > LOW_WATER_BYTES;
         size_bytes = size_bytes.saturating_sub(command.size_bytes);
-        needs_space || command.requested_at_ms + RETENTION_MS <= view.now().0
+        needs_space || command.requested_at_ms.saturating_add(RETENTION_MS) <= view.now().0
     });
     Ok(obsolete.collect())
 }

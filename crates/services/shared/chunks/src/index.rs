@@ -1,6 +1,7 @@
 //! The index rows, and their decoded copy in memory.
 
 use barque_context::MasterContext;
+use barque_service_kit::control::skip_undecodable;
 use barque_service_kit::{Resource, StoreError};
 use barque_state::store::{Selector, VersionedRow};
 use parking_lot::Mutex;
@@ -86,6 +87,7 @@ pub(crate) struct Index {
 
 impl Index {
     /// Returns the rows that this master has applied. Rows never change, so only new ones are decoded.
+    /// A row that cannot be decoded is omitted, and the alarm of the family's maintainer names it.
     pub(crate) fn load(master: &MasterContext, family: &'static str) -> Result<Self, StoreError> {
         let local = Local::of(master, family);
         let mut cached = local.index.lock();
@@ -101,7 +103,8 @@ impl Index {
             kept_count += usize::from(entry.is_some());
             entry.cloned().map_or_else(|| Entry::decode(found).map(Arc::new), Ok)
         });
-        cached.entries = entries.collect::<Result<_, _>>()?;
+        cached.entries =
+            entries.filter_map(|entry| skip_undecodable(entry).transpose()).collect::<Result<_, _>>()?;
         if kept_count < known_count {
             master.local::<Mutex<Cache>>().lock().evict_deleted();
         }

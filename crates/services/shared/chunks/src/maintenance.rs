@@ -8,7 +8,7 @@ mod evict;
 mod sweep;
 
 use barque_context::{Consistency, MasterContext};
-use barque_service_kit::control::{Event, Leader, Periodic, ProviderError, State};
+use barque_service_kit::control::{Event, Leader, Periodic, ProviderError, State, skip_undecodable};
 use barque_service_kit::{Resource, StoreError, read, transact};
 use barque_state::store::Selector;
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,7 +142,11 @@ impl<'a> Maintenance<'a> {
         let infos = entries.iter().flat_map(|entry| &entry.chunk.blocks);
         let partitions: BTreeSet<&String> = infos.map(|info| &info.partition).collect();
         read(self.master, Consistency::Stale, |view| {
-            let cutoff = |name: &String| Ok((name.clone(), (self.family.expires_before_ms)(view, name)?));
+            let cutoff = |name: &String| {
+                // Nothing expires in a partition whose retention cannot be read.
+                let cutoff_ms = skip_undecodable((self.family.expires_before_ms)(view, name))?;
+                Ok((name.clone(), cutoff_ms.unwrap_or(0)))
+            };
             partitions.into_iter().map(cutoff).collect()
         })
         .await

@@ -1,6 +1,7 @@
 //! The list of active series, which ListMetrics returns and the quotas limit.
 
 use barque_context::{Consistency, MasterContext};
+use barque_service_kit::control::{decodable, skip_undecodable};
 use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use std::collections::BTreeSet;
 
@@ -59,7 +60,8 @@ pub(crate) async fn activate<'a>(
     let due = read(master, Consistency::Stale, |view| {
         let mut due = Vec::new();
         for id in ids {
-            if view.get::<Series>(id)?.is_none_or(|series| series.active_at_ms + DAY_MS < view.now().0) {
+            let Some(series) = skip_undecodable(view.get::<Series>(id))? else { continue };
+            if series.is_none_or(|series| series.active_at_ms.saturating_add(DAY_MS) < view.now().0) {
                 due.push(id);
             }
         }
@@ -97,10 +99,10 @@ fn put_rows<'a>(tx: &mut Transaction<'_>, ids: &[&'a str]) -> Result<Vec<&'a str
 ///
 /// Returns an error if the masters are unavailable.
 pub async fn expire_series(master: &MasterContext, now_ms: u64) -> Result<(), StoreError> {
-    let is_inactive = |series: &Series| series.active_at_ms + ACTIVE_MS < now_ms;
+    let is_inactive = |series: &Series| series.active_at_ms.saturating_add(ACTIVE_MS) < now_ms;
     let inactive: Vec<_> = read(master, Consistency::Stale, |view| {
         let all = view.list::<Series>("", None);
-        all.filter(|series| series.as_ref().map_or(true, |series| is_inactive(series))).collect()
+        Ok::<_, StoreError>(all.filter_map(decodable).filter(|series| is_inactive(series)).collect())
     })
     .await?;
     for batch in inactive.chunks(BATCH_MAX) {

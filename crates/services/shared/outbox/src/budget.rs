@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use barque_context::{Consistency, MasterContext};
 use barque_replica::AlarmKind;
+use barque_service_kit::control::skip_undecodable;
 use barque_service_kit::{StoreError, View, read};
 
 use crate::delivery::is_full;
@@ -58,7 +59,7 @@ fn room_bytes(view: &View<'_>, queue: &str, budget_bytes: u64) -> Result<u64, St
     let mut own_bytes = 0;
 
     for delivery in view.find::<Delivery>(LARGE_INDEX, LARGE_INDEX, None) {
-        let delivery = delivery?.value;
+        let Some(delivery) = skip_undecodable(delivery)?.map(|it| it.value) else { continue };
         if delivery.queue == queue {
             own_bytes += delivery.blob_bytes;
         }

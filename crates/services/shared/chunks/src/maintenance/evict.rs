@@ -1,6 +1,7 @@
 //! Keeps a family within its limits, at the expense of the largest partitions.
 
 use barque_context::Consistency;
+use barque_service_kit::control::skip_undecodable;
 use barque_service_kit::read;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -61,8 +62,8 @@ impl Maintenance<'_> {
 
     async fn raise_alarm(&self, partition: &str) -> Result<(), ChunkError> {
         let family = self.family;
-        let largest =
-            read(self.master, Consistency::Stale, |view| (family.describe)(view, partition)).await?;
+        let largest = read(self.master, Consistency::Stale, |view| (family.describe)(view, partition)).await;
+        let largest = skip_undecodable(largest)?.unwrap_or_else(|| partition.to_owned());
         tracing::warn!(family = family.name, largest, "evicting data before it has expired");
 
         let message = format!(

@@ -1,12 +1,13 @@
 //! Reconciles the index with the blob store.
 
 use barque_context::{Consistency, OperationError};
+use barque_service_kit::control::{decodable, keys};
 use barque_service_kit::{StoreError, read, transact};
 use futures::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeSet;
 
 use super::Maintenance;
-use crate::stored::Retired;
+use crate::stored::{Chunk, Retired};
 use crate::{ChunkError, caller, object};
 
 /// How long an object outlives its row, for the reads that have listed it.
@@ -17,7 +18,7 @@ impl Maintenance<'_> {
     async fn retired(&self) -> Result<Vec<Retired>, StoreError> {
         let prefix = format!("{}/", self.family.name);
         read(self.master, Consistency::Stale, |view| {
-            view.list::<Retired>(&prefix, None).map(|row| Ok(row?.value)).collect()
+            Ok(view.list::<Retired>(&prefix, None).filter_map(decodable).map(|row| row.value).collect())
         })
         .await
     }
@@ -52,10 +53,13 @@ impl Maintenance<'_> {
     pub async fn sweep(&mut self) -> Result<(), ChunkError> {
         self.unreadable.clear();
         self.master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
-        // A chunk that is retired between these two reads appears in both.
         let entries = self.entries()?;
+
+        // The keys include the chunks that cannot be decoded. One that is retired between these reads appears in both.
+        let family = format!("{}/", self.family.name);
+        let chunks = self.master.replica().with_state(|state| keys::<Chunk>(state, &family));
         let retired = self.retired().await?;
-        let ids = entries.iter().map(|entry| &entry.chunk.id).chain(retired.iter().flat_map(|row| &row.ids));
+        let ids = chunks.iter().map(|key| &key.id).chain(retired.iter().flat_map(|row| &row.ids));
         let named: BTreeSet<_> = ids.collect();
         let prefix = object::own_prefix(self.master, self.family.name);
         let directories =
