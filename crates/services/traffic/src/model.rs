@@ -199,11 +199,6 @@ impl Model {
         move |member| is_open && is_reachable(member) && (uses_all || is_local(member))
     }
 
-    pub(crate) fn has_nodes_on(&self, instance: InstanceId) -> bool {
-        self.service_connect.nodes.contains_key(&instance)
-            || self.balancers.values().any(|balancer| balancer.nodes.contains_key(&instance))
-    }
-
     /// Returns whether an instance that can host nodes has a session with a master.
     pub(crate) fn is_connected(&self, instance: InstanceId) -> bool {
         self.ingress.get(&instance).is_some_and(|ingress| ingress.is_connected)

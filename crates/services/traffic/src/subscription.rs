@@ -21,6 +21,10 @@ impl Hosts {
         self.0.send_if_modified(|current| std::mem::replace(current, hosts) != *current);
     }
 
+    pub(crate) fn contains(&self, instance: InstanceId) -> bool {
+        self.0.borrow().contains(&instance)
+    }
+
     pub(crate) fn subscribe(
         &self,
         instance: InstanceId,

@@ -4,8 +4,10 @@
 //! the task is placed, because a task that crashes or is lost frees its endpoints without a drain.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use barque_model::{InstanceId, Task};
+use barque_model::{ContainerInstance, InstanceId, Task};
+use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_routing::elb::Route;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State};
 use barque_service_kit::{Key, Resource};
@@ -14,7 +16,7 @@ use barque_state::routes::{address_value, service_value};
 use super::Pass;
 use crate::Traffic;
 use crate::compile::is_simulated;
-use crate::model::Model;
+use crate::reports::REPORT_TTL;
 
 /// Bounds of the interval at which a route checks its proxies. Most answer at once, but a dead one never does.
 const POLL_INTERVAL_MS_MIN: u64 = 20;
@@ -62,26 +64,16 @@ impl Reconciler for Routes {
         }
 
         let Some(route) = stored else { return Ok(None) };
-        let Pass { model, statuses, .. } = Pass::begin(&self.0, leader).await;
+        let pass = Pass::begin(&self.0, leader).await;
         let withdrawal = memory.get_or_insert_with(|| Withdrawal {
-            index: model.index,
-            proxies: leader.replica.with_state(|state| proxies_of(state, &model, task.as_deref())),
+            index: pass.model.index,
+            proxies: leader.replica.with_state(|state| proxies_of(state, task.as_deref())),
             poll_interval_ms: POLL_INTERVAL_MS_MIN,
         });
 
         withdrawal.proxies.retain(|id| {
-            let Some(host) = leader.replica.with_state(|state| state.instance(*id).cloned()) else {
-                return false;
-            };
-            let has_applied = statuses.get(id).is_some_and(|status| status.applied_index >= withdrawal.index);
-
-            // A proxy that has lost its last node stops reporting, and one that was cut off earlier never had the task.
-            let may_route = if host.connected {
-                model.has_nodes_on(*id)
-            } else {
-                host.connectivity_changed_at.0 >= route.created_at_ms
-            };
-            may_route && !has_applied
+            let host = leader.replica.with_state(|state| state.instance(*id).cloned());
+            host.is_some_and(|host| may_route(&pass, &host, &route, withdrawal.index))
         });
 
         if withdrawal.proxies.is_empty() {
@@ -112,22 +104,31 @@ fn route_of(task: &Task) -> Option<Route> {
     (!route.endpoints.is_empty()).then_some(route)
 }
 
-/// Returns the instances whose proxies may have a task as a target. If it has been purged, any may.
-fn proxies_of(state: &State, model: &Model, task: Option<&Task>) -> BTreeSet<InstanceId> {
-    let names = task.map(|task| BTreeSet::from_iter(task.targets().map(|target| target.group)));
-    let groups = model
-        .groups
-        .values()
-        .filter(|group| names.as_ref().is_none_or(|names| names.contains(&group.ecs_name)));
-    let nodes =
-        groups.filter_map(|group| model.balancer_of(group)).flat_map(|balancer| balancer.nodes.keys());
+/// Returns the instances that can run a proxy for a task. If it has been purged, any can.
+///
+/// The model cannot narrow them down, because a proxy that lags still serves nodes and listeners that were deleted.
+fn proxies_of(state: &State, task: Option<&Task>) -> BTreeSet<InstanceId> {
+    let has_clients = task.is_none_or(|task| task.service_connect().is_some());
+    let hosts =
+        state.instances().filter(|host| has_clients || host.attribute(INGRESS_ADDRESS_ATTRIBUTE).is_some());
+    hosts.map(|host| host.id).collect()
+}
 
-    let mut proxies: BTreeSet<InstanceId> = nodes.copied().collect();
-    if task.is_none_or(|task| task.service_connect().is_some()) {
-        proxies.extend(model.service_connect.nodes.keys());
-
-        // The clients on an instance that is cut off may have been declared lost, although they still run.
-        proxies.extend(state.instances().filter(|host| !host.connected).map(|host| host.id));
+/// Returns whether the proxy of `host` may use a route that the configuration with `index` has withdrawn.
+fn may_route(pass: &Pass, host: &ContainerInstance, route: &Route, index: u64) -> bool {
+    let status = pass.statuses.get(&host.id);
+    if status.is_some_and(|status| status.applied_index >= index) {
+        return false;
     }
-    proxies
+
+    // A proxy that was cut off earlier never had the task.
+    if !host.connected {
+        return host.connectivity_changed_at.0 >= route.created_at_ms;
+    }
+
+    // A proxy without nodes is silent, but silence shows that only once a report has had the time to arrive.
+    let observed_ms = pass.leader.now().since_ms(host.connectivity_changed_at).min(pass.leader_age_ms);
+    let awaits_report = Duration::from_millis(observed_ms) < REPORT_TTL;
+
+    pass.traffic.hosts.contains(host.id) || status.map_or(awaits_report, |status| !status.nodes.is_empty())
 }

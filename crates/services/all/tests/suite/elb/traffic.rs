@@ -1,6 +1,7 @@
 //! The control loops, with the test in the place of the agents.
 
 mod isolation;
+mod routes;
 
 use std::time::Duration;
 
