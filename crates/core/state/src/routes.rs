@@ -5,6 +5,7 @@
 //! a request that reaches its new task is served correctly, and so a dead proxy never holds up a replacement.
 
 use crate::State;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use barque_model::{ClusterName, InstanceId, Port, ServiceName, VpcId};
@@ -13,7 +14,7 @@ use core::net::Ipv4Addr;
 
 /// The kind of a route's row.
 pub const KIND: &str = "elb:route";
-/// The index of routes by the result of [`address_value`], and by each static host port, such as `80/tcp`.
+/// The index of routes by the result of [`address_value`], and by each host port, such as `80/tcp`.
 pub const BY_ENDPOINT: &str = "endpoint";
 /// The index of routes by the result of [`service_value`].
 pub const BY_SERVICE: &str = "service";
@@ -37,7 +38,8 @@ pub fn service_value((cluster, name): (&ClusterName, &ServiceName)) -> String {
 
 /// Returns whether a proxy may send another service's traffic to an address.
 pub(crate) fn holds_address(state: &State, vpc: VpcId, address: Ipv4Addr, claimant: Claimant<'_>) -> bool {
-    state.store().count(KIND) > 0 && of_others(state, address_value(vpc, address), claimant).next().is_some()
+    state.store().count(KIND) > 0
+        && of_others(state, BY_ENDPOINT, address_value(vpc, address), claimant).next().is_some()
 }
 
 /// Returns the instances on which a proxy may send another service's traffic to the port of a task that has ended.
@@ -51,17 +53,28 @@ pub fn instances<'a>(
         row.key.id.parse().ok().and_then(|id| state.task(id)).is_none_or(|task| task.is_terminating())
     };
 
-    let routes = of_others(state, port.to_string(), claimant).filter(has_ended);
+    let routes = of_others(state, BY_ENDPOINT, port.to_string(), claimant).filter(has_ended);
     routes.filter_map(|row| value(row, BY_INSTANCE)?.parse().ok())
+}
+
+/// Returns the numbers of an instance's host ports to which a proxy may send another service's traffic.
+#[must_use]
+pub fn host_ports(state: &State, instance: InstanceId, claimant: Claimant<'_>) -> BTreeSet<u16> {
+    let routes = of_others(state, BY_INSTANCE, instance.to_string(), claimant);
+    let endpoints = routes.flat_map(|row| row.indexes.iter()).filter(|entry| entry.name == BY_ENDPOINT);
+
+    // An address starts with the ID of its VPC, which is not a number.
+    endpoints.filter_map(|entry| entry.value.split_once('/')?.0.parse().ok()).collect()
 }
 
 fn of_others<'a>(
     state: &'a State,
-    endpoint: String,
+    index: &str,
+    wanted: String,
     claimant: Claimant<'_>,
 ) -> impl Iterator<Item = &'a Row> + use<'a> {
     let own = claimant.map(service_value);
-    let selector = Selector::Index { kind: KIND.into(), name: BY_ENDPOINT.into(), value: endpoint };
+    let selector = Selector::Index { kind: KIND.into(), name: index.into(), value: wanted };
 
     let rows = state.store().select(&selector, None).map(|found| &*found.row);
     rows.filter(move |row| value(row, BY_SERVICE) != own.as_deref())

@@ -37,6 +37,8 @@ pub(crate) struct AssignedTask {
     pub(crate) definition: TaskDefinition,
     /// See [`crate::checkpoint::TaskState`].
     pub(crate) image_digests: BTreeMap<String, String>,
+    /// See [`crate::checkpoint::TaskState`].
+    pub(crate) excluded_host_ports: Vec<u32>,
     /// Whether the assignment predates a recovery of the masters from an earlier state. If the agent no
     /// longer knows such a task, it has already stopped.
     pub(crate) predates_recovery: bool,
@@ -155,6 +157,7 @@ fn decode_assignment(
         task,
         definition,
         image_digests,
+        excluded_host_ports: assignment.excluded_host_ports.clone(),
         predates_recovery: generation <= recovered_at,
         request: RequestId::from_bytes(&assignment.request_id),
     })

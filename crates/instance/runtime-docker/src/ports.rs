@@ -1,5 +1,5 @@
 //! Allocates host ports for Docker containers. The Docker Engine allocates only single ports, and only from
-//! the kernel's ephemeral range.
+//! the kernel's ephemeral range, of which it cannot exclude any.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -46,8 +46,10 @@ pub(super) fn allocate(
     range: Option<(u16, u16)>,
     spec: &mut ContainerSpec,
 ) -> Result<(), RuntimeError> {
+    let excluded = &spec.excluded_host_ports;
+    let is_restricted = range.is_some() || !excluded.is_empty();
     let needs_allocation =
-        |port: &&mut PortMapping| port.host_port == 0 && (port.port_count > 1 || range.is_some());
+        |port: &&mut PortMapping| port.host_port == 0 && (port.port_count > 1 || is_restricted);
     let (first, last) = range.unwrap_or_else(dynamic_range);
     let mut claims = claims.0.lock();
     if let Some(reservation) = claims.get(&spec.id) {
@@ -66,7 +68,7 @@ pub(super) fn allocate(
             })
         };
         let is_udp = port.protocol == Protocol::Udp;
-        let is_allowed = |number| !is_claimed(number);
+        let is_allowed = |number| !is_claimed(number) && !excluded.contains(&number);
         let allocated = host_ports::bind_dynamic(
             is_udp,
             Ipv4Addr::UNSPECIFIED,
@@ -106,6 +108,17 @@ mod tests {
 
     fn is_usable_as_source(port: u16) -> bool {
         TcpSocket::new_v4().unwrap().bind((Ipv4Addr::LOCALHOST, port).into()).is_ok()
+    }
+
+    #[test]
+    fn excluded_ports_are_not_allocated() {
+        let mapping =
+            PortMapping { container_port: 80, host_port: 0, port_count: 1, protocol: Protocol::Tcp };
+        let excluded_host_ports = Vec::from_iter(40_000..=40_099);
+        let mut spec =
+            ContainerSpec { port_mappings: vec![mapping], excluded_host_ports, ..ContainerSpec::default() };
+
+        allocate(&PortReservations::default(), Some((40_000, 40_099)), &mut spec).unwrap_err();
     }
 
     #[test]

@@ -69,6 +69,7 @@ pub(super) fn create_request(
         limits: Limits::from_resources(&spec.limits),
         ports,
         dynamic_ports: config.dynamic_ports,
+        excluded_host_ports: spec.excluded_host_ports.clone(),
         nat: config.port_nat(),
         subnet: config.bridge.subnet.to_string(),
         network_path: String::new(),

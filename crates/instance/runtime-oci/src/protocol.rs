@@ -177,6 +177,9 @@ pub(crate) struct CreateContainer {
     pub(crate) ports: Vec<Port>,
     /// Inclusive range of dynamic host ports.
     pub(crate) dynamic_ports: (u16, u16),
+    /// The ports of that range that must not be chosen.
+    #[serde(default)]
+    pub(crate) excluded_host_ports: Vec<u16>,
     /// The NAT table for `ports`. Without one, the proxy serves all clients.
     pub(crate) nat: Option<PortNat>,
     /// Subnet of the task's bridge, such as `10.177.0.0/16`. Used when the shim connects the container

@@ -214,6 +214,8 @@ pub struct ContainerSpec {
     pub labels: BTreeMap<String, String>,
     /// Ports to publish (`bridge` mode) or to report unchanged (`host` mode).
     pub port_mappings: Vec<PortMapping>,
+    /// Host ports that must not be chosen as dynamic ports, although they may be free.
+    pub excluded_host_ports: Vec<u16>,
     /// Limits of the container.
     pub limits: ResourceLimits,
     /// Volumes and host paths to mount.

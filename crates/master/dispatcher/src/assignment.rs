@@ -5,7 +5,7 @@ use barque_model::{InstanceId, SecurityGroup, SecurityGroupId, Service, Task, Ta
 use barque_model_codec::{ToProto, batch};
 use barque_proto::agent::v1::{Assignment, AssignmentSet, LocalVpcs, assignment_set::Kind};
 use barque_proto::types::v1 as wire;
-use barque_state::State;
+use barque_state::{State, routes};
 use barque_telemetry::RequestId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +49,7 @@ struct AssignedTask {
     definition: Arc<TaskDefinition>,
     service: Option<Arc<Service>>,
     request: Option<RequestId>,
+    excluded_host_ports: BTreeSet<u16>,
 }
 
 /// Assignments already sent in a session, used to compute deltas.
@@ -142,7 +143,12 @@ impl AssignedTask {
         let definition = Arc::clone(state.task_definition(&task.definition)?);
         let key = |name: &ServiceName| ServiceKey { cluster: task.cluster.clone(), name: name.clone() };
         let service = task.service.as_ref().and_then(|(name, _)| state.service(&key(name))).cloned();
-        Some(Self { task: Arc::clone(task), definition, service, request: None })
+
+        let claimant = task.service.as_ref().map(|(name, _)| (&task.cluster, name));
+        let host = task.instance.filter(|_| task.interface.is_none() && task.times.started_at.is_none());
+        let excluded_host_ports = host.map(|id| routes::host_ports(state, id, claimant)).unwrap_or_default();
+
+        Some(Self { task: Arc::clone(task), definition, service, request: None, excluded_host_ports })
     }
 
     fn security_groups(&self) -> Vec<SecurityGroupId> {
@@ -174,7 +180,9 @@ fn for_agent(task: &Task) -> wire::Task {
     }
 }
 
-fn assignment(AssignedTask { task, definition, service, request }: &AssignedTask) -> Assignment {
+fn assignment(
+    AssignedTask { task, definition, service, request, excluded_host_ports }: &AssignedTask,
+) -> Assignment {
     let deployment = task.service.as_ref().map(|(_, deployment)| *deployment);
     let revision = service.as_ref().zip(deployment).and_then(|(service, id)| service.revision(id));
     Assignment {
@@ -182,6 +190,7 @@ fn assignment(AssignedTask { task, definition, service, request }: &AssignedTask
         task: Some(for_agent(task)),
         definition: Some(definition.to_proto()),
         image_digests: revision.map(|revision| revision.image_digests.clone()).unwrap_or_default(),
+        excluded_host_ports: excluded_host_ports.iter().copied().map(u32::from).collect(),
         request_id: request.map(|request| request.to_bytes().to_vec().into()).unwrap_or_default(),
     }
 }

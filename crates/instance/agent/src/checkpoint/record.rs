@@ -39,6 +39,8 @@ pub(crate) struct TaskState {
     pub(crate) definition: Arc<TaskDefinition>,
     /// Image digests by container name. They are the same for all tasks of a service revision.
     pub(crate) image_digests: Arc<BTreeMap<String, String>>,
+    /// Host ports that the task must not get as dynamic ports.
+    pub(crate) excluded_host_ports: Arc<[u32]>,
     pub(crate) progress: Progress,
     pub(crate) is_stop_committed: bool,
 }
@@ -91,12 +93,21 @@ impl TaskState {
         let assignment = record.assignment.ok_or(DecodeError::Missing { field: "assignment" })?;
         let (task, definition) = assigned(&assignment)?;
         let image_digests = Arc::new(assignment.image_digests);
+        let excluded_host_ports = assignment.excluded_host_ports.into();
         let progress = progress_from_proto(record.progress.unwrap_or_default())?;
         let generation = assignment.generation;
         let is_stop_committed = record.end_is_committed;
         let task = Arc::new(task);
         let definition = Arc::new(definition);
-        Ok(Self { generation, task, definition, image_digests, progress, is_stop_committed })
+        Ok(Self {
+            generation,
+            task,
+            definition,
+            image_digests,
+            excluded_host_ports,
+            progress,
+            is_stop_committed,
+        })
     }
 
     /// Returns the task's execution role, or an empty string if it has none.
@@ -128,6 +139,7 @@ impl TaskState {
             task: Some(self.task.to_proto()),
             definition: Some(self.definition.to_proto()),
             image_digests: BTreeMap::clone(&self.image_digests),
+            excluded_host_ports: self.excluded_host_ports.to_vec(),
             ..wire::Assignment::default()
         };
         wire::TaskRecord { assignment: Some(assignment), ..wire::TaskRecord::default() }.encode_to_vec()

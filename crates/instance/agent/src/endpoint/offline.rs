@@ -103,6 +103,7 @@ fn running_view(task: Task, definition: TaskDefinition) -> TaskView {
         task: task.into(),
         definition: definition.into(),
         image_digests: Arc::default(),
+        excluded_host_ports: Arc::default(),
         progress,
         is_stop_committed: false,
     };

@@ -155,6 +155,8 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     let definition = definition(state, container)?;
     let mut container_spec =
         apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
+    container_spec.excluded_host_ports =
+        state.excluded_host_ports.iter().filter_map(|port| u16::try_from(*port).ok()).collect();
     // The policy limits what users request. The operator has allowed nodes separately, and the files are the agent's.
     container_spec.privileged |= shared.policy.admit_node(&state.definition, definition)?;
     write_secret_files(shared, state).await?;

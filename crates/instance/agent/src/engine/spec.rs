@@ -114,6 +114,8 @@ pub(super) fn container(
         privileged: definition.privileged == Some(true),
         labels: definition.docker_labels.clone(),
         port_mappings: definition.port_mappings.iter().map(port_mapping).collect(),
+        // Filled in later from the task's assignment.
+        excluded_host_ports: Vec::new(),
         limits: ResourceLimits {
             cpu_units: sizes.cpu_units,
             memory_mib: sizes.memory_mib,

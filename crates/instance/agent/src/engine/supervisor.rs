@@ -253,6 +253,7 @@ impl Supervisor {
             task: Arc::new(assigned.task),
             definition: Arc::new(assigned.definition),
             image_digests: Arc::new(assigned.image_digests),
+            excluded_host_ports: assigned.excluded_host_ports.into(),
             progress,
             is_stop_committed: false,
         };

@@ -272,9 +272,10 @@ impl Container {
         let mut published = self.spec.ports.clone();
         if let Some(ip) = self.spec.record.ip {
             let range = self.spec.dynamic_ports;
-            let bound = ports::bind(&self.spec.ports, range)
+            let excluded = &self.spec.excluded_host_ports;
+            let bound = ports::bind(&self.spec.ports, range, excluded)
                 // A restarted container's previous ports may have been taken.
-                .or_else(|_| ports::bind(&self.spec.record.ports, range))
+                .or_else(|_| ports::bind(&self.spec.record.ports, range, excluded))
                 .map_err(|err| Failure::new(FailureKind::Start, err))?;
             published = bound.iter().map(|(port, _)| *port).collect();
             let nat = ports::publish(self.spec.nat.as_ref(), ip, &bound);

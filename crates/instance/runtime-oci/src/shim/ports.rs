@@ -34,16 +34,21 @@ pub(super) enum PortError {
     NoContiguousRange { count: u16, protocol: &'static str, first: u16, last: u16 },
 }
 
-/// Binds all requested ports. A host port of 0 is assigned a free port between `first` and `last`.
+/// Binds all requested ports. A host port of 0 is assigned a free port between `first` and `last` that is
+/// not in `excluded`.
 ///
 /// # Errors
 ///
 /// Returns an error that names the port or range that could not be bound.
-pub(super) fn bind(requested: &[Port], (first, last): (u16, u16)) -> Result<Vec<BoundRange>, PortError> {
-    requested.iter().map(|port| bind_range(port, first, last)).collect()
+pub(super) fn bind(
+    requested: &[Port],
+    (first, last): (u16, u16),
+    excluded: &[u16],
+) -> Result<Vec<BoundRange>, PortError> {
+    requested.iter().map(|port| bind_range(port, first, last, excluded)).collect()
 }
 
-fn bind_range(requested: &Port, first: u16, last: u16) -> Result<BoundRange, PortError> {
+fn bind_range(requested: &Port, first: u16, last: u16, excluded: &[u16]) -> Result<BoundRange, PortError> {
     let Port { bind_ip, host_port, port_count, udp, .. } = *requested;
     let protocol = if udp { "udp" } else { "tcp" };
     if host_port != 0 {
@@ -61,7 +66,8 @@ fn bind_range(requested: &Port, first: u16, last: u16) -> Result<BoundRange, Por
         })?;
         return Ok((*requested, bound));
     }
-    let allocated = host_ports::bind_dynamic(udp, bind_ip, port_count, (first, last), |_| true);
+    let allocated =
+        host_ports::bind_dynamic(udp, bind_ip, port_count, (first, last), |port| !excluded.contains(&port));
     let (host_port, bound) = allocated.ok_or(match port_count {
         1 => PortError::Exhausted { protocol, first, last },
         count => PortError::NoContiguousRange { count, protocol, first, last },
@@ -107,12 +113,19 @@ mod tests {
     }
 
     #[test]
+    fn excluded_ports_are_not_allocated() {
+        let excluded = Vec::from_iter(40_000..=40_099);
+        let result = bind(&[port(0, false)], (40_000, 40_099), &excluded);
+        assert!(matches!(result, Err(PortError::Exhausted { .. })));
+    }
+
+    #[test]
     fn error_names_port_in_use() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let number = taken.local_addr().unwrap().port();
-        let err = bind(&[port(number, false)], (1, 1)).unwrap_err().to_string();
+        let err = bind(&[port(number, false)], (1, 1), &[]).unwrap_err().to_string();
         assert_eq!(err, format!("port is already allocated: 127.0.0.1:{number}/tcp is in use on this host"));
-        bind(&[port(number, true)], (1, 1)).unwrap();
+        bind(&[port(number, true)], (1, 1), &[]).unwrap();
     }
 
     #[test]
@@ -125,11 +138,11 @@ mod tests {
             })
             .map(|port| (port, port + 1))
             .unwrap();
-        let two = bind(&[port(0, false), port(0, false)], range).unwrap();
+        let two = bind(&[port(0, false), port(0, false)], range, &[]).unwrap();
         let mut numbers: Vec<u16> = two.iter().map(|(port, _)| port.host_port).collect();
         numbers.sort_unstable();
         assert_eq!(numbers, [range.0, range.1]);
-        let err = bind(&[port(0, false)], range).unwrap_err().to_string();
+        let err = bind(&[port(0, false)], range, &[]).unwrap_err().to_string();
         assert!(err.contains("no free tcp port"), "{err}");
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a task's address and static host ports from other services for as long as a proxy may route to them.
+//! Keeps a task's address and host ports from other services for as long as a proxy may route to them.
 //!
 //! A proxy without a master keeps serving its last configuration, so there is no time limit. The route is stored when
 //! the task is placed, because a task that crashes or is lost frees its endpoints without a drain.
@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use barque_model::{ContainerInstance, InstanceId, Task};
+use barque_model::{ContainerInstance, InstanceId, Port, Task};
 use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_routing::elb::Route;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State};
@@ -21,6 +21,8 @@ use crate::reports::REPORT_TTL;
 /// Bounds of the interval at which a route checks its proxies. Most answer at once, but a dead one never does.
 const POLL_INTERVAL_MS_MIN: u64 = 20;
 const POLL_INTERVAL_MS_MAX: u64 = 5000;
+/// Keeps a container that restarts in a loop from reserving all dynamic ports of its instance.
+const FORMER_ENDPOINTS_MAX: usize = 32;
 
 pub(super) struct Routes(pub(super) Traffic);
 
@@ -55,15 +57,17 @@ impl Reconciler for Routes {
         let id = key.id.parse()?;
         let task = leader.replica.with_state(|state| state.task(id).cloned());
         let stored = leader.replica.with_state(|state| self.0.view(state)).get::<Route>(&key.id)?;
+        let stored = stored.map(|stored| stored.value);
+        let is_active = task.as_ref().is_some_and(|task| !task.is_terminating());
 
-        if let Some(task) = task.as_ref().filter(|task| !task.is_terminating()) {
-            if let (None, Some(route)) = (stored, route_of(task)) {
-                self.0.transact(|tx| tx.put(&route)).await?;
-            }
-            return Ok(None);
+        // The report of a dynamic port may arrive together with the end of its task.
+        let current = task.as_deref().filter(|_| is_active || stored.is_some());
+        let current = current.and_then(|task| route_of(task, stored.as_ref()));
+        if let Some(route) = current.filter(|route| Some(route) != stored.as_ref()) {
+            self.0.transact(|tx| tx.put(&route)).await?;
         }
 
-        let Some(route) = stored else { return Ok(None) };
+        let Some(route) = stored.filter(|_| !is_active) else { return Ok(None) };
         let pass = Pass::begin(&self.0, leader).await;
         let withdrawal = memory.get_or_insert_with(|| Withdrawal {
             index: pass.model.index,
@@ -91,17 +95,35 @@ fn is_routed(state: &State, task: &Task) -> bool {
         && !state.instance_of(task).is_some_and(|host| is_simulated(host))
 }
 
-fn route_of(task: &Task) -> Option<Route> {
+/// Returns a task's route. It keeps the endpoints of `stored`, because a restart can change a dynamic port.
+fn route_of(task: &Task, stored: Option<&Route>) -> Option<Route> {
     let address = task.interface.as_ref().map(|interface| address_value(interface.vpc, interface.address));
-    let route = Route {
+    let ports = task.ports.iter().copied().chain(routed_dynamic_ports(task));
+
+    let mut endpoints: BTreeSet<String> = ports.map(|port| port.to_string()).chain(address).collect();
+    let former = stored.into_iter().flat_map(|route| &route.endpoints).filter(|it| !endpoints.contains(*it));
+    let former = Vec::from_iter(former.take(FORMER_ENDPOINTS_MAX).cloned());
+    endpoints.extend(former);
+
+    Some(Route {
         task: task.id.to_string(),
         service: service_value((&task.cluster, &task.service.as_ref()?.0)),
         instance: task.instance?.to_string(),
-        endpoints: address.into_iter().chain(task.ports.iter().map(ToString::to_string)).collect(),
+        endpoints: endpoints.into_iter().collect(),
         created_at_ms: task.times.created_at.0,
-    };
+    })
+}
 
-    (!route.endpoints.is_empty()).then_some(route)
+/// Returns a task's dynamic ports. Of a range, which may have thousands, only those behind a load balancer count.
+fn routed_dynamic_ports(task: &Task) -> impl Iterator<Item = Port> {
+    let bindings = task.containers.iter().flat_map(|container| &container.network_bindings);
+    let single = bindings.filter(|binding| binding.port_count == 1).map(|binding| binding.host_port);
+
+    let balancers = task.routing.iter().flat_map(|routing| &routing.load_balancers);
+    let targeted = balancers.map(|it| task.reachable_port(&it.container_name, it.container_port));
+
+    let numbers: BTreeSet<u16> = single.chain(targeted).collect();
+    task.dynamic_ports().filter(move |port| numbers.contains(&port.number))
 }
 
 /// Returns the instances that can run a proxy for a task. If it has been purged, any can.

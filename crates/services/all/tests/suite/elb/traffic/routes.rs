@@ -1,7 +1,9 @@
 //! The endpoints of stopped tasks stay reserved while a proxy is cut off.
 
+use barque_context::access::{Principal, Requester};
+use barque_model::task::NetworkBinding;
 use barque_model::{
-    ContainerReport, HealthStatus, InstanceId, NetworkBinding, Port, Protocol, TaskId, TaskReport, TaskStatus,
+    ContainerReport, HealthStatus, InstanceId, Port, Protocol, TaskId, TaskReport, TaskStatus,
 };
 use barque_routing::elb::Route;
 use barque_service_kit::{Resource, control};
@@ -29,12 +31,13 @@ async fn start_partitioned(elb: &Elb, host_port: u16) -> Value {
 
     let mapping = json!({"containerPort": 80, "hostPort": host_port});
     let container = json!({"name": "main", "image": "web", "memory": 16, "portMappings": [mapping]});
-    elb.ok("ecs:RegisterTaskDefinition", json!({"family": "web", "containerDefinitions": [container]})).await;
+    call_ecs(elb, "RegisterTaskDefinition", json!({"family": "web", "containerDefinitions": [container]}))
+        .await;
 
     let target = json!({"targetGroupArn": group, "containerName": "main", "containerPort": 80});
     let service =
         json!({"serviceName": "web", "taskDefinition": "web", "desiredCount": 1, "loadBalancers": [target]});
-    elb.ok("ecs:CreateService", service).await;
+    call_ecs(elb, "CreateService", service).await;
 
     start_task(elb, TaskId(1)).await;
     report(elb, TaskId(1), TaskStatus::Running).await;
@@ -42,6 +45,11 @@ async fn start_partitioned(elb: &Elb, host_port: u16) -> Value {
     let changes = PROXIES.map(|id| (id, false)).to_vec();
     elb.propose(Command::SetInstancesConnected(SetInstancesConnected { changes })).await;
     balancer
+}
+
+async fn call_ecs(elb: &Elb, operation: &str, input: Value) {
+    let root = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: false };
+    elb.services.invoke(&elb.operations, &root, &format!("ecs:{operation}"), input).await.unwrap();
 }
 
 async fn start_task(elb: &Elb, id: TaskId) {
@@ -118,4 +126,17 @@ async fn route_outlives_its_load_balancer_while_a_proxy_is_cut_off() {
     let held =
         elb.operations.replica().with_state(|state| Vec::from_iter(routes::instances(state, PORT, None)));
     assert_eq!(held, [HOST]);
+}
+
+#[tokio::test]
+async fn dynamic_port_is_kept_from_other_services_while_a_proxy_is_cut_off() {
+    let elb = Elb::start().await;
+    start_partitioned(&elb, 0).await;
+    stop_and_reconcile(&elb).await;
+
+    let owner = Builder::new("default").key("web");
+    let state = elb.operations.replica().with_state(barque_state::State::clone);
+    assert_eq!(Vec::from_iter(routes::instances(&state, PORT, None)), [HOST]);
+    assert_eq!(Vec::from_iter(routes::host_ports(&state, HOST, None)), [PORT.number]);
+    assert!(routes::host_ports(&state, HOST, Some((&owner.cluster, &owner.name))).is_empty());
 }
