@@ -1,6 +1,7 @@
 //! Two services behind a load balancer that take turns, and so compete for a small subnet or for one host port. The
 //! proxies sometimes stop applying their configuration for a long time.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -19,26 +20,65 @@ use crate::workload::Workload;
 
 const SERVICES: [&str; 2] = ["blue", "green"];
 const PORT: u16 = 8080;
+/// The number of addresses in the tasks' subnet.
+const ADDRESSES: u32 = 11;
 /// Much longer than a drain waits for a silent proxy.
 const FREEZE: Duration = Duration::from_secs(40);
+/// Long enough for a task to start, if it gets an address.
+const LAST_TASK_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Balancers {
     network_mode: &'static str,
     /// The configuration that each running proxy serves.
     proxies: Mutex<Vec<Weak<Mutex<Arc<ProxyConfig>>>>>,
+    /// Makes the next proxy that applies a target freeze.
+    must_freeze: Arc<AtomicBool>,
 }
 
 impl Balancers {
     pub(crate) fn new(network_mode: &'static str) -> Self {
-        Self { network_mode, proxies: Mutex::default() }
+        Self { network_mode, proxies: Mutex::default(), must_freeze: Arc::default() }
     }
 
     fn has_addresses(&self) -> bool {
         self.network_mode == "awsvpc"
     }
+
+    /// Gives the whole subnet to the second service while a proxy still routes to a task of the first.
+    ///
+    /// Random turns rarely get that far: addresses are allocated in rotation, and a task holds its own until its
+    /// drain has given up on the frozen proxy, by which time the turn has usually passed.
+    async fn hand_over_subnet(&self, client: &Client) -> Result<(), Error> {
+        self.must_freeze.store(true, Ordering::Relaxed);
+        scale(client, SERVICES[0], 1).await?;
+        client.wait_until(|_| !self.must_freeze.load(Ordering::Relaxed)).await;
+
+        scale(client, SERVICES[0], 0).await?;
+        client.wait_until(|state| tasks_of(state, SERVICES[0]).all(Task::is_stopped)).await;
+
+        // The route should hold the last address, so that one task cannot start.
+        scale(client, SERVICES[1], ADDRESSES).await?;
+        let is_full = |state: &State| {
+            tasks_of(state, SERVICES[1]).filter(|task| task.is_registered()).count() + 1 >= ADDRESSES as usize
+        };
+        client.wait_until(is_full).await;
+
+        tokio::time::sleep(LAST_TASK_WAIT).await;
+        Ok(())
+    }
 }
 
-async fn run_proxy(link: ProxyLink, serving: Arc<Mutex<Arc<ProxyConfig>>>, oracle: Oracle) {
+fn tasks_of<'a>(state: &'a State, service: &'a str) -> impl Iterator<Item = &'a Task> {
+    let tasks = state.tasks().map(|task| &**task);
+    tasks.filter(move |task| task.service.as_ref().is_some_and(|(name, _)| name.as_str() == service))
+}
+
+async fn run_proxy(
+    link: ProxyLink,
+    serving: Arc<Mutex<Arc<ProxyConfig>>>,
+    must_freeze: Arc<AtomicBool>,
+    oracle: Oracle,
+) {
     let mut configs = link.config.subscribe();
     let mut thaws_at = Instant::now();
 
@@ -49,10 +89,13 @@ async fn run_proxy(link: ProxyLink, serving: Arc<Mutex<Arc<ProxyConfig>>>, oracl
         }
 
         let Some(config) = configs.borrow_and_update().clone() else { continue };
+        let has_target =
+            config.target_groups.values().flat_map(|group| group.targets.values()).any(|it| !it.is_draining);
         link.status.send_replace(status_of(&config));
         *serving.lock() = config;
 
-        if is_idle && rand::random_ratio(1, 6) {
+        let is_chosen = has_target && must_freeze.swap(false, Ordering::Relaxed);
+        if is_chosen || (is_idle && rand::random_ratio(1, 6)) {
             thaws_at = Instant::now() + FREEZE;
         }
     }
@@ -96,7 +139,9 @@ impl Workload for Balancers {
 
         let serving = Arc::default();
         self.proxies.lock().push(Arc::downgrade(&serving));
-        tokio::spawn(run_proxy(config.proxy.insert(ProxyLink::default()).clone(), serving, oracle));
+
+        let link = config.proxy.insert(ProxyLink::default()).clone();
+        tokio::spawn(run_proxy(link, serving, Arc::clone(&self.must_freeze), oracle));
     }
 
     async fn prepare(&self, client: &Client) {
@@ -136,6 +181,10 @@ impl Workload for Balancers {
                 service["networkConfiguration"] = json!({"awsvpcConfiguration": {"subnets": subnets[2..]}});
             }
             client.ok("ecs:CreateService", service).await;
+        }
+
+        if self.has_addresses() {
+            self.hand_over_subnet(client).await.expect("there are no faults yet");
         }
 
         self.act(client).await.expect("there are no faults yet");
