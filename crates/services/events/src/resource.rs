@@ -42,17 +42,35 @@ pub(crate) fn owner_exists(view: &View<'_>, queue: &str) -> Result<Option<bool>,
     })
 }
 
-/// Returns whether a delivery would start a task for a rule or schedule that has been disabled since.
-pub(crate) fn is_withdrawn(view: &View<'_>, delivery: &Delivery) -> Result<bool, StoreError> {
-    if TargetKind::of(view.scope(), &delivery.target_arn) != Some(TargetKind::Cluster) {
-        return Ok(false);
+/// The state of a rule or schedule that starts tasks.
+pub(crate) struct Activation {
+    is_enabled: bool,
+    /// Increases whenever the rule or schedule is enabled again.
+    pub(crate) generation: u64,
+}
+
+/// Returns the state of a queue's owner, or `None` if there is none or the target is not a cluster.
+pub(crate) fn activation(
+    view: &View<'_>,
+    queue: &str,
+    target_arn: &str,
+) -> Result<Option<Activation>, StoreError> {
+    if TargetKind::of(view.scope(), target_arn) != Some(TargetKind::Cluster) {
+        return Ok(None);
     }
 
-    let owner = parse_key(&delivery.queue);
-    Ok(match owner.id.rsplit_once('/').filter(|_| owner.kind == Target::KIND) {
-        Some((rule_id, _)) => view.get::<Rule>(rule_id)?.is_some_and(|rule| !rule.is_enabled),
-        None => view.get::<Timer>(&delivery.queue)?.is_some_and(|timer| !timer.is_enabled),
-    })
+    let owner = parse_key(queue);
+    let state = match owner.id.rsplit_once('/').filter(|_| owner.kind == Target::KIND) {
+        Some((rule_id, _)) => view.get::<Rule>(rule_id)?.map(|rule| (rule.is_enabled, rule.generation)),
+        None => view.get::<Timer>(queue)?.map(|timer| (timer.is_enabled, timer.generation)),
+    };
+    Ok(state.map(|(is_enabled, generation)| Activation { is_enabled, generation }))
+}
+
+/// Returns whether a delivery would start a task for a rule or schedule that has been disabled since, however briefly.
+pub(crate) fn is_withdrawn(view: &View<'_>, delivery: &Delivery) -> Result<bool, StoreError> {
+    let owner = activation(view, &delivery.queue, &delivery.target_arn)?;
+    Ok(owner.is_some_and(|owner| !owner.is_enabled || owner.generation != delivery.generation))
 }
 
 /// Returns `None` for an empty text, which is how an unset member is stored.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::pattern::{Pattern, PatternError};
 use crate::report::{Outcome, Reporter};
-use crate::resource::LISTENS_INDEX;
+use crate::resource::{LISTENS_INDEX, activation};
 use crate::stored::{Rule, Target};
 use crate::target::definition::{Definition, TargetKind};
 use crate::transformer::Path;
@@ -228,7 +228,9 @@ impl<'a> Batch<'a> {
     pub(crate) fn write(&self, tx: &mut Transaction<'_>) -> Result<Vec<(&str, usize)>, StoreError> {
         let mut full = Vec::new();
         for (target, payload, event) in &self.deliveries {
-            if !barque_outbox::deliver(tx, target, payload)? {
+            let owner = activation(tx, &target.queue, &target.arn)?;
+            let generation = owner.map_or(0, |owner| owner.generation);
+            if !barque_outbox::deliver_in_generation(tx, target, payload, generation)? {
                 full.push((target.queue.as_str(), *event));
             }
         }

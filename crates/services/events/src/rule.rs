@@ -47,7 +47,10 @@ fn parse_pattern(text: &str) -> Result<Pattern, Error> {
 
 /// Stores a rule with its timer.
 fn save(tx: &mut Transaction<'_>, rule: &Rule) -> Result<(), Error> {
-    tx.put(rule)?;
+    let old = tx.get::<Rule>(&rule.id())?;
+    let generation = old.map_or(0, |old| old.generation + u64::from(rule.is_enabled && !old.is_enabled));
+    tx.put(&Rule { generation, ..rule.clone() })?;
+
     let owner = Rule::key(&rule.id()).to_string();
     if rule.schedule_expression.is_empty() {
         tx.delete::<Timer>(&owner)?;
@@ -146,6 +149,7 @@ impl Mutation for op::PutRule {
             schedule_expression: input.schedule_expression.clone().unwrap_or_default(),
             is_enabled: input.state != Some(RuleState::Disabled),
             role_arn: input.role_arn.clone().unwrap_or_default(),
+            ..Rule::default()
         };
         validate(&rule)?;
         let is_new = tx.get::<Rule>(&rule.id())?.is_none();

@@ -18,9 +18,13 @@ pub(crate) fn slots(timer: &Timer) -> Result<Schedule, ScheduleError> {
 
 /// Creates or updates a timer. Its next slot is computed from now, unless its settings are unchanged.
 pub(crate) fn set(tx: &mut Transaction<'_>, timer: Timer) -> Result<(), Error> {
-    let old = tx.get::<Timer>(&timer.owner)?.map(|old| old.value).unwrap_or_default();
+    let old = tx.get::<Timer>(&timer.owner)?.map(|old| old.value);
+    let generation =
+        old.as_ref().map_or(0, |old| old.generation + u64::from(timer.is_enabled && !old.is_enabled));
+
+    let old = old.unwrap_or_default();
     let Timer { set_at_ms, next_run_at_ms, last_run_at_ms, deletes_owner, .. } = old;
-    let mut timer = Timer { set_at_ms, next_run_at_ms, last_run_at_ms, ..timer };
+    let mut timer = Timer { set_at_ms, next_run_at_ms, last_run_at_ms, generation, ..timer };
     if (Timer { deletes_owner, ..timer.clone() }) != old {
         let now_ms = tx.now().0;
         timer.set_at_ms = now_ms;

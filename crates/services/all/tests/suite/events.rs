@@ -246,3 +246,20 @@ async fn bad_target_does_not_affect_the_other_targets_of_its_rule() {
     fixture.put_event("shop", json!({})).await;
     assert_eq!(fixture.rows("events:delivery").len(), 1);
 }
+
+#[tokio::test]
+async fn enabling_a_rule_again_does_not_revive_its_waiting_runs() {
+    let mut fixture = Fixture::start().await;
+    fixture.workers.shutdown().await;
+    fixture.add_instance().await;
+    fixture.add_rule("jobs", json!({"source": ["shop"]}), ecs_target(1)).await;
+
+    fixture.put_event("shop", json!({})).await;
+    fixture.ok("events:DisableRule", json!({"Name": "jobs"})).await;
+    fixture.ok("events:EnableRule", json!({"Name": "jobs"})).await;
+    fixture.put_event("shop", json!({})).await;
+
+    fixture.start_workers();
+    fixture.until("the queue is empty", || fixture.rows("events:delivery").is_empty()).await;
+    assert_eq!(fixture.task_count(), 1);
+}

@@ -82,7 +82,7 @@ impl Reconciler for Dispatcher {
     }
 
     fn affected(&self, state: &State, events: &[&Event]) -> Vec<Key> {
-        // Disabling discards the waiting runs at once, so that enabling again does not bring them back.
+        // Disabling discards the waiting runs at once, so that they do not fill the queue.
         let rules = control::changed(events, &[Rule::KIND]);
         let targets = rules.flat_map(|rule| control::keys::<Target>(state, &format!("{}/", rule.id)));
         let owners = targets.chain(control::changed(events, &[Schedule::KIND]).cloned());
@@ -92,13 +92,18 @@ impl Reconciler for Dispatcher {
         control::changed(events, &[Delivery::KIND]).cloned().chain(waiting).collect()
     }
 
+    fn concerns(&self, _: &State, event: &Event) -> bool {
+        control::changed(&[event], &[Delivery::KIND, Rule::KIND, Schedule::KIND]).next().is_some()
+    }
+
     async fn reconcile(&self, leader: &Leader, key: &Key, (): &mut ()) -> PassResult {
         let found = read(&self.master, Consistency::Stale, |view| {
             let Some(delivery) = view.get::<Delivery>(&key.id)? else { return Ok::<_, StoreError>(None) };
-            let due_at_ms = if is_withdrawn(view, &delivery)? { 0 } else { delivery.due_at_ms };
-            Ok(Some((Timestamp(due_at_ms), self.queue_of(&delivery))))
+            let is_discarded = is_withdrawn(view, &delivery)?;
+            let due_at_ms = if is_discarded { 0 } else { delivery.due_at_ms };
+            Ok(Some((Timestamp(due_at_ms), is_discarded, self.queue_of(&delivery))))
         });
-        let Some((due_at, queue)) = found.await? else { return Ok(None) };
+        let Some((due_at, is_discarded, queue)) = found.await? else { return Ok(None) };
         if due_at > leader.now() {
             return Ok(Some(due_at));
         }
@@ -110,9 +115,12 @@ impl Reconciler for Dispatcher {
             slot = self.shared_slots.acquire() => slot?,
         };
 
+        // Discarded runs must not hold up the runs that follow them.
+        let duration_min = if is_discarded { Duration::ZERO } else { ATTEMPT_DURATION_MIN };
+
         // Thousands of passes may wait above, so the large state of an attempt is allocated only here.
         let attempt = Box::pin(attempt(&self.master, &self.services, &key.id));
-        let (result, ()) = tokio::join!(attempt, tokio::time::sleep(ATTEMPT_DURATION_MIN));
+        let (result, ()) = tokio::join!(attempt, tokio::time::sleep(duration_min));
 
         // A retry changes the delivery, which causes the next pass.
         result?;

@@ -102,6 +102,20 @@ pub(crate) fn is_full(view: &View<'_>, queue: &str) -> bool {
 ///
 /// Returns an error if the store is full.
 pub fn deliver(tx: &mut Transaction<'_>, target: &Target<'_>, payload: &Payload) -> Result<bool, StoreError> {
+    deliver_in_generation(tx, target, payload, 0)
+}
+
+/// Like [`deliver`], and records the generation of the queue's owner.
+///
+/// # Errors
+///
+/// Returns an error if the store is full.
+pub fn deliver_in_generation(
+    tx: &mut Transaction<'_>,
+    target: &Target<'_>,
+    payload: &Payload,
+    generation: u64,
+) -> Result<bool, StoreError> {
     if is_full(tx, &target.queue) {
         return Ok(false);
     }
@@ -115,6 +129,7 @@ pub fn deliver(tx: &mut Transaction<'_>, target: &Target<'_>, payload: &Payload)
         expires_at_ms: due_at_ms.saturating_add(target.retry.age_ms_max),
         retries_max: target.retry.attempts_max,
         function_errors_max: target.retry.function_errors_max,
+        generation,
         ..Delivery::default()
     };
     (delivery.service, delivery.role_arn, delivery.source_arn) = match target.authority.clone() {

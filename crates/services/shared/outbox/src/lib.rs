@@ -27,7 +27,9 @@ pub mod stored {
 }
 
 pub use budget::{admit, set_budget};
-pub use delivery::{Authority, BLOB_INDEX, QUEUE_INDEX, QUEUE_LENGTH_MAX, Retry, Target, deliver};
+pub use delivery::{
+    Authority, BLOB_INDEX, QUEUE_INDEX, QUEUE_LENGTH_MAX, Retry, Target, deliver, deliver_in_generation,
+};
 pub use event::{Event, format_time, publish};
 pub use payload::{BLOB_DIRECTORY, INLINE_BYTES_MAX, Payload};
 

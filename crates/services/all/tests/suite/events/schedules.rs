@@ -79,3 +79,22 @@ async fn run_waits_only_until_the_next_slot_or_until_its_schedule_is_disabled() 
     fixture.until("the run is discarded", || fixture.rows("events:delivery").is_empty()).await;
     assert_eq!(fixture.task_count(), 0);
 }
+
+#[tokio::test]
+async fn enabling_a_schedule_again_does_not_revive_its_waiting_run() {
+    let mut fixture = Fixture::start().await;
+    let mut input = schedule("at(2020-01-01T00:00:00)");
+    fixture.ok("scheduler:CreateSchedule", input.clone()).await;
+    fixture.until_failure("No Container Instances").await;
+    fixture.workers.shutdown().await;
+
+    for state in ["DISABLED", "ENABLED"] {
+        input["State"] = state.into();
+        fixture.ok("scheduler:UpdateSchedule", input.clone()).await;
+    }
+
+    fixture.add_instance().await;
+    fixture.start_workers();
+    fixture.until("the run is discarded", || fixture.rows("events:delivery").is_empty()).await;
+    assert_eq!(fixture.task_count(), 0);
+}
