@@ -36,7 +36,7 @@ impl Callers {
             let requested_at = Instant::now();
             let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
             if table.as_ref().is_none_or(|(read_at, _)| *read_at < requested_at) {
-                *table = Some((Instant::now(), fs::read_to_string("/proc/self/net/tcp").ok()?));
+                *table = Some((Instant::now(), read_table()));
             }
             socket_between(&table.as_ref()?.1, address, port)
         };
@@ -55,6 +55,14 @@ impl Callers {
     }
 }
 
+/// Returns the kernel's connections. gRPC's C library connects to IPv4 addresses from IPv6 sockets, which have a table
+/// of their own. A caller that is never found waits for all attempts, which take seconds on a busy host.
+fn read_table() -> String {
+    ["tcp", "tcp6"]
+        .map(|name| fs::read_to_string(format!("/proc/self/net/{name}")).unwrap_or_default())
+        .concat()
+}
+
 fn owner_name(known: &BTreeMap<i32, String>, socket: &str) -> Option<String> {
     known.iter().find(|(pid, _)| has_socket(**pid, socket)).map(|(_, name)| name.clone())
 }
@@ -66,7 +74,10 @@ fn socket_between(table: &str, address: SocketAddr, port: u16) -> Option<String>
     let encode = |ip: Ipv4Addr, port: u16| format!("{:08X}:{port:04X}", u32::from_ne_bytes(ip.octets()));
     let ends = [encode(ip, address.port()), encode(Ipv4Addr::LOCALHOST, port)];
     let fields = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let found = fields.into_iter().find(|fields| fields.get(1..3).is_some_and(|found| found == ends))?;
+
+    // An IPv4-mapped address ends with the IPv4 address.
+    let matches = |found: &[&str]| found.iter().zip(&ends).all(|(found, end)| found.ends_with(end));
+    let found = fields.into_iter().find(|fields| fields.get(1..3).is_some_and(matches))?;
     Some(format!("socket:[{}]", found.get(9)?))
 }
 
@@ -82,4 +93,24 @@ fn name_of(pid: i32) -> Option<String> {
     let file = Path::new(args.get(flag + 1)?);
     let name_path = if file.ends_with("server.toml") { file.parent()? } else { file };
     Some(name_path.file_stem()?.to_string_lossy().into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn finds_a_dual_stack_socket() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = listener.local_addr().unwrap().port();
+
+        // Like gRPC, the client falls back to IPv4 on a kernel without IPv6.
+        let addresses = [(Ipv4Addr::LOCALHOST.to_ipv6_mapped(), port).into(), listener.local_addr().unwrap()];
+        let _client = TcpStream::connect(&addresses[..]).unwrap();
+        let (_server, address) = listener.accept().unwrap();
+
+        let socket = (0..LOOKUP_ATTEMPTS).find_map(|_| socket_between(&read_table(), address, port));
+        assert!(has_socket(std::process::id().cast_signed(), &socket.unwrap()));
+    }
 }
