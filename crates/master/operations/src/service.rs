@@ -20,7 +20,7 @@ use barque_model::{
 };
 use barque_reconcile::task_counts;
 use barque_state::command::{ClientToken, CreateService, DeleteService, ServiceChanges, UpdateService};
-use barque_state::{Command, Rejection, State};
+use barque_state::{Command, Output, Rejection, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -189,8 +189,9 @@ impl Operations {
             verbatim: request.verbatim,
             routing,
         });
-        self.propose(caller, command).await.map_err(|error| self.explain_name_conflict(error))?;
-        self.service_by_key(&key)
+        let output =
+            self.propose(caller, command).await.map_err(|error| self.explain_name_conflict(error))?;
+        self.changed_service(&key, &output)
     }
 
     fn was_created_by(&self, key: &ServiceKey, token: Option<&ClientToken>) -> bool {
@@ -277,9 +278,9 @@ impl Operations {
             routing,
         };
         let deployment = DeploymentId::from_entropy(rand::random());
-        self.propose(caller, Command::UpdateService(UpdateService { key: key.clone(), changes, deployment }))
-            .await?;
-        self.service_by_key(&key)
+        let command = Command::UpdateService(UpdateService { key: key.clone(), changes, deployment });
+        let output = self.propose(caller, command).await?;
+        self.changed_service(&key, &output)
     }
 
     /// Deletes a service. The service is DRAINING until its tasks have stopped.
@@ -410,6 +411,13 @@ impl Operations {
             let found = state.cluster(cluster).ok_or_else(|| Rejection::ClusterNotFound(cluster.clone()))?;
             capacity.strategy(found)
         })
+    }
+
+    /// Returns the service as a command left it. The state may already hold another caller's deployment, which a client
+    /// would then mistake for its own.
+    fn changed_service(&self, key: &ServiceKey, output: &Output) -> Result<ServiceView, OperationError> {
+        let Output::Service(service) = output else { return self.service_by_key(key) };
+        Ok(self.replica().with_state(|state| self.service_view(state, service)))
     }
 
     pub(crate) fn service_by_key(&self, key: &ServiceKey) -> Result<ServiceView, OperationError> {

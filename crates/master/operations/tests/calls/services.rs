@@ -313,3 +313,18 @@ async fn rollback_restores_absent_network_configuration() {
     assert_eq!(rolled_back.service.network, None);
     assert_eq!(rolled_back.service.deployments.len(), 3, "changing the network starts a deployment");
 }
+
+#[tokio::test]
+async fn concurrent_updates_each_return_their_own_deployment() {
+    let world = World::new().await;
+    world.operations.create_service(&world.caller, None, service("site", 0), None).await.unwrap();
+
+    let deploy = async || {
+        let update = ServiceUpdate { force_new_deployment: true, ..ServiceUpdate::default() };
+        let view = world.operations.update_service(&world.caller, None, "site", update).await.unwrap();
+        view.service.deployments[0].id
+    };
+
+    let ids: [_; 4] = tokio::join!(deploy(), deploy(), deploy(), deploy()).into();
+    assert_eq!(std::collections::BTreeSet::from(ids).len(), ids.len(), "{ids:?}");
+}
