@@ -24,6 +24,8 @@ const PORT: u16 = 8080;
 const ADDRESSES: u32 = 11;
 /// Much longer than a drain waits for a silent proxy.
 const FREEZE: Duration = Duration::from_secs(40);
+/// Half of what a drain waits for a silent proxy, in simulated time.
+const DRAIN_MIN: Duration = Duration::from_secs(5);
 /// Long enough for a task to start, if it gets an address.
 const LAST_TASK_WAIT: Duration = Duration::from_secs(3);
 
@@ -53,8 +55,14 @@ impl Balancers {
         scale(client, SERVICES[0], 1).await?;
         client.wait_until(|_| !self.must_freeze.load(Ordering::Relaxed)).await;
 
+        let drain_started = Instant::now();
         scale(client, SERVICES[0], 0).await?;
         client.wait_until(|state| tasks_of(state, SERVICES[0]).all(Task::is_stopped)).await;
+
+        if drain_started.elapsed() < DRAIN_MIN {
+            let found = format!("a task stopped after {:?} beside a frozen proxy", drain_started.elapsed());
+            client.oracle.violate("no target is signalled before its release", found);
+        }
 
         // The route should hold the last address, so that one task cannot start.
         scale(client, SERVICES[1], ADDRESSES).await?;

@@ -282,9 +282,6 @@ impl World {
         assigned.sort_by_cached_key(|(_, task, _)| self.machines[machine_index].observed(task.id).is_empty());
         for (generation, task, definition) in assigned {
             self.check_generation(machine_index, task.id, generation);
-            if task.desired_status == DesiredStatus::Stopped {
-                self.check_released(machine_index, task.id);
-            }
             self.assign(machine_index, generation, task, definition);
         }
         if let Some(agent) = &mut self.machines[machine_index].agent {
@@ -293,7 +290,6 @@ impl World {
         self.remove_leftovers(machine_index);
         let now = Timestamp(self.now);
         for task in gone {
-            self.check_released(machine_index, task);
             if let Some(record) = self.machines[machine_index].disk.tasks.get_mut(&task) {
                 record.is_unassigned = true;
             }

@@ -106,7 +106,7 @@ impl World {
             return;
         }
         let mut commands = VecDeque::from(plan.commands);
-        // The simulated load balancer has no weights, so traffic shifts complete immediately.
+        // No service has a load balancer, so traffic shifts complete immediately.
         commands.extend(plan.traffic.map(|shift| shift.completion_command()));
         let active = ActivePlan { commands, wake_at: plan.wake_at };
         driver.busy.insert(job.clone(), active);
@@ -158,7 +158,6 @@ impl World {
     pub(crate) fn report_liveness(&mut self) {
         self.schedule(1000, Event::ReportLiveness);
         let Some(leader) = self.leader else { return };
-        self.run_balancer(leader);
         let now = self.now;
         let mut reports = Vec::new();
         for (master_index, master) in

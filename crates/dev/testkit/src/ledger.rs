@@ -28,8 +28,6 @@ pub(crate) struct Ledger {
     tokens: BTreeMap<String, Timestamp>,
     /// Each task's last status, stop code and stop reason.
     tasks: BTreeMap<TaskId, (TaskStatus, Option<StopCode>, String)>,
-    /// Running targets whose stop has been requested and that the load balancer has not released.
-    pub(crate) held_targets: BTreeSet<TaskId>,
 }
 
 /// The healthy tasks of each service before a scheduler decision.
@@ -79,7 +77,6 @@ impl World {
             self.check_healthy(master_index, &before);
         }
         self.check_tasks(master_index, applied);
-        self.track_targets(master_index, entry, applied);
         if let Command::StartTasks(start) = &entry.command {
             self.check_placement(master_index, start, applied);
             self.check_total(master_index, start, applied);

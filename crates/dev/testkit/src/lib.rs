@@ -25,14 +25,13 @@
 //! **Modules**
 //! - `world` drives time and events; `fault` schedules faults.
 //! - `log`, `master` and `driver` are the control plane; `agent` and `machine` are the instances.
-//! - `user` and `watch` generate requests, and `balancer` is the load balancer.
+//! - `user` and `watch` generate requests.
 //! - `ledger`, `oracle` and `guarantees` check the invariants of the log, machines and services.
 //!
 //! The seeded defects that the simulation must find are in `chaos-tests/mutants`. `barque-buggify` makes rare
 //! code paths frequent.
 
 mod agent;
-mod balancer;
 mod driver;
 mod fault;
 mod guarantees;

@@ -1,6 +1,5 @@
 //! Simulated users, which send random requests during faults.
 
-use crate::balancer::UNRESPONSIVE_FAMILY;
 use crate::machine::{BROKEN_IMAGE, MISSING_IMAGE};
 use crate::master::Purpose;
 use crate::world::{Event, World};
@@ -13,7 +12,7 @@ use barque_model::{
 use barque_placement::{Placed, Request, place};
 use barque_rng::Random;
 use barque_seed_runner::bank;
-use barque_state::builder::{Builder, load_balanced, new_task};
+use barque_state::builder::{Builder, new_task};
 use barque_state::command::{
     ChangeTags, ClientToken, CreateService, NewTask, ServiceChanges, SetInstanceStatus, StartTasks,
     StopTasks, UpdateService,
@@ -44,10 +43,6 @@ pub(crate) struct Catalogue {
     large: TaskDefinitionId,
     /// The service whose tasks use a static port.
     port_service: ServiceKey,
-    /// The service behind a load balancer.
-    balanced: ServiceKey,
-    /// Its definitions, of which the second fails the health checks.
-    servers: [TaskDefinitionId; 2],
     /// Earlier `RunTask` calls, which may be repeated.
     calls: Vec<Call>,
 }
@@ -88,10 +83,6 @@ pub(crate) fn initial_state(random: &mut Random) -> (State, Catalogue) {
     let deployment = DeploymentId::from_entropy(random.next_u64());
     let update = UpdateService { key: port_service.clone(), changes: distinct, deployment };
     builder.accept(Command::UpdateService(update));
-    let servers = ["server", UNRESPONSIVE_FAMILY].map(|family| builder.server_definition(family));
-    let balanced =
-        CreateService { routing: load_balanced(), ..builder.new_service("balanced", &servers[0], 2) };
-    let balanced = builder.create(balanced);
     let cluster = port_service.cluster.clone();
     let catalogue = Catalogue {
         cluster,
@@ -103,8 +94,6 @@ pub(crate) fn initial_state(random: &mut Random) -> (State, Catalogue) {
         daemon,
         large,
         port_service,
-        balanced,
-        servers,
         calls: Vec::new(),
     };
     (builder.state().clone(), catalogue)
@@ -199,10 +188,8 @@ impl World {
     }
 
     fn definition(&mut self, key: &ServiceKey, is_bad: bool) -> Option<TaskDefinitionId> {
-        let Catalogue { good, bad, small, with_port, daemon, port_service, balanced, servers, .. } =
-            &self.catalogue;
+        let Catalogue { good, bad, small, with_port, daemon, port_service, .. } = &self.catalogue;
         let choices = match key {
-            key if key == balanced => return servers.get(usize::from(is_bad)).cloned(),
             _ if is_bad => bad.as_slice(),
             key if key == daemon => std::slice::from_ref(small),
             key if key == port_service => std::slice::from_ref(with_port),
