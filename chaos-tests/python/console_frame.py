@@ -32,6 +32,7 @@ def deploy(browser):
 
 def topology():
     with Browser() as browser:
+        browser.until("the overview lists loops", lambda: "last success" in browser.text().lower())
         deploy(browser)
         script = "return [...document.querySelectorAll('.task rect')].map(e => e.width.baseVal.valueInSpecifiedUnits)"
         ratio = lambda: max(widths := browser.run(script)) / min(widths)

@@ -83,6 +83,9 @@ async fn failed_masters_are_visible_at_every_master() {
     until_status(installation, follower, 0, &["ok, tolerates 1 more master failure"]).await;
     until_output(installation, &["events"], 0, &["is the new leader"]).await;
 
+    let loops = ["status", "--loops", "--endpoint", &follower.grpc];
+    until_output(installation, &loops, 0, &["ecs-services", "event-deliveries"]).await;
+
     processes::kill_now(stopped.pid);
     let alarm = format!("ALARM: master {} is unreachable", stopped.name);
     text(installation, &["cluster", "create", "missed"]);
