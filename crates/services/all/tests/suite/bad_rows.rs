@@ -41,7 +41,7 @@ impl Reconciler for Sweeps {
     }
 }
 
-async fn write(master: &Master, write: Write) {
+pub(crate) async fn write(master: &Master, write: Write) {
     let commit = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: vec![write] };
     master.propose(Command::Commit(commit)).await;
 }

@@ -82,8 +82,8 @@ async fn concurrent_appends_share_a_sealed_chunk() {
     assert!(!content.windows(4).any(|part| part == b"secr" || part == zstd_magic));
     assert_eq!(times(&master, &Selection { time_ms: 10..=14, ..all("a") }).await, [10, 12, 14]);
     assert_eq!(times(&master, &Selection { keys: &[3, 4], ..all("b") }).await, [3]);
-    assert_eq!(PLAIN.partitions(operations).unwrap(), ["a".to_owned(), "b".to_owned()].into());
-    assert!(JOINED.partitions(operations).unwrap().is_empty());
+    assert_eq!(PLAIN.partitions(operations), ["a".to_owned(), "b".to_owned()].into());
+    assert!(JOINED.partitions(operations).is_empty());
 }
 
 #[tokio::test]
@@ -112,14 +112,14 @@ async fn compaction_keeps_records_and_spares_readers() {
         let joined = vec![record("a", at_ms % 10)];
         futures::try_join!(PLAIN.append(operations, plain), JOINED.append(operations, joined)).unwrap();
     }
-    assert_eq!(early.poll(operations, |partition| partition == "a").unwrap().len(), 16);
+    assert_eq!(early.poll(operations, |partition| partition == "a").len(), 16);
     let listed = PLAIN.list(operations, Consistency::Stale, &all("a")).await.unwrap();
     let mut maintenance = Maintenance::new(&PLAIN, operations);
     maintenance.compact(later_ms(&master)).await.unwrap();
     assert_eq!(usage(operations, "plain").chunks, 1);
     assert_eq!(times(&master, &all("a")).await, Vec::from_iter(0..16));
-    assert!(early.poll(operations, |_| true).unwrap().is_empty() && !early.has_missed());
-    assert!(late.poll(operations, |_| true).unwrap().is_empty() && late.has_missed());
+    assert!(early.poll(operations, |_| true).is_empty() && !early.has_missed());
+    assert!(late.poll(operations, |_| true).is_empty() && late.has_missed());
 
     maintenance.delete_retired(operations.replica().now().0).await.unwrap();
     assert_eq!(listed[0].load(operations).await.unwrap()[..], [record("a", 0)]);

@@ -142,6 +142,13 @@ async fn upkeep_removes_only_streams_without_events() {
     barque_chunks::Maintenance::new(&barque_logs::LOGS, operations).evict(0).await.unwrap();
     remove_streams(operations, now_ms).await.unwrap();
     assert_eq!(names().await, ["s", "task"]);
+
+    let chunk = barque_service_kit::Key::new("chunks:chunk", "logs/bad");
+    crate::bad_rows::put(&master, chunk.clone()).await;
+    remove_streams(operations, now_ms + 2 * DAY_MS).await.unwrap();
+    assert_eq!(names().await, ["s", "task"], "an undecodable chunk may hold events");
+
+    crate::bad_rows::write(&master, barque_state::store::Write::Delete(chunk)).await;
     remove_streams(operations, now_ms + 2 * DAY_MS).await.unwrap();
     assert_eq!(names().await, ["s"]);
     master.ok("logs:DeleteLogGroup", in_group(json!({}))).await;

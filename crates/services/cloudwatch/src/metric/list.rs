@@ -46,7 +46,7 @@ fn matches(metric: &Metric, input: &ListMetricsInput) -> bool {
 async fn recent_ids(master: &MasterContext, namespace: Option<&String>) -> Result<BTreeSet<String>, Error> {
     let start_ms = master.replica().now().0.saturating_sub(3 * HOUR_MS);
     let mut ids = BTreeSet::new();
-    for partition in METRICS.partitions(master)? {
+    for partition in METRICS.partitions(master) {
         if namespace.is_none_or(|namespace| *namespace == partition) {
             ids.extend(active_since(master, &partition, start_ms).await?);
         }

@@ -134,7 +134,7 @@ impl Session {
     async fn update(&mut self) -> Result<LiveTailSessionUpdate, Error> {
         // Fails on a master that has lost its quorum, which would otherwise report that there are no events.
         read(&self.master, Consistency::Linearizable, |_| Ok::<_, Error>(())).await?;
-        let mut blocks = self.follower.poll(&self.master, |uid| self.groups.contains_key(uid))?;
+        let mut blocks = self.follower.poll(&self.master, |uid| self.groups.contains_key(uid));
         let count = blocks.len();
         let mut scan_bytes = 0;
         blocks.retain(|block| {

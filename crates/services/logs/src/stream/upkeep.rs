@@ -86,9 +86,13 @@ pub async fn remove_streams(master: &MasterContext, now_ms: u64) -> Result<(), E
 async fn oldest_event_ms(master: &MasterContext, group_uid: &str) -> Result<Option<u64>, Error> {
     let group = read(master, Consistency::Stale, |view| Group::with_uid(view, group_uid)).await;
 
-    // A group that cannot be read may have events of any age.
+    // A group or a chunk that cannot be read may have events of any age.
     let Some(group) = skip_undecodable(group)? else { return Ok(Some(0)) };
     let Some(group) = group else { return Ok(None) };
+    if LOGS.is_partial(master) {
+        return Ok(Some(0));
+    }
+
     let blocks = LOGS.list(master, Consistency::Stale, &group.all_records()).await?;
     Ok(Some(blocks.first().map_or(u64::MAX, Block::start_ms)))
 }

@@ -1,7 +1,7 @@
 //! The index rows, and their decoded copy in memory.
 
 use barque_context::MasterContext;
-use barque_service_kit::control::skip_undecodable;
+use barque_service_kit::control::decodable;
 use barque_service_kit::{Resource, StoreError};
 use barque_state::store::{Selector, VersionedRow};
 use parking_lot::Mutex;
@@ -83,12 +83,14 @@ impl Entry {
 pub(crate) struct Index {
     /// Sorted by ID.
     pub(crate) entries: Arc<[Arc<Entry>]>,
+    /// Whether a row was omitted because it cannot be decoded.
+    pub(crate) is_partial: bool,
 }
 
 impl Index {
     /// Returns the rows that this master has applied. Rows never change, so only new ones are decoded.
     /// A row that cannot be decoded is omitted, and the alarm of the family's maintainer names it.
-    pub(crate) fn load(master: &MasterContext, family: &'static str) -> Result<Self, StoreError> {
+    pub(crate) fn load(master: &MasterContext, family: &'static str) -> Self {
         let local = Local::of(master, family);
         let mut cached = local.index.lock();
         let store = master.replica().with_state(|state| state.store().clone());
@@ -103,12 +105,14 @@ impl Index {
             kept_count += usize::from(entry.is_some());
             entry.cloned().map_or_else(|| Entry::decode(found).map(Arc::new), Ok)
         });
-        cached.entries =
-            entries.filter_map(|entry| skip_undecodable(entry).transpose()).collect::<Result<_, _>>()?;
+        let entries: Vec<_> = entries.map(decodable).collect();
+
+        cached.is_partial = entries.iter().any(Option::is_none);
+        cached.entries = entries.into_iter().flatten().collect();
         if kept_count < known_count {
             master.local::<Mutex<Cache>>().lock().evict_deleted();
         }
-        Ok(cached.clone())
+        cached.clone()
     }
 
     pub(crate) fn stored_bytes(&self) -> u64 {

@@ -145,7 +145,6 @@ pub fn set_budget(master: &MasterContext, family: &'static str, budget_bytes: u6
 pub fn usage(master: &MasterContext, family: &'static str) -> Usage {
     let local = Local::of(master, family);
     let index = index::Index::load(master, family);
-    let index = index.unwrap_or_default();
     Usage {
         chunks: index.entries.len() as u64,
         stored_bytes: index.stored_bytes(),

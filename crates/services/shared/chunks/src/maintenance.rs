@@ -127,10 +127,10 @@ impl<'a> Maintenance<'a> {
     }
 
     /// Returns the chunks, oldest first.
-    fn entries(&self) -> Result<Vec<Arc<Entry>>, ChunkError> {
-        let mut entries = Index::load(self.master, self.family.name)?.entries.to_vec();
+    fn entries(&self) -> Vec<Arc<Entry>> {
+        let mut entries = Index::load(self.master, self.family.name).entries.to_vec();
         entries.sort_by_key(|entry| (entry.chunk.appended_at_ms, entry.version));
-        Ok(entries)
+        entries
     }
 
     fn may_rewrite(&self, Entry { chunk, .. }: &Entry, now_ms: u64) -> bool {
@@ -159,7 +159,7 @@ impl<'a> Maintenance<'a> {
     ///
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn expire(&mut self, now_ms: u64) -> Result<(), ChunkError> {
-        let entries = self.entries()?;
+        let entries = self.entries();
         let cutoffs = self.cutoffs(&entries).await?;
         let mut expired = Vec::new();
         let mut partial = Vec::new();

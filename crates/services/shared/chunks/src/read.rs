@@ -114,7 +114,7 @@ impl Family {
     ///
     /// # Errors
     ///
-    /// Returns an error if no leader confirms the read, or the index cannot be decoded.
+    /// Returns an error if no leader confirms the read.
     pub async fn list(
         &self,
         master: &MasterContext,
@@ -124,7 +124,7 @@ impl Family {
         master.ready(consistency).await.map_err(OperationError::from)?;
         let Selection { partition, keys, .. } = selection;
         let mut blocks = Vec::new();
-        for entry in Index::load(master, self.name)?.entries.iter() {
+        for entry in Index::load(master, self.name).entries.iter() {
             let first = entry.chunk.blocks.partition_point(|info| info.partition.as_str() < *partition);
             let infos = entry.chunk.blocks[first..].iter().take_while(|info| info.partition == *partition);
             for (position, info) in (first..).zip(infos) {
@@ -163,14 +163,17 @@ impl Family {
     }
 
     /// Returns the partitions that have records, as far as this master has applied the log.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the index cannot be decoded.
-    pub fn partitions(&self, master: &MasterContext) -> Result<BTreeSet<String>, ChunkError> {
-        let index = Index::load(master, self.name)?;
+    #[must_use]
+    pub fn partitions(&self, master: &MasterContext) -> BTreeSet<String> {
+        let index = Index::load(master, self.name);
         let infos = index.entries.iter().flat_map(|entry| &entry.chunk.blocks);
-        Ok(infos.map(|info| &info.partition).collect::<BTreeSet<_>>().into_iter().cloned().collect())
+        infos.map(|info| &info.partition).collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    }
+
+    /// Returns whether reads omit a chunk because its row cannot be decoded.
+    #[must_use]
+    pub fn is_partial(&self, master: &MasterContext) -> bool {
+        Index::load(master, self.name).is_partial
     }
 
     /// Starts to follow the appends of all masters, from what this master has applied.
@@ -190,16 +193,9 @@ pub struct Follower {
 
 impl Follower {
     /// Returns the blocks of the wanted partitions that were appended since the previous call, in commit order.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the index cannot be decoded.
-    pub fn poll(
-        &mut self,
-        master: &MasterContext,
-        wants: impl Fn(&str) -> bool,
-    ) -> Result<Vec<Block>, ChunkError> {
-        let index = Index::load(master, self.family)?;
+    #[must_use]
+    pub fn poll(&mut self, master: &MasterContext, wants: impl Fn(&str) -> bool) -> Vec<Block> {
+        let index = Index::load(master, self.family);
         let mut blocks = Vec::new();
         self.has_missed = index.entries.iter().any(|entry| entry.chunk.appended_version > self.version);
         for entry in
@@ -210,7 +206,7 @@ impl Follower {
         }
         self.version = self.version.max(index.version());
         blocks.sort_by_key(Block::id);
-        Ok(blocks)
+        blocks
     }
 
     /// Returns whether compaction has removed appends before the last poll could return them. It leaves a chunk

@@ -137,8 +137,7 @@ impl Family {
 
     /// Rejects the appends to the largest partitions while eviction is not keeping up.
     fn throttle(&'static self, master: &MasterContext, local: &Local, appends: &mut Vec<Append>) {
-        // `write` reports an index that cannot be loaded.
-        let index = Index::load(master, self.name).unwrap_or_default();
+        let index = Index::load(master, self.name);
         let Some(shares) = Shares::beyond(&index.entries, local.budget_bytes(), THROTTLE_PERCENT) else {
             return;
         };
@@ -155,7 +154,7 @@ impl Family {
     }
 
     async fn write(&'static self, master: &MasterContext, records: Vec<Record>) -> Result<(), ChunkError> {
-        let index = Index::load(master, self.name)?;
+        let index = Index::load(master, self.name);
         // The leader normally evicts long before this.
         if index.index_bytes() / 2 > INDEX_BYTES_MAX {
             return Err(ChunkError::Throttled);

@@ -30,7 +30,7 @@ impl Maintenance<'_> {
     pub async fn compact(&mut self, now_ms: u64) -> Result<(), ChunkError> {
         let bytes_max = MERGED_BYTES_MAX.min(Local::of(self.master, self.family.name).budget_bytes() / 16);
         let mut levels = BTreeMap::<u32, Vec<Arc<Entry>>>::new();
-        for entry in self.entries()? {
+        for entry in self.entries() {
             if entry.size_bytes < bytes_max / 2 && self.may_rewrite(&entry, now_ms) {
                 levels.entry(entry.chunk.level).or_default().push(entry);
             }
@@ -77,7 +77,7 @@ impl Maintenance<'_> {
             return self.replace(&inputs, None).await;
         }
         let mut chunk =
-            object::write(master, family.name, &Index::load(master, family.name)?, builder).await?;
+            object::write(master, family.name, &Index::load(master, family.name), builder).await?;
         (chunk.level, chunk.appended_at_ms) = (level, 0);
         for input in &inputs {
             let version = if input.chunk.level == 0 { input.version } else { input.chunk.appended_version };

@@ -30,7 +30,7 @@ impl Maintenance<'_> {
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn evict(&self, now_ms: u64) -> Result<(), ChunkError> {
         let local = Local::of(self.master, self.family.name);
-        let entries = self.entries()?;
+        let entries = self.entries();
         let Some(shares) = Shares::beyond(&entries, local.budget_bytes(), 100) else { return Ok(()) };
         self.raise_alarm(shares.largest()).await?;
 

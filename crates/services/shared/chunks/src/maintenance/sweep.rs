@@ -53,7 +53,7 @@ impl Maintenance<'_> {
     pub async fn sweep(&mut self) -> Result<(), ChunkError> {
         self.unreadable.clear();
         self.master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
-        let entries = self.entries()?;
+        let entries = self.entries();
 
         // The keys include the chunks that cannot be decoded. One that is retired between these reads appears in both.
         let family = format!("{}/", self.family.name);
@@ -90,7 +90,7 @@ impl Maintenance<'_> {
     /// Returns an error if the index or the blob store is unavailable.
     pub async fn remove_lost(&self) -> Result<(), ChunkError> {
         self.master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
-        let mut entries = self.entries()?;
+        let mut entries = self.entries();
         let prefix = object::own_prefix(self.master, self.family.name);
         entries.retain(|entry| !entry.chunk.id.starts_with(&prefix));
         let checks = stream::iter(entries).map(|entry| async move {
