@@ -300,6 +300,12 @@ async fn old_tasks_serve_until_traffic_has_shifted() {
     accept(replica, Command::CreateService(CreateService { deployment_configuration: configuration, ..new }))
         .await;
     let old = until_running(replica, 2).await;
+
+    // Traffic shifts only from a revision whose deployment has completed.
+    let latest = || replica.with_state(|state| state.service(&key())?.history.first().cloned());
+    wait::until_some("the first deployment completes", || latest().filter(|record| !record.is_in_progress()))
+        .await;
+
     let next = define(replica, spec("web", 100, 100, &[])).await;
     let changes = ServiceChanges { definition: Some(next), ..ServiceChanges::default() };
     let deployment = DeploymentId::from_entropy(2);
