@@ -24,7 +24,12 @@ pub fn math(data: &[u8]) {
     let Ok(plan) = Plan::new(metrics.into_iter().chain(expressions).collect()) else { return };
     let datapoint = |(minute, value): (u64, f64)| {
         let statistics = Statistics::summary(1.0, value, value, value);
-        Datapoint { at_ms: minute * 60_000, unit: "None".to_owned(), statistics }
+        Datapoint {
+            at_ms: minute * 60_000,
+            newest_at_ms: minute * 60_000,
+            unit: "None".to_owned(),
+            statistics,
+        }
     };
     let data = [[(0, 0.0), (1, -2.5), (4, 1e108)], [(1, 0.0), (2, 3.0), (5, 1e-108)]]
         .map(|all| all.map(datapoint).to_vec());

@@ -14,6 +14,8 @@ use crate::alarm::transition::{Cause, format_time, scales};
 /// Maximum number of datapoints in the text of a reason, and in its data and the trigger.
 const LISTED_MAX: usize = 5;
 const RECENT_MAX: usize = 30;
+/// The longest time that one point stands for, which is the interval of AWS's basic monitoring.
+const POINT_SPAN_MS_MAX: u64 = 5 * MINUTE_MS;
 
 pub(super) struct Window {
     pub(super) alarm: Alarm,
@@ -79,7 +81,7 @@ impl Window {
             series.points.get(&start_ms).map_or(Sample::Missing, |value| Sample::Value(*value))
         });
         let evaluation = self.definition.condition.evaluate(&Vec::from_iter(samples));
-        Ok(evaluation.state.map(|state| self.cause(state, &evaluation)))
+        Ok(evaluation.state.map(|state| self.cause(state, &evaluation, data)))
     }
 
     /// Returns the periods that `EvaluateLowSampleCountPercentile` excludes: those in which fewer than 10 samples are
@@ -100,7 +102,7 @@ impl Window {
         sparse
     }
 
-    fn cause(&self, state: State, evaluation: &Evaluation) -> Cause {
+    fn cause(&self, state: State, evaluation: &Evaluation, inputs: &[Vec<Datapoint>]) -> Cause {
         let datapoints = &evaluation.datapoints;
         let threshold = self.alarm.threshold;
         let values: Vec<f64> = datapoints.iter().take(RECENT_MAX).rev().map(|(_, value)| *value).collect();
@@ -113,7 +115,7 @@ impl Window {
             "threshold": threshold,
         });
         let newest_period_end_ms =
-            datapoints.first().map_or(0, |(age, _)| self.period_start_ms(*age) + self.period_ms);
+            datapoints.first().map_or(0, |(age, _)| self.covered_until_ms(*age, inputs));
         Cause {
             state: match state {
                 State::Ok => AlarmState::Ok,
@@ -152,6 +154,17 @@ impl Window {
                 &format!(" {missing} had no data, which is treated as {}.", treatment.unwrap_or("missing"));
         }
         reason
+    }
+
+    /// Returns the time up to which the points of a period describe the metric. The window slides, so the end of a long
+    /// period is recent even if the metric stopped long before it.
+    fn covered_until_ms(&self, age: usize, inputs: &[Vec<Datapoint>]) -> u64 {
+        let start_ms = self.period_start_ms(age);
+        let end_ms = start_ms + self.period_ms;
+
+        let in_period = inputs.iter().flatten().filter(|point| point.at_ms == start_ms);
+        let newest_at_ms = in_period.map(|point| point.newest_at_ms).max();
+        newest_at_ms.map_or(end_ms, |at_ms| end_ms.min(at_ms + POINT_SPAN_MS_MAX))
     }
 
     const fn period_start_ms(&self, age: usize) -> u64 {

@@ -98,7 +98,7 @@ impl Action<op::GetMetricStatistics> for Metrics {
         window.restrict(&mut selection);
         let found = query(&context.master, &[selection]).await?.into_iter().flatten();
 
-        let datapoints = found.map(|barque_monitoring::Datapoint { at_ms, unit, statistics }| {
+        let datapoints = found.map(|barque_monitoring::Datapoint { at_ms, unit, statistics, .. }| {
             let value = |wanted: shapes::Statistic| {
                 let is_requested = input.statistics.iter().flatten().any(|each| *each == wanted);
                 statistics.value(Statistic::parse(wanted.as_str()).filter(|_| is_requested)?)

@@ -129,6 +129,8 @@ pub struct Selection {
 pub struct Datapoint {
     /// The start of the period.
     pub at_ms: u64,
+    /// The timestamp of the newest point in the period.
+    pub newest_at_ms: u64,
     /// The unit.
     pub unit: String,
     /// The values.
@@ -140,7 +142,7 @@ pub struct Datapoint {
 ///
 /// # Errors
 ///
-/// Returns an error if some point cannot be read, never a partial result.
+/// Returns an error if the object of some point cannot be read. Only a chunk whose row cannot be decoded is omitted.
 pub async fn query(
     master: &MasterContext,
     selections: &[Selection],
@@ -152,7 +154,7 @@ pub async fn query(
             read.entry(metric.id()).or_default().push(index);
         }
     }
-    let mut results = vec![BTreeMap::<(u64, String), Statistics>::new(); selections.len()];
+    let mut results = vec![BTreeMap::<(u64, String), (u64, Statistics)>::new(); selections.len()];
     let mut size_bytes = 0;
     for ((partition, start_ms, end_ms), wanted) in reads {
         let keys = Vec::from_iter(wanted.keys().map(|id| key(id)).collect::<BTreeSet<_>>());
@@ -167,8 +169,11 @@ pub async fn query(
                 for &index in indexes {
                     let selection = &selections[index];
                     if selection.unit.as_ref().is_none_or(|wanted| *wanted == unit) {
-                        let at_ms = at_ms - (at_ms - start_ms) % selection.period_ms.max(1);
-                        let merged = results[index].entry((at_ms, unit.clone())).or_default();
+                        let period_start_ms = at_ms - (at_ms - start_ms) % selection.period_ms.max(1);
+                        let (newest_at_ms, merged) =
+                            results[index].entry((period_start_ms, unit.clone())).or_default();
+                        *newest_at_ms = at_ms.max(*newest_at_ms);
+
                         size_bytes -= merged.size_bytes();
                         merged.merge(&statistics);
                         size_bytes += merged.size_bytes();
@@ -180,7 +185,8 @@ pub async fn query(
             }
         }
     }
-    let datapoint = |((at_ms, unit), statistics)| Datapoint { at_ms, unit, statistics };
+    let datapoint =
+        |((at_ms, unit), (newest_at_ms, statistics))| Datapoint { at_ms, newest_at_ms, unit, statistics };
     Ok(results.into_iter().map(|periods| periods.into_iter().map(datapoint).collect()).collect())
 }
 

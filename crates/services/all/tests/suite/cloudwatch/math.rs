@@ -17,6 +17,7 @@ fn evaluate(expression: &str) -> Result<String, MathError> {
     ])?;
     let datapoint = |(minute, value): (u64, f64)| Datapoint {
         at_ms: minute * MINUTE_MS,
+        newest_at_ms: minute * MINUTE_MS,
         unit: "None".into(),
         statistics: Statistics::summary(1.0, value, value, value),
     };
