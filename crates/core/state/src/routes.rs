@@ -8,6 +8,7 @@ use crate::State;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
+use barque_model::id::ServiceKey;
 use barque_model::{ClusterName, InstanceId, Port, ServiceName, VpcId};
 use barque_store::{Row, Selector};
 use core::net::Ipv4Addr;
@@ -30,10 +31,20 @@ pub fn address_value(vpc: VpcId, address: Ipv4Addr) -> String {
     format!("{vpc}/{address}")
 }
 
-/// Returns the value of a service in [`BY_SERVICE`].
+/// Returns the value of a service in [`BY_SERVICE`], which a later service of the same name does not share.
+///
+/// Returns `None` unless the service is published, because a proxy that lags would otherwise expose its tasks.
 #[must_use]
-pub fn service_value((cluster, name): (&ClusterName, &ServiceName)) -> String {
-    format!("{cluster}/{name}")
+pub fn service_value(state: &State, claimant: Claimant<'_>) -> Option<String> {
+    let (cluster, name) = claimant?;
+    let service = state.service(&ServiceKey { cluster: cluster.clone(), name: name.clone() })?;
+
+    let task_sets = service.deployments.iter().filter_map(|entry| entry.task_set.as_ref());
+    let mut routings = task_sets.map(|set| &set.routing).chain([&service.routing]);
+    let is_published = routings.any(|routing| {
+        !routing.load_balancers.is_empty() || routing.service_connect.as_ref().is_some_and(|it| it.enabled)
+    });
+    is_published.then(|| format!("{cluster}/{name}/{}", service.created_at.0))
 }
 
 /// Returns whether a proxy may send another service's traffic to an address.
@@ -73,7 +84,7 @@ fn of_others<'a>(
     wanted: String,
     claimant: Claimant<'_>,
 ) -> impl Iterator<Item = &'a Row> + use<'a> {
-    let own = claimant.map(service_value);
+    let own = service_value(state, claimant);
     let selector = Selector::Index { kind: KIND.into(), name: index.into(), value: wanted };
 
     let rows = state.store().select(&selector, None).map(|found| &*found.row);

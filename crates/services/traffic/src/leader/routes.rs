@@ -62,7 +62,8 @@ impl Reconciler for Routes {
 
         // The report of a dynamic port may arrive together with the end of its task.
         let current = task.as_deref().filter(|_| is_active || stored.is_some());
-        let current = current.and_then(|task| route_of(task, stored.as_ref()));
+        let current = current
+            .and_then(|task| leader.replica.with_state(|state| route_of(state, task, stored.as_ref())));
         if let Some(route) = current.filter(|route| Some(route) != stored.as_ref()) {
             self.0.transact(|tx| tx.put(&route)).await?;
         }
@@ -96,7 +97,7 @@ fn is_routed(state: &State, task: &Task) -> bool {
 }
 
 /// Returns a task's route. It keeps the endpoints of `stored`, because a restart can change a dynamic port.
-fn route_of(task: &Task, stored: Option<&Route>) -> Option<Route> {
+fn route_of(state: &State, task: &Task, stored: Option<&Route>) -> Option<Route> {
     let address = task.interface.as_ref().map(|interface| address_value(interface.vpc, interface.address));
     let ports = task.ports.iter().copied().chain(routed_dynamic_ports(task));
 
@@ -105,9 +106,12 @@ fn route_of(task: &Task, stored: Option<&Route>) -> Option<Route> {
     let former = Vec::from_iter(former.take(FORMER_ENDPOINTS_MAX).cloned());
     endpoints.extend(former);
 
+    let claimant = task.service.as_ref().map(|(name, _)| (&task.cluster, name));
+    let service = stored.map(|route| route.service.clone()).or_else(|| service_value(state, claimant));
+
     Some(Route {
         task: task.id.to_string(),
-        service: service_value((&task.cluster, &task.service.as_ref()?.0)),
+        service: service.unwrap_or_else(|| "none".to_owned()),
         instance: task.instance?.to_string(),
         endpoints: endpoints.into_iter().collect(),
         created_at_ms: task.times.created_at.0,

@@ -140,3 +140,17 @@ async fn dynamic_port_is_kept_from_other_services_while_a_proxy_is_cut_off() {
     assert_eq!(Vec::from_iter(routes::host_ports(&state, HOST, None)), [PORT.number]);
     assert!(routes::host_ports(&state, HOST, Some((&owner.cluster, &owner.name))).is_empty());
 }
+
+#[tokio::test]
+async fn service_that_leaves_its_load_balancer_does_not_inherit_its_routes() {
+    let elb = Elb::start().await;
+    start_partitioned(&elb, 0).await;
+    stop_and_reconcile(&elb).await;
+
+    call_ecs(&elb, "UpdateService", json!({"service": "web", "loadBalancers": []})).await;
+
+    let key = Builder::new("default").key("web");
+    let claimant = Some((&key.cluster, &key.name));
+    let held = elb.operations.replica().with_state(|state| routes::host_ports(state, HOST, claimant));
+    assert_eq!(Vec::from_iter(held), [PORT.number]);
+}
