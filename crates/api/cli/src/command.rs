@@ -108,7 +108,7 @@ pub enum Command {
     Kubernetes(kubernetes::Kubernetes),
     /// Show the resources of AWS services other than ECS, without their secret values
     Get(get::Get),
-    /// Manage the tags of any resource with an ARN
+    /// Manage the tags of ECS resources
     #[command(subcommand)]
     Tag(tag::Tag),
     /// Manage ECS account settings

@@ -88,7 +88,11 @@ fn render_with_loops(status: &GetStatusResponse) -> String {
     };
 
     let columns = ["loop", "queued", "failing", "last success", "last error"];
-    format!("{}\n{}", render_status(status), table(&columns, status.control_loops.iter().map(row)))
+    format!(
+        "{}\n\n{}",
+        render_status(status).trim_end(),
+        table(&columns, status.control_loops.iter().map(row))
+    )
 }
 
 fn health(status: &GetStatusResponse) -> String {
