@@ -9,7 +9,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use barque_model::id::ServiceKey;
-use barque_model::{ClusterName, InstanceId, Port, ServiceName, VpcId};
+use barque_model::{ClusterName, ContainerInstance, InstanceId, Port, ServiceName, VpcId, attribute};
 use barque_store::{Row, Selector};
 use core::net::Ipv4Addr;
 
@@ -19,8 +19,8 @@ pub const KIND: &str = "elb:route";
 pub const BY_ENDPOINT: &str = "endpoint";
 /// The index of routes by the result of [`service_value`].
 pub const BY_SERVICE: &str = "service";
-/// The index of routes by the ID of their task's instance.
-pub const BY_INSTANCE: &str = "instance";
+/// The index of routes by the result of [`host_value`].
+pub const BY_HOST: &str = "host";
 
 /// The service that asks for an endpoint, or `None` for anything else.
 pub type Claimant<'a> = Option<(&'a ClusterName, &'a ServiceName)>;
@@ -29,6 +29,13 @@ pub type Claimant<'a> = Option<(&'a ClusterName, &'a ServiceName)>;
 #[must_use]
 pub fn address_value(vpc: VpcId, address: Ipv4Addr) -> String {
     format!("{vpc}/{address}")
+}
+
+/// Returns the value of an instance in [`BY_HOST`]: its address, or else its ID. A proxy knows only the address, which
+/// a reinstalled host keeps although it becomes a new instance.
+#[must_use]
+pub fn host_value(instance: &ContainerInstance) -> String {
+    instance.attribute(attribute::ADDRESS).map_or_else(|| instance.id.to_string(), String::from)
 }
 
 /// Returns the value of a service in [`BY_SERVICE`], which a later service of the same name does not share.
@@ -53,25 +60,37 @@ pub(crate) fn holds_address(state: &State, vpc: VpcId, address: Ipv4Addr, claima
         && of_others(state, BY_ENDPOINT, address_value(vpc, address), claimant).next().is_some()
 }
 
-/// Returns the instances on which a proxy may send another service's traffic to the port of a task that has ended.
+/// Returns the instances on which a proxy may send another service's traffic to a port that appears free.
 pub fn instances<'a>(
     state: &'a State,
     port: Port,
     claimant: Claimant<'_>,
 ) -> impl Iterator<Item = InstanceId> + use<'a> {
-    // Placement reports the port of a running task as in use, with ECS's message.
-    let has_ended = |row: &&Row| {
-        row.key.id.parse().ok().and_then(|id| state.task(id)).is_none_or(|task| task.is_terminating())
-    };
+    let mut hosts = BTreeSet::new();
+    let mut in_use = BTreeSet::new();
+    for row in of_others(state, BY_ENDPOINT, port.to_string(), claimant) {
+        hosts.extend(value(row, BY_HOST));
 
-    let routes = of_others(state, BY_ENDPOINT, port.to_string(), claimant).filter(has_ended);
-    routes.filter_map(|row| value(row, BY_INSTANCE)?.parse().ok())
+        // Placement reports the port of a running task as in use, with ECS's message.
+        let task = row.key.id.parse().ok().and_then(|id| state.task(id));
+        in_use.extend(task.filter(|task| !task.is_terminating()).and_then(|task| task.instance));
+    }
+
+    // Most ports have no such route, and then the instances are not scanned.
+    let candidates = (!hosts.is_empty()).then(|| state.instances()).into_iter().flatten();
+    candidates
+        .filter(move |instance| {
+            !in_use.contains(&instance.id) && hosts.contains(host_value(instance).as_str())
+        })
+        .map(|instance| instance.id)
 }
 
 /// Returns the numbers of an instance's host ports to which a proxy may send another service's traffic.
 #[must_use]
 pub fn host_ports(state: &State, instance: InstanceId, claimant: Claimant<'_>) -> BTreeSet<u16> {
-    let routes = of_others(state, BY_INSTANCE, instance.to_string(), claimant);
+    let Some(instance) = state.instance(instance) else { return BTreeSet::new() };
+
+    let routes = of_others(state, BY_HOST, host_value(instance), claimant);
     let endpoints = routes.flat_map(|row| row.indexes.iter()).filter(|entry| entry.name == BY_ENDPOINT);
 
     // An address starts with the ID of its VPC, which is not a number.

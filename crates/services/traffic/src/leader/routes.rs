@@ -11,7 +11,7 @@ use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_routing::elb::Route;
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State};
 use barque_service_kit::{Key, Resource};
-use barque_state::routes::{address_value, service_value};
+use barque_state::routes::{address_value, host_value, service_value};
 
 use super::Pass;
 use crate::Traffic;
@@ -112,7 +112,7 @@ fn route_of(state: &State, task: &Task, stored: Option<&Route>) -> Option<Route>
     Some(Route {
         task: task.id.to_string(),
         service: service.unwrap_or_else(|| "none".to_owned()),
-        instance: task.instance?.to_string(),
+        host: host_value(state.instance_of(task)?),
         endpoints: endpoints.into_iter().collect(),
         created_at_ms: task.times.created_at.0,
     })

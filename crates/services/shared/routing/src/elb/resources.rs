@@ -214,7 +214,7 @@ impl Resource for Route {
     fn indexes(&self) -> Vec<IndexEntry> {
         let owner = [
             IndexEntry::new(routes::BY_SERVICE, &self.service),
-            IndexEntry::new(routes::BY_INSTANCE, &self.instance),
+            IndexEntry::new(routes::BY_HOST, &self.host),
         ];
         self.endpoints
             .iter()
