@@ -1,6 +1,6 @@
 //! A function that fails to start, as the target of the events of container instances.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use barque_agent::AgentConfig;
 use barque_model::Attribute;
@@ -13,8 +13,8 @@ use serde_json::json;
 use crate::client::{Client, ROLE};
 use crate::workload::Workload;
 
-/// A function gets three attempts for each event, and an election can repeat those in progress.
-const TASKS_PER_EVENT_MAX: usize = 6;
+/// A function gets three attempts for each event. A gap in the feed of changes can repeat the event.
+const TASKS_PER_EVENT_MAX: u64 = 6;
 
 /// What a function needs, and what an agent reports only if it has a directory and an endpoint for tasks.
 const CAPABILITIES: [&str; 4] = [
@@ -26,8 +26,10 @@ const CAPABILITIES: [&str; 4] = [
 
 #[derive(Default)]
 pub(crate) struct Functions {
-    /// The changes of instances that the function has not caused, by log index and subject.
-    outside_events: Mutex<BTreeSet<(u64, String)>>,
+    /// The changes of instances that the function has not caused, by log index and subject, each with its term.
+    outside_events: Mutex<BTreeMap<(u64, String), u64>>,
+    /// The highest term that any master has seen.
+    term: Mutex<u64>,
 }
 
 impl Workload for Functions {
@@ -63,20 +65,26 @@ impl Workload for Functions {
     }
 
     fn check(&self, client: &Client, state: &State, events: &[(u64, &Event)]) {
+        let mut term = self.term.lock();
+        *term = client.operations.replica().consensus().watch_leader().borrow().term.max(*term);
+
         let mut outside_events = self.outside_events.lock();
         for (index, event) in events {
             let task = event.task().and_then(|it| state.task(it.task));
 
             if let Some(task) = task.filter(|task| task.started_by == "lambda") {
                 let count = client.count("task of a function", task.id);
-                if count > TASKS_PER_EVENT_MAX * outside_events.len() {
+
+                // Delivery is at least once, so each election can repeat the attempt in progress.
+                let allowed = outside_events.values().map(|since| TASKS_PER_EVENT_MAX + *term - since);
+                if count as u64 > allowed.sum::<u64>() {
                     let found = format!("{} events have started {count} tasks", outside_events.len());
                     client.oracle.violate("an outside event causes a bounded amount of work", found);
                 }
             } else if event.instance().is_some()
                 || matches!(event, Event::TaskStarted(_) | Event::TaskStopped(_))
             {
-                outside_events.insert((*index, event.id()));
+                outside_events.entry((*index, event.id())).or_insert(*term);
             }
         }
     }
