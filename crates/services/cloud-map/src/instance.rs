@@ -23,7 +23,7 @@ pub(crate) fn registrations(view: &View<'_>) -> Registrations {
 /// Returns the service with this ID or ARN, and its instances by ID.
 fn members(view: &View<'_>, service: &str) -> Result<(Service, BTreeMap<String, Member>), Error> {
     let service = service::find(view, service)?.value;
-    let members = registrations(view).members(view, &service)?;
+    let members = registrations(view).members(view, &service);
     Ok((service, members))
 }
 

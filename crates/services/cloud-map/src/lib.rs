@@ -12,6 +12,7 @@
 
 mod filter;
 mod instance;
+mod integrity;
 mod namespace;
 mod operation;
 mod service;
@@ -68,6 +69,7 @@ pub fn service() -> Service {
         .mutation::<op::UntagResource>()
         .query::<op::ListTagsForResource>()
         .periodic(operation::Purger)
+        .reconciler(integrity::IntegrityCheck)
 }
 
 /// The default and maximum number of items in a page.

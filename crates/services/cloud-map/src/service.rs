@@ -40,11 +40,7 @@ pub(crate) fn access(view: &View<'_>, id_or_arn: &str) -> Result<Vec<Access>, Er
     Ok(vec![access.resource_tags(tags::of::<Service>(view, id)?)])
 }
 
-fn summary(
-    view: &View<'_>,
-    registrations: &Registrations,
-    service: &Service,
-) -> Result<ServiceSummary, Error> {
+fn summary(view: &View<'_>, registrations: &Registrations, service: &Service) -> ServiceSummary {
     let records = service.records.iter().map(|record| DnsRecord {
         r#type: if record.is_srv { RecordType::Srv } else { RecordType::A },
         ttl: record.ttl_s.into(),
@@ -59,7 +55,7 @@ fn summary(
         dns_records: records.collect(),
     });
     let custom_health = HealthCheckCustomConfig { failure_threshold: Some(1) };
-    Ok(ServiceSummary {
+    ServiceSummary {
         id: Some(service.id.clone()),
         arn: Some(Service::arn_of(view.scope(), &service.id)),
         resource_owner: Some(view.scope().account.clone()),
@@ -67,17 +63,17 @@ fn summary(
         name: Some(service.name.clone()),
         r#type: Some(if dns_config.is_some() { ServiceType::DnsHttp } else { ServiceType::Http }),
         description: non_empty(&service.description),
-        instance_count: registrations.members(view, service)?.len().try_into().ok(),
+        instance_count: registrations.members(view, service).len().try_into().ok(),
         dns_config,
         health_check_config: None,
         health_check_custom_config: service.has_custom_health.then_some(custom_health),
         create_date: Some(Timestamp::from_ms(service.created_at_ms)),
-    })
+    }
 }
 
-fn describe(view: &View<'_>, service: &Service) -> Result<shapes::Service, Error> {
-    let summary = summary(view, &registrations(view), service)?;
-    Ok(shapes::Service {
+fn describe(view: &View<'_>, service: &Service) -> shapes::Service {
+    let summary = summary(view, &registrations(view), service);
+    shapes::Service {
         id: summary.id,
         arn: summary.arn,
         resource_owner: summary.resource_owner,
@@ -92,7 +88,7 @@ fn describe(view: &View<'_>, service: &Service) -> Result<shapes::Service, Error
         create_date: summary.create_date,
         namespace_id: Some(service.namespace.clone()),
         creator_request_id: non_empty(&service.creator_request_id),
-    })
+    }
 }
 
 impl Query for op::GetService {
@@ -103,7 +99,7 @@ impl Query for op::GetService {
     }
 
     fn run(view: &View<'_>, input: &GetServiceRequest) -> Result<GetServiceResponse, Error> {
-        Ok(GetServiceResponse { service: Some(describe(view, &find(view, &input.id)?.value)?) })
+        Ok(GetServiceResponse { service: Some(describe(view, &find(view, &input.id)?.value)) })
     }
 }
 
@@ -130,7 +126,7 @@ impl Query for op::ListServices {
                 }
                 ServiceFilterName::ResourceOwner => filter.matches("SELF"),
             });
-            is_listed.then(|| summary(view, &registrations, service)).transpose()
+            Ok(is_listed.then(|| summary(view, &registrations, service)))
         })?;
         Ok(ListServicesResponse { services: Some(services), next_token })
     }

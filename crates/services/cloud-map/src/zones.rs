@@ -90,12 +90,7 @@ impl Shared {
         });
         let compiled = compile::zones(&view, &workloads);
         *progress = Some((index, started.elapsed()));
-        match compiled {
-            Ok(compiled) => drop(self.zones.send_if_modified(|zones| replace(zones, compiled))),
-            Err(error) => {
-                tracing::error!(%error, "failed to compile the DNS zones; agents keep the previous records")
-            }
-        }
+        self.zones.send_if_modified(|zones| replace(zones, compiled));
     }
 
     /// Keeps the zones up to date until the future is dropped, unless another stream does.

@@ -188,7 +188,7 @@ impl Traffic {
 
         if is_full || invalidated.is_service_connect {
             let workloads = self.master.replica().with_state(Workloads::of);
-            let proxies = model.attempt("Service Connect", || Proxies::compile(view, &workloads));
+            let proxies = model.attempt("Service Connect", || Ok(Proxies::compile(view, &workloads)));
             model.service_connect = proxies.map_or(model.service_connect, Arc::new);
         }
         model

@@ -51,11 +51,22 @@ pub(crate) async fn put(master: &Master, key: Key) {
     write(master, Write::Put { row: Row::new(key, vec![0xff]).into(), quota: 9 }).await;
 }
 
+/// Makes an existing row undecodable. It keeps its index entries and references.
+pub(crate) async fn corrupt(master: &Master, key: &Key) {
+    let stored = master.operations.replica().with_state(|state| state.store().get(key).cloned());
+    let row = Row { body: vec![0xff], ..Row::clone(&stored.unwrap().row) };
+
+    write(master, Write::Put { row: row.into(), quota: 9 }).await;
+}
+
 #[tokio::test]
 async fn bad_row_is_skipped_and_named_until_it_is_deleted() {
     let cases = [
         ("event-routing", "events:pending-event"),
         ("command-retention", "ssm:command"),
+        ("service-discovery", "servicediscovery:instance"),
+        ("service-discovery", "servicediscovery:namespace"),
+        ("service-discovery", "servicediscovery:service"),
         ("sweeps", "chunks:chunk"),
         ("sweeps", "chunks:retired"),
         ("sweeps", "cloudwatch:series"),

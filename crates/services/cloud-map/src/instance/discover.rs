@@ -42,7 +42,7 @@ impl Query for op::DiscoverInstances {
         let service = service::named(view, &namespace, service_name)?
             .ok_or_else(|| service::not_found(service_name))?;
         let summaries =
-            registrations(view).members(view, &service)?.into_values().map(|member| HttpInstanceSummary {
+            registrations(view).members(view, &service).into_values().map(|member| HttpInstanceSummary {
                 namespace_name: Some(namespace.http_name.clone()),
                 service_name: Some(service.name.clone()),
                 health_status: Some(health_of(&member)),

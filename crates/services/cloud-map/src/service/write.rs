@@ -106,14 +106,14 @@ impl Mutation for op::CreateService {
             if !service.creator_request_id.is_empty()
                 && existing.creator_request_id == service.creator_request_id
             {
-                return Ok(CreateServiceResponse { service: Some(describe(tx, &existing)?) });
+                return Ok(CreateServiceResponse { service: Some(describe(tx, &existing)) });
             }
             let message = format!("The service {name} already exists with the ID {}.", existing.id);
             return Err(Error::new(code::SERVICE_ALREADY_EXISTS, message));
         }
         tx.put(&service)?;
         tags::add::<Service>(tx, &service.id, to_tags(input.tags.as_deref()))?;
-        Ok(CreateServiceResponse { service: Some(describe(tx, &service)?) })
+        Ok(CreateServiceResponse { service: Some(describe(tx, &service)) })
     }
 }
 
@@ -162,7 +162,7 @@ impl Mutation for op::DeleteService {
         input: &DeleteServiceRequest,
     ) -> Result<DeleteServiceResponse, Error> {
         let service = find(tx, &input.id)?;
-        if !registrations(tx).members(tx, &service)?.is_empty() {
+        if !registrations(tx).members(tx, &service).is_empty() {
             let message =
                 "Service contains registered instances; delete the instances before deleting the service.";
             return Err(Error::new(code::RESOURCE_IN_USE, message));

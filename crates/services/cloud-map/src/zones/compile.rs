@@ -9,7 +9,8 @@ use barque_routing::Workloads;
 use barque_routing::cloud_map::{Namespace, Registrations, Service};
 use barque_routing::elb::{LoadBalancer, Node};
 use barque_routing::service_connect::Directory;
-use barque_service_kit::{Resource, StoreError, View};
+use barque_service_kit::control::decodable;
+use barque_service_kit::{Resource, View};
 
 /// The TTL of a load balancer's name, which bounds how long clients use a node that has failed.
 const LOAD_BALANCER_TTL_S: u32 = 5;
@@ -18,21 +19,21 @@ const ALIAS_TTL_S: u32 = 5;
 
 type Zones = BTreeMap<String, Zone>;
 
-/// Returns the zones that have records, by ID.
-pub(super) fn zones(view: &View<'_>, workloads: &Workloads) -> Result<Zones, StoreError> {
+/// Returns the zones that have records, by ID. A row that cannot be decoded has none.
+pub(super) fn zones(view: &View<'_>, workloads: &Workloads) -> Zones {
     let mut zones = Zones::new();
-    add_namespaces(&mut zones, view, workloads)?;
-    for balancer in view.list::<LoadBalancer>("", None) {
-        add_load_balancer(&mut zones, view, &balancer?.value)?;
+    add_namespaces(&mut zones, view, workloads);
+    for balancer in view.list::<LoadBalancer>("", None).filter_map(decodable) {
+        add_load_balancer(&mut zones, view, &balancer);
     }
-    for (arn, endpoints) in Directory::new(view, workloads)?.namespaces() {
+    for (arn, endpoints) in Directory::new(view, workloads).namespaces() {
         for (name, address) in endpoints.addresses() {
             let records = records(&mut zones, arn, name);
             records.address_ttl_s = Some(ALIAS_TTL_S);
             records.endpoints.insert(String::new(), endpoint(*address, true));
         }
     }
-    Ok(zones)
+    zones
 }
 
 fn records<'a>(zones: &'a mut Zones, zone: &str, name: &str) -> &'a mut RecordSet {
@@ -43,23 +44,21 @@ const fn endpoint(address: Ipv4Addr, is_healthy: bool) -> Endpoint {
     Endpoint { address: address.to_bits(), port: 0, is_healthy }
 }
 
-fn add_namespaces(zones: &mut Zones, view: &View<'_>, workloads: &Workloads) -> Result<(), StoreError> {
+fn add_namespaces(zones: &mut Zones, view: &View<'_>, workloads: &Workloads) {
     let registrations = Registrations::new(workloads, view.scope());
-    for namespace in view.list::<Namespace>("", None) {
-        let namespace = namespace?.value;
+    for namespace in view.list::<Namespace>("", None).filter_map(decodable) {
         if !namespace.has_dns() {
             continue;
         }
         records(zones, &namespace.vpc, &namespace.domain()).soa_ttl_s = Some(namespace.soa_ttl_s);
-        for service in view.referrers::<Service>(&Namespace::key(&namespace.id), None) {
-            let service = service?.value;
+        for service in view.referrers::<Service>(&Namespace::key(&namespace.id), None).filter_map(decodable) {
             if service.records.is_empty() {
                 continue;
             }
             let records = records(zones, &namespace.vpc, &service.dns_name(&namespace));
             (records.address_ttl_s, records.srv_ttl_s) = (service.address_ttl_s(), service.srv_ttl_s());
             records.is_weighted = service.is_weighted;
-            for (id, member) in registrations.members(view, &service)? {
+            for (id, member) in registrations.members(view, &service) {
                 // The address of a task in another VPC would denote a different task in this one.
                 let interface = member.task().and_then(|task| task.interface.as_ref());
                 if interface.is_none_or(|interface| interface.vpc.to_string() == namespace.vpc) {
@@ -71,19 +70,17 @@ fn add_namespaces(zones: &mut Zones, view: &View<'_>, workloads: &Workloads) -> 
             }
         }
     }
-    Ok(())
 }
 
 /// Publishes the nodes' interfaces in the balancer's VPC, and their ingress addresses everywhere else. As on AWS,
 /// the name of an internal balancer resolves to its private addresses everywhere.
-fn add_load_balancer(zones: &mut Zones, view: &View<'_>, balancer: &LoadBalancer) -> Result<(), StoreError> {
+fn add_load_balancer(zones: &mut Zones, view: &View<'_>, balancer: &LoadBalancer) {
     let name = &balancer.dns_name;
     if let Some((_, domain)) = name.split_once('.') {
         records(zones, PUBLIC_ZONE, domain).soa_ttl_s = Some(LOAD_BALANCER_TTL_S);
     }
     records(zones, PUBLIC_ZONE, name).address_ttl_s = Some(LOAD_BALANCER_TTL_S);
-    for node in view.referrers::<Node>(&LoadBalancer::key(&balancer.id()), None) {
-        let node = node?.value;
+    for node in view.referrers::<Node>(&LoadBalancer::key(&balancer.id()), None).filter_map(decodable) {
         let interface =
             node.interface.parse::<InterfaceId>().ok().and_then(|id| view.network().interface(id));
         let private = interface.map(|interface| interface.address);
@@ -96,5 +93,4 @@ fn add_load_balancer(zones: &mut Zones, view: &View<'_>, balancer: &LoadBalancer
             records.endpoints.insert(node.instance.clone(), endpoint(address, is_healthy));
         }
     }
-    Ok(())
 }

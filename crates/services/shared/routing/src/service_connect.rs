@@ -16,7 +16,8 @@ use barque_model::ServiceStatus;
 use barque_model::container_definition::{ApplicationProtocol, PortMapping};
 use barque_model::routing::{ServiceConnect, ServiceConnectService};
 use barque_model::task_definition::TaskDefinitionSpec;
-use barque_service_kit::{StoreError, View};
+use barque_service_kit::View;
+use barque_service_kit::control::decodable;
 
 use crate::cloud_map::Namespace;
 use crate::workloads::{PlacedTask, Workloads};
@@ -49,25 +50,22 @@ struct Endpoint {
 
 impl Directory {
     /// Collects the endpoints. An alias exists from the creation of its service until its last task has stopped.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a row cannot be decoded.
-    pub fn new(view: &View<'_>, workloads: &Workloads) -> Result<Self, StoreError> {
+    #[must_use]
+    pub fn new(view: &View<'_>, workloads: &Workloads) -> Self {
         let mut directory = Self::default();
         let mut services: Vec<_> = workloads.services.iter().collect();
         // The oldest service keeps an alias that two claim.
         services.sort_by_key(|(service, _)| service.created_at);
         for (service, definition) in services {
             let Some(connect) = service.routing.enabled_service_connect() else { continue };
-            directory.namespace(view, connect)?.add(connect, &definition.spec, None);
+            directory.namespace(view, connect).add(connect, &definition.spec, None);
         }
         for task in &workloads.tasks {
             let Some(connect) = task.service_connect() else { continue };
-            directory.namespace(view, connect)?.add(connect, &task.definition.spec, Some(task));
+            directory.namespace(view, connect).add(connect, &task.definition.spec, Some(task));
         }
         directory.0.values_mut().for_each(Endpoints::assign_addresses);
-        Ok(directory)
+        directory
     }
 
     /// Returns the ARN and the endpoints of each namespace.
@@ -75,14 +73,14 @@ impl Directory {
         self.0.iter()
     }
 
-    fn namespace(&mut self, view: &View<'_>, connect: &ServiceConnect) -> Result<&mut Endpoints, StoreError> {
+    fn namespace(&mut self, view: &View<'_>, connect: &ServiceConnect) -> &mut Endpoints {
         let endpoints = self.0.entry(connect.namespace_arn.clone()).or_default();
         if endpoints.domain.is_empty() {
-            let namespace = Namespace::named(view, &connect.namespace_arn)?;
+            let namespace = decodable(Namespace::named(view, &connect.namespace_arn)).flatten();
             endpoints.domain =
                 namespace.map_or_else(|| connect.namespace.to_ascii_lowercase(), |it| it.domain());
         }
-        Ok(endpoints)
+        endpoints
     }
 }
 

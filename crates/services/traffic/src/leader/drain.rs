@@ -27,18 +27,18 @@ struct Sender {
 }
 
 pub(super) async fn release(pass: Pass) -> Result<(), StoreError> {
-    for batch in drained_tasks(&pass)?.chunks(BATCH_MAX) {
+    for batch in drained_tasks(&pass).chunks(BATCH_MAX) {
         pass.propose(Command::ReleaseDrain(ReleaseDrain { tasks: batch.to_vec() })).await?;
     }
     Ok(())
 }
 
-fn drained_tasks(pass: &Pass) -> Result<Vec<TaskId>, StoreError> {
+fn drained_tasks(pass: &Pass) -> Vec<TaskId> {
     let replica = pass.traffic.master.replica();
     let (view, draining): (_, Vec<Arc<Task>>) =
         replica.with_state(|state| (pass.traffic.view(state), state.draining_tasks().cloned().collect()));
     if draining.is_empty() {
-        return Ok(Vec::new());
+        return Vec::new();
     }
     let groups = pass.model.groups_in_use();
     let busy = busy_tasks(pass);
@@ -59,11 +59,11 @@ fn drained_tasks(pass: &Pass) -> Result<Vec<TaskId>, StoreError> {
         let groups = task.targets().filter_map(|target| groups.get(&target.group)).flatten();
         let mut senders: Vec<Sender> = groups.flat_map(|group| nodes_of(pass, group)).collect();
         senders.extend(service_connect_clients(pass, &task));
-        if senders.iter().all(is_done) && elapsed_ms >= cloud_map::drain_ms(&view, &task)? {
+        if senders.iter().all(is_done) && elapsed_ms >= cloud_map::drain_ms(&view, &task) {
             drained.push(task.id);
         }
     }
-    Ok(drained)
+    drained
 }
 
 fn nodes_of<'a>(pass: &'a Pass, group: &'a Group) -> impl Iterator<Item = Sender> {

@@ -13,8 +13,9 @@ use barque_proto::types::v1 as wire;
 use barque_proxy_api::dns::zone_service_server::ZoneService;
 use barque_proxy_api::dns::{WatchZonesRequest, Zone};
 use barque_routing::cloud_map::drain_ms;
+use barque_routing::elb::LoadBalancer;
 use barque_routing::service_connect::Proxies;
-use barque_service_kit::View;
+use barque_service_kit::{Key, Resource, View};
 use barque_services::ZoneServer;
 use barque_state::builder::{new_task, task_report};
 use barque_state::command::{CreateCluster, RegisterInstance, ReportTasks, StartTasks, StopTasks};
@@ -25,6 +26,7 @@ use tonic::service::Routes;
 use tonic::{Request, Status};
 
 use super::{default_vpc, error, namespace, ok, service};
+use crate::bad_rows;
 use crate::master::Master;
 
 const HOST: InstanceId = InstanceId(1);
@@ -197,7 +199,7 @@ async fn tasks_are_instances_until_their_stop_is_requested() {
 
     world.stop(1).await;
     wait_until(&has(&[2])).await;
-    assert_eq!(world.read(|view, state| drain_ms(view, state.task(TaskId(1)).unwrap())), Ok(12_000));
+    assert_eq!(world.read(|view, state| drain_ms(view, state.task(TaskId(1)).unwrap())), 12_000);
     let listed = ok(master, "ListInstances", json!({"ServiceId": web})).await["Instances"].take();
     let attributes = json!({
         "AWS_INSTANCE_IPV4": "192.0.2.1", "AWS_INSTANCE_PORT": "80", "REGION": "us-east-1",
@@ -209,6 +211,35 @@ async fn tasks_are_instances_until_their_stop_is_requested() {
     ok(master, "DeregisterInstance", json!({"ServiceId": web, "InstanceId": listed[0]["Id"]})).await;
     wait_until(&has(&[])).await;
     ok(master, "DeleteService", json!({"Id": web})).await;
+}
+
+#[tokio::test]
+async fn bad_rows_affect_neither_other_records_nor_drains() {
+    let world = World::start().await;
+    let master = &world.master;
+    let shop = namespace(master, "shop.internal", Some(&default_vpc())).await;
+    let mesh = namespace(master, "mesh", None).await;
+    let web = service(master, &shop, "web", "SRV").await;
+    let bad = service(master, &shop, "bad", "SRV").await;
+
+    world.create("web", registry(&web)).await.unwrap();
+    world.create("bad", registry(&bad)).await.unwrap();
+    world.create("client", connect("mesh", &[])).await.unwrap();
+    world.run(1, "bad").await;
+    world.run(2, "client").await;
+
+    let id_of = |arn: &str| arn.rsplit('/').next().unwrap().to_owned();
+    bad_rows::corrupt(master, &Key::new("servicediscovery:service", id_of(&bad))).await;
+    bad_rows::corrupt(master, &Key::new("servicediscovery:namespace", mesh)).await;
+    bad_rows::put(master, Key::new("servicediscovery:instance", format!("{}/bad", id_of(&web)))).await;
+    bad_rows::put(master, LoadBalancer::key("bad")).await;
+
+    let mut wait_until = world.watch(&default_vpc()).await;
+    world.run(3, "web").await;
+    wait_until(&|zone| zone.names.get("web.shop.internal").is_some_and(|it| it.endpoints.len() == 1)).await;
+
+    world.stop(1).await;
+    assert_eq!(world.read(|view, state| drain_ms(view, state.task(TaskId(1)).unwrap())), 0);
 }
 
 #[tokio::test]
@@ -240,8 +271,7 @@ async fn service_connect_clients_get_aliases_of_their_namespace() {
     world.run(4, "api").await;
     world.stop(3).await;
 
-    let proxies =
-        world.read(|view, state| Proxies::compile(view, &barque_routing::Workloads::of(state)).unwrap());
+    let proxies = world.read(|view, state| Proxies::compile(view, &barque_routing::Workloads::of(state)));
     assert!(
         proxies.nodes[&HOST].keys().cloned().eq([1, 3, 4].map(|number| format!("task/{}", TaskId(number))))
     );

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use barque_model::routing::ServiceRegistry;
 use barque_model::{Scope, Task, attribute};
-use barque_service_kit::{StoreError, View};
+use barque_service_kit::View;
+use barque_service_kit::control::decodable;
 
 use super::{Instance, Service};
 use crate::workloads::{PlacedTask, Workloads};
@@ -126,42 +127,33 @@ impl Registrations {
         self.0.get(&service.id).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the instances of a service by ID. A row takes precedence over a task with the same ID.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a row cannot be decoded.
-    pub fn members(
-        &self,
-        view: &View<'_>,
-        service: &Service,
-    ) -> Result<BTreeMap<String, Member>, StoreError> {
+    /// Returns the instances of a service by ID. A row takes precedence over a task with the same ID. A row that
+    /// cannot be decoded is omitted.
+    #[must_use]
+    pub fn members(&self, view: &View<'_>, service: &Service) -> BTreeMap<String, Member> {
         let mut members: BTreeMap<_, _> =
             self.tasks(service).iter().map(|member| (member.id.clone(), member.clone())).collect();
-        for row in view.list::<Instance>(&format!("{}/", service.id), None) {
-            let row = row?.value;
+        for row in view.list::<Instance>(&format!("{}/", service.id), None).filter_map(decodable) {
+            let row = row.value;
             if row.is_deregistered {
                 members.remove(&row.instance);
             } else {
                 members.insert(row.instance.clone(), Member::of_row(service, row));
             }
         }
-        Ok(members)
+        members
     }
 }
 
 /// Returns how long after a task's deregistration Cloud Map clients may still connect to it, in milliseconds.
-/// It is 0 for a task without a registry.
-///
-/// # Errors
-///
-/// Returns an error if a row cannot be decoded.
-pub fn drain_ms(view: &View<'_>, task: &Task) -> Result<u64, StoreError> {
+/// It is 0 for a task without a registry. A service that cannot be decoded has no records, and does not count.
+#[must_use]
+pub fn drain_ms(view: &View<'_>, task: &Task) -> u64 {
     let mut longest_ms = 0;
     for id in task.registries().iter().filter_map(|entry| Service::id_in(view.scope(), &entry.registry_arn)) {
-        let Some(service) = view.get::<Service>(id)? else { continue };
+        let Some(service) = decodable(view.get::<Service>(id)).flatten() else { continue };
         let ttl_s = service.records.iter().map(|record| record.ttl_s).max().unwrap_or_default();
         longest_ms = longest_ms.max(u64::from(ttl_s) * 1000 + DRAIN_MARGIN_MS);
     }
-    Ok(longest_ms)
+    longest_ms
 }

@@ -9,7 +9,7 @@ use barque_proxy_api::{
     Forward, GroupSettings, HttpSettings, Listener, Node, NodeKind, Protocol, ProtocolVersion, Rule, Target,
     TargetGroup, WeightedGroup, rule,
 };
-use barque_service_kit::{StoreError, View};
+use barque_service_kit::View;
 
 use super::{Directory, Endpoint, Endpoints};
 use crate::workloads::{PlacedTask, Workloads};
@@ -40,12 +40,9 @@ enum Source {
 impl Proxies {
     /// Compiles the configuration. A client keeps its node until it has stopped, so it can use its aliases while
     /// it shuts down.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a row cannot be decoded.
-    pub fn compile(view: &View<'_>, workloads: &Workloads) -> Result<Self, StoreError> {
-        let directory = Directory::new(view, workloads)?;
+    #[must_use]
+    pub fn compile(view: &View<'_>, workloads: &Workloads) -> Self {
+        let directory = Directory::new(view, workloads);
         let mut proxies = Self::default();
         for task in &workloads.tasks {
             let (Some(connect), host) = (task.service_connect(), &task.host) else { continue };
@@ -60,7 +57,7 @@ impl Proxies {
                 proxies.nodes.entry(host.id).or_default().insert(format!("task/{}", task.id), node);
             }
         }
-        Ok(proxies)
+        proxies
     }
 
     /// Returns a client's node, and adds the groups that it names.
