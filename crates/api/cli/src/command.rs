@@ -9,6 +9,7 @@ mod compose;
 mod console;
 mod context;
 mod cp;
+mod discard;
 mod drill;
 mod env;
 mod events;
@@ -108,6 +109,8 @@ pub enum Command {
     Kubernetes(kubernetes::Kubernetes),
     /// Show the resources of AWS services other than ECS, without their secret values
     Get(get::Get),
+    /// Delete a corrupt resource that an alarm names; intact resources are refused
+    Discard(discard::Discard),
     /// Manage the tags of ECS resources
     #[command(subcommand)]
     Tag(tag::Tag),
@@ -192,6 +195,7 @@ impl Command {
             Self::Alarm(command) => command.run().await.map(success),
             Self::Schedule(command) => command.run().await.map(success),
             Self::Get(command) => command.run().await.map(success),
+            Self::Discard(command) => command.run().await.map(success),
             Self::Tag(command) => command.run().await.map(success),
             Self::Setting(command) => command.run().await.map(success),
             Self::Run(command) => command.run().await,

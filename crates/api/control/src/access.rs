@@ -230,6 +230,11 @@ const CALLS: &[(&str, &[Rule])] = &[
     // These expose the configuration of every service, so they are named apart from `Get*` and `List*`.
     ("Resources/GetResource", &[Rule::reads("barque:InspectResources", &[])]),
     ("Resources/ListResources", &[Rule::reads("barque:InspectResources", &[])]),
+    (
+        "Resources/DiscardResource",
+        &[Rule::changes("barque:DiscardResource", &[])
+            .with_audit_resources(&[(ResourceType::Named, "kind"), (ResourceType::Named, "id")])],
+    ),
     ("Placements/PlanTasks", &[Rule::reads("barque:PlanTasks", &[CLUSTER])]),
     ("Placements/PlanRebalancing", &[Rule::reads("barque:PlanRebalancing", &[CLUSTER])]),
     ("Masters/GetStatus", &[Rule::reads("barque:GetStatus", &[])]),

@@ -4,11 +4,12 @@ use barque_model_codec::{ToProto, batch};
 use barque_operations::access::Requester;
 use barque_proto::control::v1::resources_server::Resources;
 use barque_proto::control::v1::{
-    GetResourceRequest, GetResourceResponse, InvokeRequest, InvokeResponse, ListResourceKindsRequest,
-    ListResourceKindsResponse, ListResourcesRequest, ListResourcesResponse, Resource, ResourceKind,
+    DiscardResourceRequest, DiscardResourceResponse, GetResourceRequest, GetResourceResponse, InvokeRequest,
+    InvokeResponse, ListResourceKindsRequest, ListResourceKindsResponse, ListResourcesRequest,
+    ListResourcesResponse, Resource, ResourceKind,
 };
 use barque_proto::types::v1::{RowKey, RowReference};
-use barque_service_kit::StoreError;
+use barque_service_kit::{StoreError, transact};
 use barque_state::store::{Key, OnDelete, Reference, Selector, Store, VersionedRow};
 use tonic::{Request, Response, Status};
 
@@ -83,6 +84,23 @@ impl Resources for Api {
         self.change(async {
             let output = self.services.invoke(&self.operations, &requester, &action, input).await;
             Ok(InvokeResponse { output_json: output.map_err(service_status)?.to_string() })
+        })
+        .await
+    }
+
+    async fn discard_resource(
+        &self,
+        request: Request<DiscardResourceRequest>,
+    ) -> Result<Response<DiscardResourceResponse>, Status> {
+        let DiscardResourceRequest { kind, id, cascade } = request.into_inner();
+        self.check_kind(&kind)?;
+
+        let key = Key { kind, id };
+        self.change(async {
+            let discarded =
+                transact(&self.operations, self.caller(), |tx| self.catalog.discard(tx, &key, cascade));
+            let deleted = discarded.await.map_err(|error| status(error.into()))?;
+            Ok(DiscardResourceResponse { deleted: deleted.iter().map(Key::to_string).collect() })
         })
         .await
     }

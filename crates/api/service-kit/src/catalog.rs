@@ -1,9 +1,10 @@
 //! The resource kinds that a binary serves.
 
-use crate::resource::Resource;
+use crate::resource::{Resource, Stored};
 use crate::store_error::StoreError;
-use barque_store::Row;
+use crate::transaction::Transaction;
 use barque_store::limits::KIND_BYTES_MAX;
+use barque_store::{Key, Row, StoreRejection};
 use parking_lot::Mutex;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ pub struct Kind {
     name: &'static str,
     message: fn() -> String,
     descriptors: &'static [u8],
+    is_decodable: fn(&Row) -> bool,
 }
 
 impl Kind {
@@ -23,7 +25,12 @@ impl Kind {
     /// [`prost::Name`] with `enable_type_names`.
     #[must_use]
     pub const fn of<R: Resource + prost::Name>(descriptors: &'static [u8]) -> Self {
-        Self { name: R::KIND, message: R::full_name, descriptors }
+        Self {
+            name: R::KIND,
+            message: R::full_name,
+            descriptors,
+            is_decodable: |row| Stored::<R>::decode(row).is_ok(),
+        }
     }
 }
 
@@ -96,6 +103,42 @@ impl Catalog {
         let message = DynamicMessage::decode(descriptor, row.body.as_slice());
         let message = message.map_err(|error| undecodable(error.to_string()))?;
         serde_json::to_string(&message).map_err(|error| undecodable(error.to_string()))
+    }
+
+    /// Deletes a row that cannot be decoded, and returns the keys of all deleted rows. With `cascade`, it also deletes
+    /// the rows that would prevent that.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StoreError::NotFound`], or [`StoreError::Rejected`] if the row is intact or in use.
+    pub fn discard(
+        &self,
+        tx: &mut Transaction<'_>,
+        key: &Key,
+        cascade: bool,
+    ) -> Result<BTreeSet<Key>, StoreError> {
+        let row = tx.row(key).ok_or_else(|| StoreError::NotFound(key.clone()))?;
+        if self.kinds.get(key.kind.as_str()).is_none_or(|kind| (kind.is_decodable)(row)) {
+            let message = format!("Resource {key} is intact. Delete it through the API of its service.");
+            return Err(StoreRejection::Invalid(message).into());
+        }
+
+        let mut deleted = BTreeSet::new();
+        let mut pending = vec![key.clone()];
+        while let Some(next) = pending.last() {
+            match tx.delete_row(next.clone()) {
+                Ok(keys) => {
+                    deleted.extend(keys);
+                    pending.pop();
+                }
+                // Rows that use each other would otherwise be followed forever.
+                Err(StoreRejection::InUse { referrer, .. }) if cascade && !pending.contains(&referrer) => {
+                    pending.push(referrer);
+                }
+                Err(rejection) => return Err(rejection.into()),
+            }
+        }
+        Ok(deleted)
     }
 
     /// Returns one line for each kind, and for each field and enum value that it can store. A test compares

@@ -34,7 +34,9 @@ pub enum StoreError {
         level: u32,
     },
     /// A stored resource is corrupt or has fields that this release does not know.
-    #[error("Failed to decode resource {key}: {reason}.")]
+    #[error(
+        "Failed to decode resource {key}: {reason}. If it is corrupt, an administrator can run `barque discard`."
+    )]
     Undecodable {
         /// The resource.
         key: Key,

@@ -120,18 +120,24 @@ impl<'a> Transaction<'a> {
     ///
     /// Returns [`StoreError::Rejected`] if the resource is in use or the cascade is too large.
     pub fn delete<R: Resource>(&mut self, id: &str) -> Result<bool, StoreError> {
-        let key = R::key(id);
+        Ok(!self.delete_row(R::key(id))?.is_empty())
+    }
+
+    /// Deletes a row of any kind, and returns the keys of all rows that this deletes.
+    pub(crate) fn delete_row(&mut self, key: Key) -> Result<BTreeSet<Key>, StoreRejection> {
         if self.row(&key).is_none() {
-            return Ok(false);
+            return Ok(BTreeSet::new());
         }
+
         // Later reads depend on the path of the cascade. Rows without referrers are not part of it.
-        for deleted in self.write(Write::Delete(key))? {
-            let referrers = Selector::Referrers(deleted);
+        let deleted = self.write(Write::Delete(key))?;
+        for key in &deleted {
+            let referrers = Selector::Referrers(key.clone());
             if self.base.select(&referrers, None).next().is_some() {
                 self.record_read(referrers);
             }
         }
-        Ok(true)
+        Ok(deleted)
     }
 
     /// Changes a VPC, a subnet, a security group or an interface, atomically with the other writes.

@@ -51,7 +51,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
     ("Control access", &["context", "env", "user", "key", "role", "policy", "authority", "audit"]),
     (
         "Maintain the installation",
-        &["master", "config", "upgrade", "drill", "backup", "restore", "recover", "unlock"],
+        &["master", "config", "upgrade", "drill", "backup", "restore", "recover", "unlock", "discard"],
     ),
 ];
 

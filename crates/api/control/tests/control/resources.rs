@@ -5,7 +5,9 @@ use std::sync::Arc;
 use barque_model::Tag;
 use barque_operations::{Caller, Consistency, ErrorKind, OperationError};
 use barque_proto::control::v1::resources_client::ResourcesClient;
-use barque_proto::control::v1::{GetResourceRequest, ListResourceKindsRequest, ListResourcesRequest};
+use barque_proto::control::v1::{
+    DiscardResourceRequest, GetResourceRequest, ListResourceKindsRequest, ListResourcesRequest,
+};
 use barque_service_kit::{
     BASE_LEVEL, Catalog, CatalogError, IndexEntry, Kind, Reference, Resource, StoreError, StoreRejection,
     Stored, Transaction, View,
@@ -184,6 +186,27 @@ async fn unknown_fields_are_never_dropped() {
     let overwritten = transact(&world, |tx| tx.put(&note("a", "new"))).await;
     assert!(matches!(overwritten, Err(StoreError::Undecodable { .. })));
     assert_eq!(transact(&world, |tx| tx.delete::<Note>("a")).await, Ok(true));
+}
+
+#[tokio::test]
+async fn only_an_undecodable_resource_can_be_discarded() {
+    let world = World::start().await;
+    let notes = [("a", ""), ("part", "in:a"), ("user", "uses:part"), ("other", "")];
+    let create =
+        |tx: &mut Transaction<'_>| notes.iter().try_for_each(|(key, value)| tx.put(&note(key, value)));
+    transact(&world, create).await.unwrap();
+
+    let discard = async |cascade| {
+        let request = DiscardResourceRequest { kind: Note::KIND.into(), id: "a".into(), cascade };
+        let response = ResourcesClient::new(world.channel.clone()).discard_resource(request).await;
+        response.map(|it| it.into_inner().deleted).map_err(|status| status.message().to_owned())
+    };
+    assert!(discard(true).await.unwrap_err().contains("is intact"));
+
+    put_raw(&world, Row::new(Note::key("a"), vec![0xff])).await;
+    assert!(discard(false).await.unwrap_err().contains("test:note/user"));
+    assert_eq!(discard(true).await.unwrap(), ["test:note/a", "test:note/part", "test:note/user"]);
+    assert_eq!(read(&world, |view| Ok(ids(view.list("", None)))).await.unwrap(), ["other"]);
 }
 
 #[tokio::test]
