@@ -2,97 +2,28 @@
 
 mod balancer;
 mod group;
+mod invalidation;
 mod rule;
 mod security;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use barque_model::{ContainerInstance, InstanceId, InstanceStatus, Service, capability, routing};
+use barque_model::{ContainerInstance, InstanceId, InstanceStatus, capability};
 use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_routing::Workloads;
-use barque_routing::elb::{self, LoadBalancer, TargetGroup};
+use barque_routing::elb::{LoadBalancer, TargetGroup};
 use barque_routing::service_connect::Proxies;
 use barque_service_kit::control::contain;
-use barque_service_kit::{Key, Resource, StoreError, View};
-use barque_state::{Event, State};
+use barque_service_kit::{Resource, StoreError, View};
+use barque_state::State;
 use tokio::time::Instant;
 
+use self::invalidation::{Instances, Invalidated};
 use crate::Traffic;
 use crate::model::{INTERFACE_OWNER_PREFIX, Ingress, Model};
-
-/// The parts of the model that changes have invalidated.
-#[derive(Debug, Default)]
-struct Invalidated {
-    is_everything: bool,
-    /// The target groups of changed tasks.
-    task_groups: BTreeSet<routing::TargetGroup>,
-    /// The IDs of changed target and health rows, which start with the ID of their group.
-    rows: BTreeSet<String>,
-    has_routed_tasks: bool,
-    is_service_connect: bool,
-}
-
-impl Invalidated {
-    fn record(&mut self, state: &State, event: &Event) {
-        if let Event::TaskStarted(changed)
-        | Event::TaskStopRequested(changed)
-        | Event::TaskReachedRunning(changed)
-        | Event::TaskUpdated(changed)
-        | Event::TaskStopped(changed) = event
-        {
-            match state.task(changed.task) {
-                Some(task) => {
-                    self.has_routed_tasks |= task.routing.is_some();
-                    self.is_service_connect |= task.service_connect().is_some();
-                    self.task_groups.extend(task.targets().map(|target| target.group));
-                }
-                None => self.is_everything = true,
-            }
-        } else if let Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key) =
-            event
-        {
-            // An update may have removed the configuration, so any that the service has had counts.
-            let has_had = |service: &Arc<Service>| {
-                let revisions = service.revisions.iter().map(|revision| &revision.routing);
-                revisions.chain([&service.routing]).any(|routing| routing.service_connect.is_some())
-            };
-            self.is_service_connect |= state.service(key).is_none_or(has_had);
-        } else if let Event::ResourceChanged(Key { kind, id }) = event {
-            if [elb::Target::KIND, elb::TargetHealth::KIND].contains(&kind.as_str()) {
-                self.rows.insert(id.clone());
-            } else if kind != elb::Route::KIND {
-                self.is_everything |= SERVICES.iter().any(|service| kind.starts_with(service));
-            }
-        } else if let Event::InstanceRegistered(_)
-        | Event::InstanceUpdated(_)
-        | Event::InstanceDeregistered(_) = event
-        {
-            // A compilation visits every service, so it is avoided while nothing in the model refers to instances.
-            let has_rows =
-                [LoadBalancer::KIND, TargetGroup::KIND].iter().any(|kind| state.store().count(kind) > 0);
-            self.is_everything |= has_rows || has_routed_tasks(state);
-        } else {
-            self.is_everything |= matches!(event, Event::NetworkChanged | Event::SecurityGroupChanged(_));
-        }
-    }
-
-    fn is_empty(&self) -> bool {
-        !self.is_everything && !self.has_routed_tasks && !self.is_service_connect && self.rows.is_empty()
-    }
-
-    fn affects(&self, group: &crate::model::Group) -> bool {
-        // The name is a prefix of the group's ID, and also of the targets that a Classic load balancer's groups share.
-        let prefix = format!("{}/", group.row.name);
-        let first_row = self.rows.range(prefix.clone()..).next();
-        self.task_groups.contains(&group.ecs_name) || first_row.is_some_and(|id| id.starts_with(&prefix))
-    }
-}
-
-/// The prefixes of the resource kinds from which the model is compiled.
-const SERVICES: [&str; 3] = ["elb:", "acm:", "servicediscovery:"];
 
 /// After a compilation, changes accumulate for this multiple of its duration, so that a stream of them does not occupy
 /// a thread. Shorter pauses than the minimum are skipped.
@@ -105,6 +36,7 @@ impl Traffic {
     pub(crate) async fn follow_state(&self) -> Infallible {
         let replica = self.master.replica();
         let mut cursor = None;
+        let mut instances = Instances::new();
         let mut changes = replica.subscribe(|state, event| {
             let mut invalidated = Invalidated::default();
             invalidated.record(state, event);
@@ -120,8 +52,13 @@ impl Traffic {
                         let events = changes.iter().flat_map(|change| change.events.iter());
                         events.for_each(|event| invalidated.record(state, event));
                     }
-                    Some(Err(_)) | None => invalidated.is_everything = true,
+                    Some(Err(_)) | None => {
+                        invalidated.is_everything = true;
+                        instances = state.instances().map(|it| (it.id, Arc::clone(it))).collect();
+                    }
                 }
+                invalidated.narrow(state, &self.model.borrow(), &mut instances);
+
                 let view = (!invalidated.is_empty()).then(|| self.view(state));
                 (view, state.last_applied().max(applied), invalidated)
             });
@@ -255,21 +192,5 @@ impl Model {
     /// Returns the first resource that was skipped as an error.
     pub(crate) fn check(&self) -> Result<(), CompileError> {
         self.failures.first().cloned().map_or(Ok(()), Err)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use barque_state::builder::Builder;
-
-    use super::*;
-
-    #[test]
-    fn registration_causes_no_compilation_while_nothing_is_routed() {
-        let mut world = Builder::new("default");
-        let mut invalidated = Invalidated::default();
-        let event = Event::InstanceRegistered(world.instance(1, "a", 1024, 1024));
-        invalidated.record(world.state(), &event);
-        assert!(invalidated.is_empty());
     }
 }

@@ -68,6 +68,7 @@ pub(crate) struct GroupMember {
 }
 
 /// An instance that can host nodes.
+#[derive(PartialEq, Eq)]
 pub(crate) struct Ingress {
     pub(crate) address: IpAddr,
     pub(crate) zone: String,
