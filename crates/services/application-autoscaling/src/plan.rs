@@ -49,15 +49,11 @@ impl Plan {
         if !actions.is_empty() {
             return Ok(Some(Self::RunActions(service, actions)));
         }
-        let mut policies = Vec::new();
-        let mut toggled = Vec::new();
-        for policy in ScalingPolicy::of(view, &target.resource_id)? {
-            let configuration = policy.configuration()?;
-            if policy.detects_demand != (service.desired_count == 0 && configuration.tracks_custom_metric()) {
-                toggled.push(policy.clone());
-            }
-            policies.push((policy, configuration));
-        }
+        let policies = configured_policies(view, target)?;
+        let is_outdated = |(policy, configuration): &&(ScalingPolicy, Configuration)| {
+            policy.detects_demand != (service.desired_count == 0 && configuration.tracks_custom_metric())
+        };
+        let toggled: Vec<_> = policies.iter().filter(is_outdated).map(|(policy, _)| policy.clone()).collect();
         if !toggled.is_empty() {
             return Ok(Some(Self::ToggleDemandDetection(toggled)));
         }
@@ -99,24 +95,38 @@ impl Plan {
 /// Returns when a target may need a step although none of its rows has changed.
 pub(crate) fn wake_at_ms(view: &View<'_>, resource_id: &str, now_ms: u64) -> Result<Option<u64>, Error> {
     let Some(target) = view.get::<ScalableTarget>(resource_id)? else { return Ok(None) };
-    let is_at_minimum =
-        target.service(view)?.is_some_and(|service| service.desired_count <= target.min_capacity);
-
-    let mut is_waiting = target.open_activity != 0;
-    for policy in ScalingPolicy::of(view, resource_id)? {
-        for alarm in alarm::with_action(view, &policy.arn)? {
-            let Some(trigger) = alarm.trigger_for(&policy.arn) else { continue };
-
-            // The low alarm of an idle service fires for as long as the service is idle.
-            let is_futile = is_at_minimum && alarm.name == policy.low_alarm;
-            let is_new = target.consumed_triggers.get(&alarm.name) < Some(&trigger.sequence);
-            is_waiting |= is_new && !is_futile && !trigger.is_stale(now_ms);
-        }
-    }
+    let is_waiting = target.open_activity != 0 || is_held_back(view, &target, now_ms)?;
 
     let actions = view.list::<ScheduledAction>(&crate::selection::prefix(Some(resource_id)), None);
     let slots = actions.flatten().filter_map(|action| action.next_due_at_ms);
     Ok(slots.chain(is_waiting.then_some(now_ms + POLL_INTERVAL_MS)).min())
+}
+
+/// Returns whether the policies would change the desired count if it were not for a cooldown, a deployment or the
+/// state of the tasks. A firing alarm is not enough, because the low alarm of an idle service never stops.
+fn is_held_back(view: &View<'_>, target: &ScalableTarget, now_ms: u64) -> Result<bool, Error> {
+    let Some(service) = target.service(view)? else { return Ok(false) };
+    let inputs = Inputs::read(view, target, &service, &configured_policies(view, target)?, now_ms)?;
+
+    let settled = rules::Target {
+        bounds: target.bounds(),
+        desired: service.desired_count,
+        running: service.desired_count,
+        is_deploying: false,
+        stable_since_ms: Some(0),
+        is_scale_in_suspended: target.is_scale_in_suspended,
+        is_scale_out_suspended: target.is_scale_out_suspended,
+        last_change: None,
+    };
+    Ok(rules::decide(&settled, &inputs.policies, now_ms).is_some())
+}
+
+fn configured_policies(
+    view: &View<'_>,
+    target: &ScalableTarget,
+) -> Result<Vec<(ScalingPolicy, Configuration)>, Error> {
+    let policies = ScalingPolicy::of(view, &target.resource_id)?.into_iter();
+    policies.map(|policy| policy.configuration().map(|configuration| (policy, configuration))).collect()
 }
 
 /// Runs the policies on the current triggers of their alarms.
@@ -127,44 +137,71 @@ fn resize(
     policies: &[(ScalingPolicy, Configuration)],
     now_ms: u64,
 ) -> Result<Option<Plan>, Error> {
-    let mut inputs = Vec::new();
-    let mut causes = BTreeMap::new();
-    let mut triggers = BTreeMap::new();
-    for (policy, configuration) in policies {
-        let mut input = configuration.to_policy()?;
-        let is_tracking = matches!(configuration, Configuration::Tracking(_));
-        // Without tasks, the points of a predefined metric are from before they stopped.
-        let is_blind = is_tracking && service.desired_count == 0 && !policy.detects_demand;
-        for alarm in alarm::with_action(view, &policy.arn)? {
-            let Some(trigger) = alarm.trigger_for(&policy.arn) else { continue };
-            triggers.insert(alarm.name.clone(), trigger.sequence);
-            let is_foreign = is_tracking && alarm.name != policy.high_alarm && alarm.name != policy.low_alarm;
-            let is_usable = !is_blind && !is_foreign && !trigger.is_stale(now_ms);
-            let Some(value) = configuration.value(trigger).filter(|_| is_usable) else { continue };
-            let cause = format!(
-                "monitor alarm {} in state {} triggered policy {}",
-                alarm.name,
-                alarm.state(),
-                policy.name
-            );
-            causes.insert((inputs.len(), input.signals.len()), cause);
-            let measured_ms = u64::from(trigger.period_s) * 1000 + SAMPLE_DELAY_MS;
-            input.signals.push(Signal {
-                value,
-                threshold: trigger.threshold,
-                measured_from_ms: trigger.newest_period_end_ms.saturating_sub(measured_ms),
-                is_new: target.consumed_triggers.get(&alarm.name) < Some(&trigger.sequence),
-            });
-        }
-        inputs.push(input);
-    }
-    if !inputs.iter().flat_map(|input| &input.signals).any(|signal| signal.is_new) {
+    let Inputs { policies, mut causes, triggers } = Inputs::read(view, target, &service, policies, now_ms)?;
+    if !policies.iter().flat_map(|policy| &policy.signals).any(|signal| signal.is_new) {
         return Ok(None);
     }
-    Ok(rules::decide(&observe(view, target, &service), &inputs, now_ms).map(|decision| {
+
+    Ok(rules::decide(&observe(view, target, &service), &policies, now_ms).map(|decision| {
         let cause = causes.remove(&(decision.policy, decision.signal)).unwrap_or_default();
         Plan::Resize { service, decision, cause, triggers }
     }))
+}
+
+/// The policies of a target with the usable triggers of their alarms.
+#[derive(Default)]
+struct Inputs {
+    policies: Vec<rules::Policy>,
+    /// The cause that an activity reports, by the indices of the policy and of its signal.
+    causes: BTreeMap<(usize, usize), String>,
+    /// The sequence number of each alarm's trigger, usable or not.
+    triggers: BTreeMap<String, u64>,
+}
+
+impl Inputs {
+    fn read(
+        view: &View<'_>,
+        target: &ScalableTarget,
+        service: &Service,
+        policies: &[(ScalingPolicy, Configuration)],
+        now_ms: u64,
+    ) -> Result<Self, Error> {
+        let mut inputs = Self::default();
+        for (policy, configuration) in policies {
+            let mut input = configuration.to_policy()?;
+            let is_tracking = matches!(configuration, Configuration::Tracking(_));
+            // Without tasks, the points of a predefined metric are from before they stopped.
+            let is_blind = is_tracking && service.desired_count == 0 && !policy.detects_demand;
+
+            for alarm in alarm::with_action(view, &policy.arn)? {
+                let Some(trigger) = alarm.trigger_for(&policy.arn) else { continue };
+                inputs.triggers.insert(alarm.name.clone(), trigger.sequence);
+
+                let is_foreign =
+                    is_tracking && alarm.name != policy.high_alarm && alarm.name != policy.low_alarm;
+                let is_usable = !is_blind && !is_foreign && !trigger.is_stale(now_ms);
+                let Some(value) = configuration.value(trigger).filter(|_| is_usable) else { continue };
+
+                let cause = format!(
+                    "monitor alarm {} in state {} triggered policy {}",
+                    alarm.name,
+                    alarm.state(),
+                    policy.name
+                );
+                inputs.causes.insert((inputs.policies.len(), input.signals.len()), cause);
+
+                let measured_ms = u64::from(trigger.period_s) * 1000 + SAMPLE_DELAY_MS;
+                input.signals.push(Signal {
+                    value,
+                    threshold: trigger.threshold,
+                    measured_from_ms: trigger.newest_period_end_ms.saturating_sub(measured_ms),
+                    is_new: target.consumed_triggers.get(&alarm.name) < Some(&trigger.sequence),
+                });
+            }
+            inputs.policies.push(input);
+        }
+        Ok(inputs)
+    }
 }
 
 fn observe(view: &View<'_>, target: &ScalableTarget, service: &Service) -> rules::Target {

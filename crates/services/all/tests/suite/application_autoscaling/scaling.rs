@@ -70,6 +70,33 @@ async fn step_policy_applies_each_trigger_once() {
 }
 
 #[tokio::test]
+async fn target_polls_only_while_a_change_is_held_back() {
+    let scaled = Scaled::start(3, 1, 4).await;
+    let steps = json!([{"MetricIntervalUpperBound": 0, "ScalingAdjustment": -1}]);
+    let configuration =
+        json!({"AdjustmentType": "ChangeInCapacity", "StepAdjustments": steps, "Cooldown": 300});
+    let input = json!({"PolicyName": "down", "StepScalingPolicyConfiguration": configuration});
+    let policy = scaled.call("PutScalingPolicy", input).await;
+
+    let alarm = json!({
+        "AlarmName": "idle", "Namespace": "Jobs", "MetricName": "Backlog", "Statistic": "Sum", "Period": 60,
+        "EvaluationPeriods": 1, "Threshold": 5, "ComparisonOperator": "LessThanThreshold", "AlarmActions": [policy["PolicyARN"]],
+    });
+    scaled.master.ok("cloudwatch:PutMetricAlarm", alarm).await;
+    scaled.evaluate("idle", &[0.0]).await;
+    assert_eq!(scaled.reconcile().await, 2);
+    scaled.run_tasks(2).await;
+
+    let polls =
+        async || reconcile(&scaled.master.operations, RESOURCE_ID, scaled.now_ms()).await.unwrap().is_some();
+    scaled.evaluate("idle", &[0.0]).await;
+    assert!(polls().await, "only the cooldown prevents the next step");
+
+    scaled.call("RegisterScalableTarget", json!({"MinCapacity": 2})).await;
+    assert!(!polls().await, "the service is at its minimum");
+}
+
+#[tokio::test]
 async fn scale_in_that_would_exceed_the_target_does_not_happen() {
     let mut scaled = Scaled::start(2, 1, 10).await;
     let alarms = scaled.put_policy(cpu(50.0)).await;
