@@ -162,8 +162,9 @@ impl Window {
         let start_ms = self.period_start_ms(age);
         let end_ms = start_ms + self.period_ms;
 
-        let in_period = inputs.iter().flatten().filter(|point| point.at_ms == start_ms);
-        let newest_at_ms = in_period.map(|point| point.newest_at_ms).max();
+        // An expression such as FILL can derive the period's value from an earlier point.
+        let sources = inputs.iter().flatten().filter(|point| point.at_ms <= start_ms);
+        let newest_at_ms = sources.map(|point| point.newest_at_ms).max();
         newest_at_ms.map_or(end_ms, |at_ms| end_ms.min(at_ms + POINT_SPAN_MS_MAX))
     }
 

@@ -162,6 +162,20 @@ async fn old_point_in_a_long_period_is_stale() {
 }
 
 #[tokio::test]
+async fn old_point_that_an_expression_repeats_is_stale() {
+    let repeated = math(json!([hidden("m", "Errors"), {"Id": "e", "Expression": "FILL(m, REPEAT)"}]));
+    let changes = json!({"EvaluationPeriods": 10, "DatapointsToAlarm": 1, "AlarmActions": [POLICY]});
+    let fixture = Fixture::start(with(changes, repeated), &[(0, 9.0)]).await;
+
+    for minute in 1..=9 {
+        assert_eq!(fixture.evaluate([minute * 60]).await, "A");
+
+        let trigger = fixture.trigger().await.unwrap();
+        assert_eq!(trigger.is_stale(fixture.start_ms + minute * 60_000), minute >= 8, "minute {minute}");
+    }
+}
+
+#[tokio::test]
 async fn outage_of_masters_is_not_missing_data() {
     let filled = math(json!([hidden("m", "Errors"), {"Id": "e", "Expression": "FILL(m, 0)"}]));
     for (changes, expected) in [(json!({"TreatMissingData": "notBreaching"}), "AAO"), (filled, "AOO")] {
