@@ -28,7 +28,7 @@ pub(crate) struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Retry {
     Never,
-    /// The function ran and failed.
+    /// The function ran and failed, or its task failed to start.
     FunctionError,
     /// The function had no free task. AWS queues such an invocation, so it does not use up a retry.
     FunctionThrottled,
@@ -167,6 +167,10 @@ impl Call<'_> {
         let output = match self.invoke("lambda:Invoke", input).await {
             Err(error) if error.code.json_name() == "TooManyRequestsException" => {
                 return Err(Failure { retry: Retry::FunctionThrottled, ..Failure::from(error) });
+            }
+            // Each attempt starts a task, so it must not be repeated as often as a call that had no effect.
+            Err(error) if error.code.json_name() == "CodeArtifactUserFailedException" => {
+                return Err(Failure { retry: Retry::FunctionError, ..Failure::from(error) });
             }
             result => result?,
         };

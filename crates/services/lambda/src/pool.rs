@@ -133,7 +133,11 @@ impl Search {
             if is_new && self.function(&invocation.name).await?.revision == function.revision {
                 stop(&self.master, &lease.task, "The function's task failed to start").await;
                 let cause = String::from_utf8_lossy(&result.payload);
-                return Err(not_ready(&format!("its task {} failed to start: {cause}", lease.task.id)));
+                let message = format!(
+                    "The function cannot run, because its task {} failed to start: {cause}",
+                    lease.task.id
+                );
+                return Err(Error::new(code::CODE_ARTIFACT_USER_FAILED, message));
             }
         }
     }

@@ -30,23 +30,37 @@ const ZIP: &str = "UEsDBAoAAAAAAAAAAAAAAAAAAAAAAAAAAAABAAAAYVBLAQIKAAoAAAAAAAAAA
 #[derive(Default)]
 pub(crate) struct Agent(watch::Sender<BTreeSet<String>>);
 
+/// An agent whose tasks fail to start.
+pub(crate) struct FailingAgent;
+
+#[async_trait::async_trait]
+impl Streams for FailingAgent {
+    async fn open(&self, _: InstanceId, _: StreamRequest) -> Result<AgentStream, NotConnected> {
+        Ok(respond(Status::Gone, "CannotPullContainerError".to_owned()))
+    }
+}
+
 #[async_trait::async_trait]
 impl Streams for Agent {
     async fn open(&self, instance: InstanceId, request: StreamRequest) -> Result<AgentStream, NotConnected> {
         let StreamRequest::Function(request) = request else { return Err(NotConnected(instance)) };
         let is_busy = self.0.borrow().contains(&request.task);
         let status = if is_busy { Status::Busy } else { Status::Succeeded };
-        let result =
-            FunctionResult { status: status.into(), payload: request.task.into(), ..Default::default() };
-        let output = Frame::Output(Output { data: result.encode_to_vec().into(), stderr: false });
-        let connected = (!is_busy).then_some(Frame::Connected(Connected {}));
-        let (to_agent, _) = mpsc::channel(1);
-        let (frames, from_agent) = mpsc::channel(3);
-        for frame in connected.into_iter().chain([output, Frame::End(StreamEnd::default())]) {
-            frames.try_send(StreamFrame { frame: Some(frame) }).unwrap();
-        }
-        Ok(AgentStream { to_agent, from_agent })
+        Ok(respond(status, request.task))
     }
+}
+
+fn respond(status: Status, payload: String) -> AgentStream {
+    let result = FunctionResult { status: status.into(), payload: payload.into(), ..Default::default() };
+    let output = Frame::Output(Output { data: result.encode_to_vec().into(), stderr: false });
+    let connected = (status == Status::Succeeded).then_some(Frame::Connected(Connected {}));
+
+    let (to_agent, _) = mpsc::channel(1);
+    let (frames, from_agent) = mpsc::channel(3);
+    for frame in connected.into_iter().chain([output, Frame::End(StreamEnd::default())]) {
+        frames.try_send(StreamFrame { frame: Some(frame) }).unwrap();
+    }
+    AgentStream { to_agent, from_agent }
 }
 
 fn definition(name: &str) -> Value {
@@ -63,7 +77,11 @@ async fn create_role(master: &Master, name: &str, service: &str) {
 
 /// Starts a master with the function `f`.
 pub(crate) async fn start(agent: &Arc<Agent>) -> Master {
-    let master = Master::start_with_agents(agent.clone()).await;
+    start_with_agents(agent.clone()).await
+}
+
+pub(crate) async fn start_with_agents(agents: Arc<dyn Streams>) -> Master {
+    let master = Master::start_with_agents(agents).await;
     create_role(&master, "function", "lambda.amazonaws.com").await;
     master.ok("lambda:CreateFunction", definition("f")).await;
     master

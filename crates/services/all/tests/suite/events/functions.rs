@@ -7,10 +7,15 @@ use tokio::task::JoinSet;
 
 use super::Fixture;
 use crate::lambda;
+use crate::master::Master;
 
 /// Starts a master, without its loops, on which rules may invoke the function `f`.
 async fn start() -> Fixture {
-    let fixture = Fixture { master: lambda::start(&Arc::default()).await, workers: JoinSet::new() };
+    prepare(lambda::start(&Arc::default()).await).await
+}
+
+async fn prepare(master: Master) -> Fixture {
+    let fixture = Fixture { master, workers: JoinSet::new() };
     lambda::add_instance(&fixture.master).await;
     let permission = json!({"FunctionName": "f", "StatementId": "rules", "Action": "lambda:InvokeFunction",
         "Principal": "events.amazonaws.com"});
@@ -32,6 +37,21 @@ async fn throttling_does_not_use_up_retries() {
     fixture.start_workers();
     fixture.until_failure("TooManyRequestsException").await;
     assert_eq!(fixture.rows("events:delivery").len(), 1);
+}
+
+#[tokio::test]
+async fn failed_start_counts_as_an_error_of_the_function() {
+    let mut fixture = prepare(lambda::start_with_agents(Arc::new(lambda::FailingAgent)).await).await;
+    fixture.add_rule("orders", json!({"source": ["shop"]}), json!({"Arn": target()["Arn"]})).await;
+    fixture.put_event("shop", json!({})).await;
+    fixture.start_workers();
+
+    let counts = || {
+        let delivery = fixture.rows("events:delivery").pop().unwrap_or_default();
+        ["functionErrorCount", "failureCount"].map(|name| delivery[name].as_u64().unwrap_or(0))
+    };
+    fixture.until("an attempt has failed", || counts() != [0, 0]).await;
+    assert_eq!(counts(), [1, 0]);
 }
 
 #[tokio::test]
