@@ -20,6 +20,8 @@ const LIVE: &str = "live";
 const DEAD: &str = "dead";
 /// A rule whose tasks wait for each other, and which the user keeps disabling.
 const TOGGLED: &str = "toggled";
+/// A recurring schedule whose tasks never fit.
+const BLOCKED: &str = "blocked";
 
 /// The time within which an event starts its task without faults. The dead target's backlog takes twice as long.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -86,6 +88,10 @@ impl Workload for Events {
 
         let recurring = schedule("recurring", "cron(* * * * ? *)", "<aws.scheduler.scheduled-time>");
         client.ok("scheduler:CreateSchedule", recurring).await;
+
+        let mut blocked = schedule(BLOCKED, "cron(* * * * ? *)", BLOCKED);
+        blocked["Target"]["Arn"] = target(EMPTY_CLUSTER, "job")["Arn"].take();
+        client.ok("scheduler:CreateSchedule", blocked).await;
 
         // Faults delay everything, so only now can a delay be attributed to the dead target.
         let backlog =
@@ -155,6 +161,14 @@ impl Workload for Events {
 
     async fn settle(&self, client: &Client) -> Result<Option<String>, Error> {
         read(&client.operations, Consistency::Linearizable, |view| {
+            // A slot that was committed late overlaps its successor for a moment, so only a lasting backlog counts.
+            let deliveries = view.list::<Delivery>("", None).flatten();
+            let waiting =
+                deliveries.filter(|it| it.queue.ends_with(BLOCKED) && it.expires_at_ms > view.now().0);
+            if let count @ 2.. = waiting.count() {
+                return Ok(Some(format!("{count} slots of one schedule wait for capacity")));
+            }
+
             // An outage of all instances can put a delivery into a backoff that outlasts the run.
             let deliveries = view.list::<Delivery>("", None).flatten();
             let postponed: BTreeSet<_> =
