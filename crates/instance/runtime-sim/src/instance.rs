@@ -54,6 +54,7 @@ pub(super) struct Container {
     image: String,
     runtime_id: String,
     port_mappings: Vec<PortMapping>,
+    excluded_host_ports: Vec<u16>,
     pub(super) ports: Vec<HostPort>,
     /// The root directory, created on first file access.
     pub(super) files: Option<Arc<TempDir>>,
@@ -81,6 +82,7 @@ impl Instance {
             image: spec.image.clone(),
             runtime_id: random::digest(&spec.id.to_string()),
             port_mappings: spec.port_mappings.clone(),
+            excluded_host_ports: spec.excluded_host_ports.clone(),
             ports: Vec::new(),
             files: None,
         };
@@ -103,7 +105,8 @@ impl Instance {
     pub(super) fn start(&mut self, id: &ContainerId, now_ms: u64) -> Result<(), RuntimeError> {
         let mode = self.sandboxes.get(&id.task).map_or(NetworkMode::Bridge, |sandbox| sandbox.network_mode);
         let mappings = self.container(id)?.port_mappings.clone();
-        let ports = self.publish(mode, &mappings)?;
+        let excluded = self.container(id)?.excluded_host_ports.clone();
+        let ports = self.publish(mode, &mappings, &excluded)?;
         let container = self.containers.get_mut(id).ok_or_else(|| not_found(id))?;
         container.ports = ports;
         container.state = ContainerState::Running { pid: 0, started_at_ms: now_ms };
@@ -186,6 +189,7 @@ impl Instance {
         &mut self,
         mode: NetworkMode,
         mappings: &[PortMapping],
+        excluded: &[u16],
     ) -> Result<Vec<HostPort>, RuntimeError> {
         let mut taken = self.ports.clone();
         let mut ports = Vec::new();
@@ -195,7 +199,9 @@ impl Instance {
             let PortMapping { container_port, port_count, protocol, .. } = *port;
             let range =
                 |first: u16| (0..port_count).map(move |offset| (protocol, first.saturating_add(offset)));
-            let is_free = |first: &u16| range(*first).all(|port| !taken.contains(&port));
+            let is_allowed = |number| requested != 0 || !excluded.contains(&number);
+            let is_free =
+                |first: &u16| range(*first).all(|port| !taken.contains(&port) && is_allowed(port.1));
             let mut candidates = if requested == 0 {
                 DYNAMIC_PORT_MIN..=DYNAMIC_PORT_MAX.saturating_sub(port_count - 1)
             } else {

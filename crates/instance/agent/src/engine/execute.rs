@@ -155,8 +155,6 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     let definition = definition(state, container)?;
     let mut container_spec =
         apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
-    container_spec.excluded_host_ports =
-        state.excluded_host_ports.iter().filter_map(|port| u16::try_from(*port).ok()).collect();
     // The policy limits what users request. The operator has allowed nodes separately, and the files are the agent's.
     container_spec.privileged |= shared.policy.admit_node(&state.definition, definition)?;
     write_secret_files(shared, state).await?;
@@ -194,6 +192,11 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
         let result = files.write_initial(state, &mut container_spec).await;
         warn_metadata_file_error(result.err(), container);
     }
+
+    let reserved = state.excluded_host_ports.iter().filter_map(|port| u16::try_from(*port).ok());
+    container_spec.excluded_host_ports =
+        reserved.chain(shared.views.routed_ports_since(&state.task)).collect();
+
     shared.runtime.create_container(&container_spec).await.map_err(redacted)?;
     shared.deliver_log(state, definition);
     Ok(Fact::Created { container: container.to_owned() })

@@ -3,7 +3,9 @@
 use crate::checkpoint::TaskState;
 use crate::cleanup::full_name;
 use barque_model::task::NetworkBinding;
-use barque_model::{ClusterName, DesiredStatus, TaskDefinitionId, TaskId, TaskReport, TaskStatus, Timestamp};
+use barque_model::{
+    ClusterName, DesiredStatus, Task, TaskDefinitionId, TaskId, TaskReport, TaskStatus, Timestamp,
+};
 use barque_task_engine::{Phase, TaskRun};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
@@ -212,6 +214,22 @@ impl Views {
 
     pub(crate) fn all(&self) -> Vec<Arc<TaskView>> {
         self.tasks.lock().values().cloned().collect()
+    }
+
+    /// Returns the host ports that the routed tasks of other services have had since `task` was placed. Its assignment
+    /// excludes only the ports that the masters knew of then.
+    pub(crate) fn routed_ports_since(&self, task: &Task) -> Vec<u16> {
+        let service = |task: &Task| task.service.as_ref().map(|(name, _)| name.clone());
+        let own = service(task);
+        let is_foreign = |other: &Task| other.id != task.id && (own.is_none() || service(other) != own);
+
+        let tasks = self.tasks.lock();
+        let routed =
+            tasks.values().filter(|it| it.state.task.routing.is_some() && is_foreign(&it.state.task));
+        let recent = routed.filter(|it| it.stopped_at.is_none_or(|at| at >= task.times.created_at));
+
+        let bindings = recent.flat_map(|it| &it.containers).flat_map(|container| &container.ports);
+        bindings.flat_map(|it| (it.host_port..=u16::MAX).take(it.port_count.into())).collect()
     }
 
     /// Returns whether any task uses or will use this image. Stopped tasks count until they are cleaned up.

@@ -8,6 +8,7 @@ use barque_model::device::{Device, DeviceShare, WHOLE_DEVICE};
 use barque_model::network::SubnetId;
 use barque_model::{ContainerDefinition, NetworkInterface, Port, Protocol, Resources, TaskId};
 use barque_model_codec::ToProto;
+use barque_proto::types::v1::{Routing, ServiceRegistry};
 use barque_runtime::{ContainerId, TaskKey};
 use std::time::Duration;
 
@@ -39,6 +40,39 @@ async fn runs_stops_and_cleans_up_task() {
         .wait_for_host("the task's containers are removed", |world| world.containers(MACHINE).is_empty())
         .await;
     agent.stop().await.expect("agent stops cleanly");
+}
+
+#[tokio::test]
+async fn dynamic_port_of_a_task_that_ended_after_the_placement_is_not_reused() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
+
+    let ports = PortMapping { container_port: 80, ..PortMapping::default() };
+    let publishing = |id| {
+        let mut assigned = assignment(id, "serve");
+        let spec = assigned.definition.as_mut().and_then(|it| it.spec.as_mut()).expect("it has a spec");
+        spec.containers[0].port_mappings = vec![ports.to_proto()];
+        assigned
+    };
+    let host_port = |id| {
+        let report = fixture.control.read(|state| state.report(id).cloned()).expect("task has a report");
+        report.containers[0].network_bindings[0].host_port
+    };
+
+    let mut routed = publishing(TASK);
+    let registries = vec![ServiceRegistry { registry_arn: "web".into(), ..ServiceRegistry::default() }];
+    routed.task.as_mut().expect("it has a task").routing = Some(Routing { registries, ..Routing::default() });
+    fixture.control.assign(routed.clone());
+    fixture.running(TASK).await;
+    let released = host_port(TASK);
+
+    fixture.control.assign(stop(routed));
+    fixture.stopped(TASK).await;
+
+    // The fixture's tasks were all created at the same early time.
+    fixture.control.assign(publishing(TaskId(2)));
+    fixture.running(TaskId(2)).await;
+    assert_ne!(host_port(TaskId(2)), released);
 }
 
 #[tokio::test]
