@@ -233,6 +233,11 @@ fn task_that_fills_the_disk_of_a_master_through_a_volume_is_stopped() {
         host.run("barque run writer --wait");
     }
 
+    // A new file would count as growth.
+    let database = host.run("echo /proc/$(pgrep --full '^/guest serve 81')/cwd/data/database");
+    host.run(&format!("touch {database}"));
+    host.wait_until(&format!("(( $(date +%s) - $(stat --format %W {}) > 30 ))", database.trim()));
+
     // The first task has far more data, but only the second one's grows.
     host.run(
         "read size free <<< $(df --output=size,avail /var/lib/barque | tail -n 1)
@@ -245,6 +250,28 @@ fn task_that_fills_the_disk_of_a_master_through_a_volume_is_stopped() {
     host.run("rm $(find /var/lib/barque -name database | head -n 1)");
     host.wait_until("barque status");
     host.run("pgrep --full '^/guest serve 81'");
+}
+
+#[test]
+#[ignore = "full/operations: slow"]
+fn service_that_fills_a_volume_at_once_is_stopped_and_held() {
+    let site = &shared_host();
+    let host = &site["master-1"];
+    let container = json!({ "name": "main", "image": site.load_image(), "memory": 32, "command": ["serve", "81"],
+        "mountPoints": [{ "sourceVolume": "data", "containerPath": "/data" }] });
+    let volume =
+        json!({ "name": "data", "dockerVolumeConfiguration": { "scope": "shared", "autoprovision": true } });
+    site.register(&json!({ "family": "writer", "containerDefinitions": [container], "volumes": [volume] }));
+    host.run("barque service create writer --taskdef writer --wait");
+
+    host.run(
+        "read size free <<< $(df --output=size,avail /var/lib/barque | tail -n 1)
+        fallocate --length $((free - size * 3 / 100))K /proc/$(pgrep --full '^/guest serve 81')/cwd/data/filler",
+    );
+    host.wait_until("barque service show writer | grep 'is not starting tasks'");
+
+    host.run("rm $(find /var/lib/barque -name filler | head -n 1)");
+    host.wait_until("barque status; pgrep --full '^/guest serve 81'");
 }
 
 #[test]

@@ -36,6 +36,9 @@ pub const UNASSUMABLE_ROLE_REASON: &str = "ECS was unable to assume the role";
 pub const UNREADABLE_SECRETS_REASON: &str =
     "ResourceInitializationError: unable to pull secrets or registry auth";
 
+/// The stop reason of a task whose volumes have grown into the space that a master on the same disk needs.
+pub const VOLUME_FILLED_DISK_REASON: &str = "The task's volumes have filled a disk that a master uses";
+
 /// A task. Only agent reports (and the loss of the instance) write `last_status` and `containers`; only the
 /// API and the controllers write `desired_status` and its related fields.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -51,6 +51,14 @@ pub(crate) fn stopped(key: &ServiceKey, tasks: &[TaskId]) -> String {
     format!("(service {}) has stopped {} running tasks:{}.", key.name, tasks.len(), task_list(tasks))
 }
 
+pub(crate) fn filled_disk(key: &ServiceKey, task: TaskId) -> String {
+    format!(
+        "(service {}) is not starting tasks, because the volumes of (task {task}) have filled a disk that a master uses. \
+         Free space on its instance, or start tasks elsewhere with `aws ecs update-service --force-new-deployment`.",
+        key.name
+    )
+}
+
 /// Reports a task that the scheduler leaves on a draining instance.
 pub(crate) fn held(key: &ServiceKey, task: TaskId) -> String {
     format!(

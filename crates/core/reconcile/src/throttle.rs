@@ -4,6 +4,9 @@
 //! failures delay only the tasks that cannot be placed elsewhere. All other failures delay the whole
 //! deployment. If most instances qualify as suspects, the revision is blamed instead. Failures are tracked
 //! per deployment, so a new deployment starts with none, and a later successful task clears them.
+//!
+//! A deployment also starts nothing while a disk that its volumes have filled is still full. The replacement would fill
+//! the disk of the next master. This hold ends at the latest when the stopped task is purged.
 
 use crate::failures::{DELAY_MS_MAX, Failure, STABLE_AFTER_MS, Streak, lifetime_ms};
 use crate::message;
@@ -14,7 +17,8 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
-use barque_model::{Deployment, InstanceId, RolloutState, Service, Task, Timestamp};
+use barque_model::task::VOLUME_FILLED_DISK_REASON;
+use barque_model::{Deployment, InstanceId, RolloutState, SchedulingStrategy, Service, Task, Timestamp};
 use barque_state::State;
 
 /// Number of failure rounds on one instance that makes it a suspect.
@@ -26,12 +30,17 @@ const REPORTED_ROUNDS: u32 = 3;
 /// Maximum number of suspects that one plan reports in events.
 const REPORTED_SUSPECTS_MAX: usize = 3;
 
+/// Interval at which a held deployment checks whether the disk has space again.
+const HOLD_CHECK_INTERVAL_MS: u64 = 5000;
+
 /// The recent failures of one deployment.
 pub(crate) struct Throttle<'a> {
     key: &'a ServiceKey,
     now: Timestamp,
     /// The deployment has FAILED and starts no more tasks.
     pub(crate) is_failed: bool,
+    /// A task whose volumes have filled a disk that is still full.
+    disk_filler: Option<&'a Task>,
     /// Failures on instances that are not suspects.
     streak: Option<Streak<'a>>,
     by_instance: BTreeMap<InstanceId, Streak<'a>>,
@@ -73,10 +82,17 @@ impl<'a> Throttle<'a> {
         now: Timestamp,
     ) -> Self {
         let tasks = || state.tasks_of_deployment(&service.key, deployment.id);
+        let has_filled_disk = |task: &&Task| {
+            task.stopped_reason == VOLUME_FILLED_DISK_REASON
+                && service.scheduling_strategy == SchedulingStrategy::Replica
+                && state.instance_of(task).is_some_and(|instance| instance.has_full_disk())
+        };
+
         let mut throttle = Self {
             key: &service.key,
             now,
             is_failed: deployment.rollout_state == RolloutState::Failed,
+            disk_filler: tasks().map(AsRef::as_ref).find(has_filled_disk),
             streak: None,
             by_instance: BTreeMap::new(),
             suspects: BTreeMap::new(),
@@ -172,6 +188,12 @@ impl<'a> Throttle<'a> {
         if self.is_failed {
             return false;
         }
+        if let Some(task) = self.disk_filler {
+            messages.push(message::filled_disk(self.key, task.id));
+            plan.wake_by(self.now.plus_ms(HOLD_CHECK_INTERVAL_MS));
+            return false;
+        }
+
         let reported = self.suspects.iter().filter(|_| self.reports_suspects).take(REPORTED_SUSPECTS_MAX);
         messages.extend(reported.map(|(id, streak)| message::suspect(self.key, *id, streak.last.task)));
         let delay = self.streak.as_ref().filter(|streak| self.now < streak.retry_at());

@@ -10,6 +10,7 @@ mod daemon;
 mod disconnect;
 mod examples;
 mod fargate;
+mod full_disk;
 mod guarantees;
 mod healthy_after;
 mod listeners;

@@ -7,7 +7,7 @@ use barque_runtime::Disk;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-pub(super) const EVICTION_REASON: &str = "The task's files have filled a disk that a master uses";
+const EVICTION_REASON: &str = "The task's files have filled a disk that a master uses";
 
 impl GarbageCollector {
     /// Stops and removes the task with the largest files, if tasks are why the master's disk is nearly full.

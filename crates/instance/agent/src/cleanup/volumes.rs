@@ -2,22 +2,27 @@
 //!
 //! A volume outlives its task, so stopping the task frees nothing. Only growth is therefore a reason, and never size.
 
-use super::eviction::EVICTION_REASON;
 use super::{GarbageCollector, QUERY_TIMEOUT, call_runtime};
 use crate::engine::{Command, container_id};
 use barque_model::TaskId;
+use barque_model::task::VOLUME_FILLED_DISK_REASON;
 use barque_runtime::Disk;
 use std::collections::BTreeMap;
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Mutex;
 use walkdir::WalkDir;
 
 /// The share of the master's reserve by which a task's volumes may grow.
 const GROWTH_PERCENT_MAX: u64 = 5;
 
-/// The size in bytes that each task's volumes had when the disk became nearly full.
+/// The age below which a file counts as growth at the first measurement. A fast writer fills the disk before it.
+const NEW_FILE_AGE_MAX: Duration = Duration::from_secs(30);
+
+/// The size in bytes that each task's volumes had shortly before the disk became nearly full.
 pub(super) type FirstSizes = Arc<Mutex<BTreeMap<TaskId, u64>>>;
 
 impl GarbageCollector {
@@ -30,8 +35,11 @@ impl GarbageCollector {
         let disk_path = disk.path.clone();
         let measured = tokio::task::spawn_blocking(move || {
             let growths = mounts.into_iter().map(|(task, paths)| {
-                let size_bytes = size_on_disk(&paths, &disk_path);
-                (size_bytes.saturating_sub(*first_sizes.entry(task).or_insert(size_bytes)), task)
+                let files = files_on_disk(&paths, &disk_path);
+                let size_bytes: u64 = files.values().map(|file| file.size_bytes).sum();
+                let old_bytes = files.values().filter(|file| !file.is_new).map(|file| file.size_bytes).sum();
+
+                (size_bytes.saturating_sub(*first_sizes.entry(task).or_insert(old_bytes)), task)
             });
             growths.max()
         });
@@ -46,7 +54,7 @@ impl GarbageCollector {
             self.forget_volume_sizes();
 
             // The send fails only when the agent is shutting down.
-            let _ = self.commands.send(Command::Evict(vec![task], EVICTION_REASON)).await;
+            let _ = self.commands.send(Command::Evict(vec![task], VOLUME_FILLED_DISK_REASON)).await;
         }
     }
 
@@ -71,14 +79,26 @@ impl GarbageCollector {
     }
 }
 
-/// Returns the bytes that the files below `mounts` take on the file system of `disk`.
-fn size_on_disk(mounts: &[PathBuf], disk: &Path) -> u64 {
+struct FileUsage {
+    size_bytes: u64,
+    is_new: bool,
+}
+
+impl FileUsage {
+    fn of(file: &Metadata) -> Self {
+        // Not every file system records the time of creation.
+        let age = file.created().ok().and_then(|at| at.elapsed().ok());
+        Self { size_bytes: file.blocks() * 512, is_new: age.is_some_and(|age| age < NEW_FILE_AGE_MAX) }
+    }
+}
+
+/// Returns the files below `mounts` that are on the file system of `disk`, by inode.
+fn files_on_disk(mounts: &[PathBuf], disk: &Path) -> BTreeMap<u64, FileUsage> {
     let device = |path: &Path| Some(path.metadata().ok()?.dev());
     let on_disk = mounts.iter().filter(|mount| device(mount) == device(disk));
     let entries = on_disk.flat_map(|mount| WalkDir::new(mount).same_file_system(true)).flatten();
 
     // Mounts can overlap, and a file can have several names.
     let files = entries.flat_map(|entry| entry.metadata());
-    let by_inode: BTreeMap<u64, u64> = files.map(|file| (file.ino(), file.blocks() * 512)).collect();
-    by_inode.values().sum()
+    files.map(|file| (file.ino(), FileUsage::of(&file))).collect()
 }
