@@ -289,6 +289,15 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.installation }} expires within 14 days."
           runbook: deploy/docs/runbooks/alerts.md#barquecertificateexpiring
 
+      - alert: BarqueLoadBalancerImpaired
+        expr: max by (installation) (barque_alarms{kind="load_balancer_impaired"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A load balancer of {{ $labels.installation }} is impaired"
+          runbook: deploy/docs/runbooks/alerts.md#barqueloadbalancerimpaired
+
       - alert: BarqueImportedCertificateExpiring
         expr: max by (installation) (barque_alarms{kind="imported_certificate_expiring"}) > 0
         for: 1m

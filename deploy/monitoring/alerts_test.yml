@@ -534,6 +534,23 @@ tests:
           - labels: ALERTS{alertname="BarqueCertificateExpiring",alertstate="firing",severity="warning",installation="a",certificate="ca"}
             value: 1
 
+  - name: BarqueLoadBalancerImpaired
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="load_balancer_impaired"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueLoadBalancerImpaired",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueLoadBalancerImpaired",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueLoadBalancerImpaired",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueImportedCertificateExpiring
     interval: 1m
     input_series:

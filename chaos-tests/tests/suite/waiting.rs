@@ -65,6 +65,26 @@ async fn running_task_that_fails_its_health_check_is_no_success() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs root"]
+async fn load_balancer_that_cannot_listen_is_no_success() {
+    let installation = &start().await;
+    register(installation, &["serve", "80"]);
+
+    let port = installation.ports().extra(0);
+    let other_program = std::net::TcpListener::bind(("0.0.0.0", port)).unwrap();
+
+    let output = failure(
+        installation,
+        &words(&format!("service create web --taskdef web --publish {port}:80 --wait")),
+    );
+    assert!(output.contains("load balancer is not active"), "{output}");
+    until_output(installation, &words("status"), 3, &["load balancer web is impaired"]).await;
+
+    drop(other_program);
+    until_output(installation, &words("status"), 0, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
 async fn run_waits_for_the_health_check() {
     let installation = &start().await;
     let register_check = |exit_code: &str| {

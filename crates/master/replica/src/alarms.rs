@@ -63,6 +63,8 @@ pub enum AlarmKind {
     InstanceResourcesLow,
     /// A service has had fewer healthy tasks than desired for minutes.
     ServiceLacksTasks,
+    /// A node of a load balancer has failed to apply its configuration.
+    LoadBalancerImpaired,
     /// A certificate in ACM expires soon or has expired.
     ImportedCertificateExpiring,
     /// An operator has used a certificate that expires soon.
@@ -75,7 +77,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// All kinds.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::NoQuorum,
         Self::MasterUnreachable,
         Self::MasterLagging,
@@ -98,6 +100,7 @@ impl AlarmKind {
         Self::MasterResourcesLow,
         Self::InstanceResourcesLow,
         Self::ServiceLacksTasks,
+        Self::LoadBalancerImpaired,
         Self::ImportedCertificateExpiring,
         Self::OperatorCertificateExpiring,
         Self::ControlLoopFailing,
@@ -130,6 +133,7 @@ impl AlarmKind {
             Self::MasterResourcesLow => "master_resources_low",
             Self::InstanceResourcesLow => "instance_resources_low",
             Self::ServiceLacksTasks => "service_lacks_tasks",
+            Self::LoadBalancerImpaired => "load_balancer_impaired",
             Self::ImportedCertificateExpiring => "imported_certificate_expiring",
             Self::OperatorCertificateExpiring => "operator_certificate_expiring",
             Self::ControlLoopFailing => "control_loop_failing",

@@ -10,6 +10,7 @@
 pub use barque_acm::first_certificate_expiry;
 pub use barque_cloud_map::ZoneServer;
 pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};
+pub use barque_elb::first_impaired_load_balancer;
 pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks};
 pub use barque_logs::LogServer;
 

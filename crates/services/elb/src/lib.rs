@@ -19,7 +19,8 @@ mod tls;
 mod v2;
 
 use barque_aws_protocol::protocol::shorten;
-use barque_service_kit::{Error, Service};
+use barque_routing::elb::{LoadBalancer, Node};
+use barque_service_kit::{Error, Service, View};
 use v2::code;
 
 /// Returns the ELBv2 API of the `elasticloadbalancing` service.
@@ -32,6 +33,13 @@ pub fn service() -> Service {
 #[must_use]
 pub fn classic_service() -> Service {
     classic::service()
+}
+
+/// Returns the name of a load balancer in the state `active_impaired`, if there is one.
+#[must_use]
+pub fn first_impaired_load_balancer(view: &View<'_>) -> Option<String> {
+    let mut impaired = view.list::<Node>("", None).flatten().filter(|node| !node.errors.is_empty());
+    impaired.find_map(|node| Some(view.get::<LoadBalancer>(&node.load_balancer).ok()??.value.name))
 }
 
 /// Checks a path that becomes the request target of health checks.

@@ -340,7 +340,11 @@ async fn create(
     let is_json = one.scope.output.is_json();
     let (url, problem) = publish::url(channel, &publish::name(cluster, name), is_json).await?;
     if let Some(problem) = problem {
-        eprintln!("barque: the load balancer is not active: {problem}");
+        let message = format!("the load balancer is not active: {problem}");
+        if waiting.wait {
+            return Err(Error::NotReached(message));
+        }
+        eprintln!("barque: {message}");
     }
     if is_json {
         eprintln!("{url}");

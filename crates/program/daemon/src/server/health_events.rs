@@ -134,6 +134,7 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         | AlarmKind::SettingsDiffer
         | AlarmKind::InstanceResourcesLow
         | AlarmKind::ServiceLacksTasks
+        | AlarmKind::LoadBalancerImpaired
         | AlarmKind::ImportedCertificateExpiring
         | AlarmKind::OperatorCertificateExpiring
         | AlarmKind::Other => {

@@ -1,4 +1,4 @@
-//! Raises the alarms about resources that run out slowly, and about imported certificates.
+//! Raises the alarms about resources that run out slowly, and about services, load balancers and imported certificates.
 
 use super::security::expiry_alarm;
 use super::{AWS_CERTIFICATE_EXPIRY_WARNING, ServerConfig};
@@ -8,6 +8,7 @@ use barque_model::id::ServiceKey;
 use barque_model::{Service, ServiceStatus, TaskStatus, Timestamp};
 use barque_operations::{Consistency, Operations};
 use barque_replica::AlarmKind;
+use barque_service_kit::{StoreError, View};
 use barque_state::State;
 use barque_state::health::{self, Health};
 use barque_state::store::limits::STORE_BYTES_MAX;
@@ -46,9 +47,19 @@ pub(super) async fn run(config: &ServerConfig, operations: &Operations, blobs: &
         let services = replica.with_state(|state| shortfalls.update(state, now));
         alarms.set(AlarmKind::ServiceLacksTasks, services.filter(|_| is_leader));
 
+        let balancer = if is_leader { impaired_load_balancer(operations).await } else { None };
+        alarms.set(AlarmKind::LoadBalancerImpaired, balancer);
+
         let certificate = if is_leader { expiring_certificate(operations).await } else { None };
         alarms.set(AlarmKind::ImportedCertificateExpiring, certificate);
     }
+}
+
+async fn impaired_load_balancer(operations: &Operations) -> Option<String> {
+    let find = |view: &View<'_>| Ok::<_, StoreError>(barque_services::first_impaired_load_balancer(view));
+    let name = barque_service_kit::read(operations, Consistency::Stale, find).await.ok()??;
+
+    Some(format!("load balancer {name} is impaired; see `barque lb show {name}`"))
 }
 
 async fn expiring_certificate(operations: &Operations) -> Option<String> {
