@@ -61,7 +61,33 @@ impl LogServer {
         // The agent drops the batch if the task is unknown, so this master must not be behind.
         let ready = self.0.ready(Consistency::Linearizable).await;
         ready.map_err(|error| Status::unavailable(OperationError::from(error).message))?;
-        find().ok_or_else(|| Status::not_found("The instance has no such task."))
+        if let Some(found) = find() {
+            return Ok(found);
+        }
+
+        let archived = self.archived_task(instance, id).await?;
+        archived.ok_or_else(|| Status::not_found("The instance has no such task."))
+    }
+
+    /// Returns a task that has left the state. An instance keeps undelivered lines for longer than the state keeps
+    /// their task.
+    async fn archived_task(
+        &self,
+        instance: InstanceId,
+        id: TaskId,
+    ) -> Result<Option<(Arc<Task>, Arc<TaskDefinition>)>, Status> {
+        let replica = self.0.replica();
+        let cluster = replica.with_state(|state| state.instance(instance).map(|it| it.cluster.clone()));
+        let Some(cluster) = cluster else { return Ok(None) };
+
+        let found = replica.archive().find(cluster, id.0..=id.0).await;
+        let tasks = found.map_err(|error| Status::unavailable(error.to_string()))?;
+        let Some(task) = tasks.into_iter().find(|task| task.instance == Some(instance)) else {
+            return Ok(None);
+        };
+
+        let definition = replica.with_state(|state| state.task_definition(&task.definition).cloned());
+        Ok(definition.map(|definition| (task, definition)))
     }
 
     /// Checks a batch of a container against its definition, and returns its writer.

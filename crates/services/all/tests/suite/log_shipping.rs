@@ -1,7 +1,7 @@
 //! Tests of who may write the log events that agents send.
 
 use barque_identity::{Caller, Identity, Peer, Role};
-use barque_model::{ClusterName, InstanceId, Resources, TaskId, TaskStatus, Verbatim};
+use barque_model::{ClusterName, InstanceId, Resources, TaskId, TaskStatus, Timestamp, Verbatim};
 use barque_proto::agent::v1::log_service_server::LogService as _;
 use barque_proto::agent::v1::{PutLogsRequest, ShippedLogEvent};
 use barque_proto::control::v1::RegisterTaskDefinitionRequest;
@@ -10,7 +10,7 @@ use barque_proto::types::v1 as wire;
 use barque_services::LogServer;
 use barque_state::Command;
 use barque_state::builder::{new_task, task_report};
-use barque_state::command::{CreateCluster, RegisterInstance, ReportTasks, StartTasks};
+use barque_state::command::{CreateCluster, PurgeStoppedTasks, RegisterInstance, ReportTasks, StartTasks};
 use serde_json::{Value, json};
 use tonic::{Code, Request};
 
@@ -131,6 +131,20 @@ async fn agent_writes_only_to_groups_of_its_tasks() {
     assert_eq!(put(&master, HOST, &PutLogsRequest { task: String::new(), ..batch }).await, Ok(()));
     assert_eq!(events(&master, "/ecs/web").await.len(), 1);
     assert_eq!(events(&master, "/barque/agents").await[0]["logStreamName"], format!("default/host/{HOST}"));
+}
+
+#[tokio::test]
+async fn lines_of_an_archived_task_are_accepted() {
+    let master = start().await;
+    let batch = stopped_task(&master, 1, "/ecs/web", "").await;
+
+    let purge = PurgeStoppedTasks { stopped_before: Timestamp(u64::MAX), count_max: 1 };
+    master.propose(Command::PurgeStoppedTasks(purge)).await;
+
+    let foreign = PutLogsRequest { instance: OTHER_HOST.to_string(), ..batch.clone() };
+    assert_eq!(put(&master, OTHER_HOST, &foreign).await, Err(Code::NotFound));
+    assert_eq!(put(&master, HOST, &batch).await, Ok(()));
+    assert_eq!(events(&master, "/ecs/web").await.len(), 1);
 }
 
 #[tokio::test]
