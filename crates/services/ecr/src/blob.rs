@@ -1,7 +1,7 @@
 //! Blobs, and the links that make them visible in repositories.
 
 use barque_context::{Caller, Consistency, MasterContext};
-use barque_service_kit::{Reference, Resource, Transaction, View, read, transact};
+use barque_service_kit::{Reference, Resource, Stored, Transaction, View, read, transact};
 use bytes::Bytes;
 use futures::Stream;
 use futures::stream::BoxStream;
@@ -143,6 +143,12 @@ pub(crate) async fn commit<T>(
     .await?;
     if is_duplicate {
         object::discard(master, &blob.chunks).await;
+    }
+
+    // Until a lost object is deleted, it keeps its alarm raised and makes every backup incomplete.
+    if let Some(Stored { value: mut lost, .. }) = lost {
+        lost.chunks.retain(|chunk| !blob.chunks.contains(chunk));
+        object::discard(master, &lost.chunks).await;
     }
     Ok(output)
 }

@@ -1,10 +1,10 @@
 //! Invalid requests, interrupted uploads and a full blob store leave nothing behind.
 
 use axum::body::Body;
-use futures::stream::{self, BoxStream};
+use futures::stream::{self, BoxStream, StreamExt};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt,
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use serde_json::json;
@@ -80,6 +80,22 @@ async fn interrupted_chunk_is_dropped_and_can_be_repeated() {
     assert_eq!(client.call("GET", &url).await.header("range"), "0-4");
     let url = format!("{url}?digest={}", digest(b"first second"));
     assert_eq!(client.send("PUT", &url, &[("content-range", "5-11")], " second").await.status, 201);
+}
+
+#[tokio::test]
+async fn push_of_a_lost_blob_deletes_what_is_left_of_it() {
+    let (master, client) = start(&["web"]).await;
+    let url = client.start_upload("web").await;
+    client.send("PATCH", &url, &[], "first").await;
+    let url = format!("{url}?digest={}", digest(b"first second"));
+    assert_eq!(client.send("PUT", &url, &[("content-range", "5-11")], " second").await.status, 201);
+
+    let store = master.operations.blobs().unwrap();
+    let lost = store.list(None).next().await.unwrap().unwrap().location;
+    store.delete(&lost).await.unwrap();
+
+    client.push_blob("web", b"first second").await;
+    assert_eq!(object_count(&master).await, 1);
 }
 
 #[tokio::test]
