@@ -1,9 +1,10 @@
 //! Copies a master's files to the remaining masters before it is removed.
 
-use crate::Blobs;
 use crate::catalog::{self, Catalog};
 use crate::master::majority;
+use crate::{Blobs, read};
 use barque_replica::StateCopy;
+use futures::StreamExt;
 use futures::future::join_all;
 use std::io;
 use std::path::Path;
@@ -55,6 +56,8 @@ pub fn missing_objects(state: &StateCopy, directory: &Path) -> io::Result<Vec<St
 impl Blobs {
     /// Waits until a majority of the remaining voters has each object that the master `node_id` has.
     ///
+    /// It first verifies the remaining copies for up to half of `timeout`.
+    ///
     /// If that master is unreachable, one copy of each object suffices. A remaining master that is unreachable does
     /// not count, because it must not block the replacement of another.
     ///
@@ -66,12 +69,29 @@ impl Blobs {
             return Ok(());
         }
         let deadline = Instant::now() + timeout;
+
+        // A large store cannot be read in time, and its remainder relies on the periodic verification.
+        let _ = tokio::time::timeout(timeout / 2, self.verify_remaining(node_id)).await;
+
         loop {
             match self.count_dependent(node_id).await? {
                 0 => return Ok(()),
                 count if Instant::now() >= deadline => return Err(RemovalError::TooFewCopies(count)),
                 _ => sleep(POLL_INTERVAL).await,
             }
+        }
+    }
+
+    /// Reads each object from the masters that would remain. A master that finds its copy damaged stops listing it.
+    async fn verify_remaining(&self, node_id: u64) {
+        let mut remaining = self.masters();
+        remaining.retain(|master| master.id != node_id && master.responds);
+
+        for file in Catalog::stale(&self.replica).files().await.unwrap_or_default() {
+            let Ok(mut content) = read::open(remaining.clone(), &file, 0..file.size_bytes).await else {
+                continue;
+            };
+            while let Some(Ok(_)) = content.next().await {}
         }
     }
 

@@ -141,6 +141,25 @@ async fn removal_waits_for_copies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn removal_does_not_rely_on_copies_with_undetected_damage() {
+    let cluster = Cluster::of(3).await;
+    let content = cluster.put("precious", 10).await;
+    for id in [2, 3] {
+        cluster.repair(id).await;
+        flip_byte(&cluster.files(id)[0], 1);
+    }
+
+    tokio::select! {
+        never = cluster.blobs[&2].run() => match never {},
+        never = cluster.blobs[&3].run() => match never {},
+        prepared = cluster.blobs[&1].prepare_removal(1, TIMEOUT) => prepared.unwrap(),
+    }
+
+    cluster.set_port(1, Port::Closes);
+    assert!(cluster.get(2, "precious").await.unwrap() == content);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unreachable_master_with_the_last_copy_is_not_removed() {
     let cluster = Cluster::of(3).await;
     cluster.put("precious", 10).await;
