@@ -77,7 +77,11 @@ fn remedy(message: &str, role: &str, config: Option<&Path>) -> String {
 
 /// Returns the longest configured path that `message` quotes, with its key. The key of the file itself is `config`.
 fn quoted_path(message: &str, config: &Path) -> Option<(String, String)> {
-    let mut paths = vec![("config".to_owned(), config.display().to_string())];
+    // `barque join` leaves an agent's `data_dir` at its default, so the file does not name it.
+    let mut paths = vec![
+        ("config".to_owned(), config.display().to_string()),
+        ("data_dir".to_owned(), barque_daemon::paths::AGENT_DATA_DIR.to_owned()),
+    ];
     let mut tables: Vec<Table> = barque_daemon::config::read(config).into_iter().collect();
 
     while let Some(table) = tables.pop() {
@@ -98,4 +102,19 @@ fn is_path_key(key: &str) -> bool {
         || key.ends_with("_dir")
         || key.ends_with("_file")
         || key.starts_with("aws_certificate")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_data_directory_of_an_agent_is_recognized() {
+        let config = Some(Path::new("/nonexistent/agent.toml"));
+        let damaged = "/var/lib/barque/agent/identity.pem: the file has no certificate";
+        let read_only = "failed to access the agent's state in /var/lib/barque/agent: (os error 30)";
+
+        assert!(remedy(damaged, "agent", config).contains("agent-data-directory"));
+        assert!(remedy(read_only, "agent", config).contains("mount -o remount,rw"));
+    }
 }

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 pub const MASTER_CONFIG_FILE: &str = "/etc/barque/server.toml";
 /// The default data directory of an installed master.
 pub const MASTER_DATA_DIR: &str = "/var/lib/barque/server";
+/// The default data directory of an agent.
+pub const AGENT_DATA_DIR: &str = "/var/lib/barque/agent";
 /// Holds the configuration and the CA after `barque uninstall`, because the data is useless without them.
 pub const RETAINED_DIR: &str = "/var/lib/barque/uninstalled";
 

@@ -30,9 +30,6 @@ const RUN_DIR: &str = "/run/barque";
 /// Default listen address of the health and metrics endpoints.
 pub const MONITORING_ADDR: &str = "0.0.0.0:7050";
 
-/// Default data directory.
-const DATA_DIR: &str = "/var/lib/barque/agent";
-
 /// The agent configuration file (see `deploy/agent.toml`). Settings that other sources can supply are
 /// optional here; see `settings`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -515,7 +512,7 @@ fn default_cluster() -> String {
 }
 
 fn default_data_dir() -> PathBuf {
-    DATA_DIR.into()
+    crate::paths::AGENT_DATA_DIR.into()
 }
 
 #[cfg(test)]
