@@ -162,8 +162,11 @@ impl Window {
         let start_ms = self.period_start_ms(age);
         let end_ms = start_ms + self.period_ms;
 
-        // An expression such as FILL can derive the period's value from an earlier point.
-        let sources = inputs.iter().flatten().filter(|point| point.at_ms <= start_ms);
+        // FILL with REPEAT takes a period's value from an earlier point. With a constant, the value is a current one.
+        let repeats = self.alarm.metrics.iter().any(|query| query.expression.contains("REPEAT"));
+        let first_ms = if repeats { self.range.start } else { start_ms };
+
+        let sources = inputs.iter().flatten().filter(|point| (first_ms..=start_ms).contains(&point.at_ms));
         let newest_at_ms = sources.map(|point| point.newest_at_ms).max();
         newest_at_ms.map_or(end_ms, |at_ms| end_ms.min(at_ms + POINT_SPAN_MS_MAX))
     }

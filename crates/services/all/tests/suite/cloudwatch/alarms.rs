@@ -176,6 +176,16 @@ async fn old_point_that_an_expression_repeats_is_stale() {
 }
 
 #[tokio::test]
+async fn constant_that_an_expression_fills_in_is_current() {
+    let filled = math(json!([hidden("m", "Errors"), {"Id": "e", "Expression": "FILL(m, 9)"}]));
+    let changes = json!({"EvaluationPeriods": 10, "DatapointsToAlarm": 1, "AlarmActions": [POLICY]});
+    let fixture = Fixture::start(with(changes, filled), &[(0, 9.0)]).await;
+
+    assert_eq!(fixture.evaluate(minutes(1..=9)).await, "AAAAAAAAA");
+    assert!(!fixture.trigger().await.unwrap().is_stale(fixture.start_ms + 9 * 60_000));
+}
+
+#[tokio::test]
 async fn outage_of_masters_is_not_missing_data() {
     let filled = math(json!([hidden("m", "Errors"), {"Id": "e", "Expression": "FILL(m, 0)"}]));
     for (changes, expected) in [(json!({"TreatMissingData": "notBreaching"}), "AAO"), (filled, "AOO")] {
