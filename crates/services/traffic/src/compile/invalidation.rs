@@ -78,7 +78,10 @@ impl Invalidated {
             let has_rows =
                 [LoadBalancer::KIND, TargetGroup::KIND].iter().any(|kind| state.store().count(kind) > 0);
             self.uses_instances |= has_rows || has_routed_tasks(state);
-            self.instances.insert(*id);
+
+            // A compilation reads the live state, so it may have seen a version between two that are alike.
+            let is_repeated = !self.instances.insert(*id);
+            self.is_everything |= is_repeated && self.uses_instances;
         } else if let Event::SecurityGroupChanged(id) = event {
             self.security_groups.extend((state.store().count(LoadBalancer::KIND) > 0).then_some(*id));
         } else {
@@ -158,5 +161,20 @@ mod tests {
         assert!(invalidates(&world), "the instance is new");
         assert!(!invalidates(world.set_instance_status(id, InstanceStatus::Draining)), "it hosts no node");
         assert!(invalidates(world.set_connected(id, false)));
+    }
+
+    #[test]
+    fn instance_that_has_changed_back_invalidates_the_model() {
+        let mut world = Builder::new("default");
+        let id = world.instance(1, "a", 1024, 1024);
+        let mut known = world.state().instances().map(|it| (it.id, Arc::clone(it))).collect();
+
+        let mut invalidated = Invalidated { uses_instances: true, ..Invalidated::default() };
+        for is_connected in [false, true] {
+            invalidated.record(world.set_connected(id, is_connected).state(), &Event::InstanceUpdated(id));
+        }
+
+        invalidated.narrow(world.state(), &Model::default(), &mut known);
+        assert!(invalidated.is_everything);
     }
 }
