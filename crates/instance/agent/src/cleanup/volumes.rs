@@ -39,7 +39,9 @@ impl GarbageCollector {
                 let size_bytes: u64 = files.values().map(|file| file.size_bytes).sum();
                 let old_bytes = files.values().filter(|file| !file.is_new).map(|file| file.size_bytes).sum();
 
-                (size_bytes.saturating_sub(*first_sizes.entry(task).or_insert(old_bytes)), task)
+                let first_bytes = first_sizes.entry(task).or_insert(old_bytes);
+                *first_bytes = size_bytes.min(*first_bytes);
+                (size_bytes - *first_bytes, task)
             });
             growths.max()
         });
@@ -51,7 +53,12 @@ impl GarbageCollector {
         let reserve_bytes = self.threshold.limit(disk.total_bytes);
         if disk.free_bytes < reserve_bytes / 2 && growth_bytes > reserve_bytes / 100 * GROWTH_PERCENT_MAX {
             tracing::warn!(%task, growth_bytes, "stopping a task whose volumes are filling the disk of a master");
-            self.forget_volume_sizes();
+
+            // Growth counts anew from the next measurement. The entries stay, or new files would count a second time,
+            // against another task that mounts the same volume.
+            if let Ok(mut first_sizes) = self.volume_sizes.try_lock() {
+                first_sizes.values_mut().for_each(|size_bytes| *size_bytes = u64::MAX);
+            }
 
             // The send fails only when the agent is shutting down.
             let _ = self.commands.send(Command::Evict(vec![task], VOLUME_FILLED_DISK_REASON)).await;
