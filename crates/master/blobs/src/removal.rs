@@ -56,7 +56,7 @@ pub fn missing_objects(state: &StateCopy, directory: &Path) -> io::Result<Vec<St
 impl Blobs {
     /// Waits until a majority of the remaining voters has each object that the master `node_id` has.
     ///
-    /// It first verifies the remaining copies for up to half of `timeout`.
+    /// It first verifies one remaining copy of each object, for up to half of `timeout`.
     ///
     /// If that master is unreachable, one copy of each object suffices. A remaining master that is unreachable does
     /// not count, because it must not block the replacement of another.
