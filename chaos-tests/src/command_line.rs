@@ -63,3 +63,13 @@ pub fn failure(installation: &Installation, arguments: &[&str]) -> String {
     assert!(!output.status.success(), "barque {} unexpectedly succeeded", arguments.join(" "));
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
+
+/// Lets the masters use upstream registries and OpenID Connect providers on loopback.
+///
+/// # Panics
+///
+/// Panics if the setting cannot be changed.
+pub fn allow_loopback(installation: &Installation) {
+    let config = installation.data_dir().join("masters/master-1.toml").display().to_string();
+    text(installation, &["config", "set", "outbound_networks=['127.0.0.0/8']", "--config", &config]);
+}

@@ -3,7 +3,7 @@
 use chaos_tests::installation::DevFile;
 use chaos_tests::need::{Need, require};
 use chaos_tests::python::{aws_ecs, aws_raw, aws_terminal, script};
-use chaos_tests::{Installation, Options, Runtime, image, workload};
+use chaos_tests::{Installation, Options, Runtime, command_line, image, workload};
 use serde_json::{Value, json};
 
 async fn boto3_scenario(runtime: Runtime) {
@@ -64,6 +64,7 @@ async fn boto3_and_aws_cli_assume_roles() {
     require(&[Need::AwsClients]);
 
     let installation = Installation::start(Options::without_agents()).await;
+    command_line::allow_loopback(&installation);
     script(&installation.file(), "sts.py", &[]);
 }
 

@@ -8,6 +8,8 @@ async fn push_and_pull(options: Options) {
     require(&[Need::AwsClients, Need::Docker, Need::Programs(&["crane", "skopeo", "docker-registry"])]);
 
     let installation = Installation::start(options).await;
+    command_line::allow_loopback(&installation);
+
     let file = installation.file();
     let barque = command_line::command(&installation);
     let output = python::command(&file, &file.aws)

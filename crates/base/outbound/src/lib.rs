@@ -1,18 +1,27 @@
-//! HTTP clients for URLs that a caller or a remote server chooses.
+//! Connections to addresses that a caller, an image or a remote server chooses.
 //!
-//! Each purpose, such as API destinations or upstream registries, has its own [`AddressPolicy`]. Build the client with
-//! [`AddressPolicy::client_builder`], and pass each URL to [`AddressPolicy::check`] before requesting it.
+//! An [`AddressPolicy`] says which addresses are allowed. [`Client`] applies it to HTTP, [`Repository`] adds the
+//! authentication of OCI registries, and other protocols connect to the result of [`AddressPolicy::resolve`].
 //!
 //! **Invariants**
-//! - A name is checked when the connection is made, so a DNS record that changes afterwards gains nothing.
-//! - A client with a restricted policy uses no proxy, because a proxy would resolve names itself.
-//! - A client follows no redirect by default. [`AddressPolicy::redirects`] checks each one.
+//! - A name is checked when the connection is made, so a DNS record that changes afterwards gains nothing. The
+//!   exception is the operator's proxy, which resolves names itself: they are checked before the request.
+//! - Every redirect and every token service is checked like the first URL.
+//! - Credentials never follow a redirect to another origin.
+//! - Connecting and each read have a timeout, and [`read`] buffers a bounded number of bytes.
 //!
-//! **Not here**: credentials, timeouts and limits on the size of responses.
+//! **Not here**: retries, and the deadline of a whole operation.
 #![warn(missing_docs)]
 
 mod client;
+mod error;
 mod policy;
+mod proxies;
+mod repository;
 
-pub use client::system_roots;
-pub use policy::{AddressPolicy, Forbidden};
+pub use client::{Client, read, system_roots};
+pub use error::{Error, Forbidden};
+pub use ipnet::IpNet;
+pub use policy::{AddressPolicy, METADATA_NETWORKS, RELAY_HOST};
+pub use proxies::Proxies;
+pub use repository::Repository;

@@ -197,6 +197,7 @@ impl Layout {
                 // Browsers and curl resolve every name below `localhost` to the first agent's ingress address.
                 load_balancer_domain: Some("localhost".into()),
                 api_destination_networks: ["127.0.0.0/8", "::1/128"].map(str::to_owned).into(),
+                outbound_networks: Vec::new(),
                 listen: self.listen,
                 data_dir: master.data_dir.clone(),
                 authority: self.tls.as_ref().map(|tls| tls.authority.clone()),

@@ -72,6 +72,11 @@ pub fn install(master: MasterContext) -> MasterContext {
     barque_iam::install(master).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 
+/// Lets pull-through cache rules and OpenID Connect providers use `networks`, besides the routable addresses.
+pub fn allow_outbound_networks(master: &MasterContext, networks: Vec<IpNet>) {
+    master.set_local(barque_outbound::AddressPolicy::RoutableOr(networks));
+}
+
 /// Returns the resource kinds of `services`.
 ///
 /// # Panics

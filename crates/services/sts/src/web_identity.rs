@@ -39,7 +39,7 @@ impl Action<op::AssumeRoleWithWebIdentity> for AssumeRoleWithWebIdentity {
         let token = Token::parse(&input.web_identity_token)?;
         let claims = Claims::parse(token.payload())?;
         let (issuer, provider) = find_provider(context, claims.issuer()).await?;
-        let keys = self.keys.get(issuer, &provider.thumbprints, &token).await?;
+        let keys = self.keys.get(issuer, &provider.thumbprints, &token, &context.master.local()).await?;
         token.verify(&keys)?;
         claims.check_time(context.master.replica().now().0)?;
         let audience = claims.audience(&provider.client_ids)?;

@@ -58,6 +58,10 @@ pub struct ServerConfig {
     /// link-local or metadata addresses. Everyone who may create a destination can reach them from this master.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "networks")]
     pub api_destination_networks: Vec<String>,
+    /// CIDR blocks that pull-through cache rules and OpenID Connect providers may use even if they contain loopback,
+    /// link-local or metadata addresses. Agents have a setting of the same name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "networks")]
+    pub outbound_networks: Vec<String>,
     /// Local address to bind the three ports to, if it differs from the advertised one, as behind NAT or a
     /// proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]

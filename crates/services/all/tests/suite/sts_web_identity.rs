@@ -11,6 +11,9 @@ use crate::oidc_issuer::{Defect, Issuer};
 use crate::sts::{ROLE, authenticate, can_read, create_role, document, merged};
 
 async fn register(master: &Master, issuer: &Issuer, thumbprint: &str) -> Value {
+    let loopback = "127.0.0.0/8".parse().expect("the network is valid");
+    barque_services::allow_outbound_networks(&master.operations, vec![loopback]);
+
     let provider = json!({"Url": format!("https://{}", issuer.name), "ClientIDList": ["sts"], "ThumbprintList": [thumbprint]});
     master.ok("iam:CreateOpenIDConnectProvider", provider).await["OpenIDConnectProviderArn"].clone()
 }
@@ -135,4 +138,13 @@ async fn uses_keys_only_from_authenticated_provider() {
     let update = json!({"OpenIDConnectProviderArn": arn, "ThumbprintList": ["0".repeat(40)]});
     master.ok("iam:UpdateOpenIDConnectProviderThumbprint", update).await;
     assert_eq!(outcome(&master, &token(&issuer, &json!({}))).await, "IDPCommunicationError");
+}
+
+#[tokio::test]
+async fn provider_on_loopback_is_not_contacted_by_default() {
+    let (master, issuer) = start().await;
+    barque_services::allow_outbound_networks(&master.operations, Vec::new());
+
+    assert_eq!(outcome(&master, &token(&issuer, &json!({}))).await, "IDPCommunicationError");
+    assert_eq!(issuer.connections.load(Ordering::SeqCst), 0);
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use barque_context::{Consistency, MasterContext};
-use barque_outbound::Forbidden;
 use barque_service_kit::{Access, Error, Guard, read};
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -13,7 +12,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::network::{client, forbidden, parse_url};
+use super::network::{parse_url, request, to_failure};
 use super::{Call, Failure, Retry};
 use crate::{connection, destination};
 
@@ -67,7 +66,7 @@ pub(super) async fn invoke(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     if token.is_some() || basic.is_object() {
         headers.remove(AUTHORIZATION);
     }
-    let mut request = client(master, &url).await?.request(method(&destination.method), url).headers(headers);
+    let mut request = request(master, method(&destination.method), url).await?.headers(headers);
     if let Some(token) = token {
         request = request.bearer_auth(token);
     } else if let Some(user) = basic["Username"].as_str() {
@@ -111,22 +110,16 @@ async fn access_token(master: &MasterContext, version: &str, oauth: &Value) -> R
         format!("{}={}", utf8_percent_encode(key, ESCAPED), utf8_percent_encode(value, ESCAPED))
     };
     let form: Vec<_> = fields.collect::<BTreeMap<_, _>>().into_iter().map(encode).collect();
-    let request =
-        client(master, &url).await?.request(method(oauth["HttpMethod"].as_str().unwrap_or_default()), url);
+    let request = request(master, method(oauth["HttpMethod"].as_str().unwrap_or_default()), url).await?;
     let request = request
         .headers(to_headers(pairs(&parameters["HeaderParameters"]), "application/x-www-form-urlencoded")?)
         .basic_auth(
             client_id.as_str().unwrap_or_default(),
             oauth["ClientParameters"]["ClientSecret"].as_str(),
         );
-    let mut response = send(request.body(form.join("&"))).await?;
-    let mut bytes = Vec::new();
+    let response = send(request.body(form.join("&"))).await?;
     check_status("authorization endpoint", &response)?;
-    while bytes.len() <= TOKEN_RESPONSE_BYTES_MAX
-        && let Some(chunk) = response.chunk().await.map_err(to_failure)?
-    {
-        bytes.extend(chunk);
-    }
+    let bytes = barque_outbound::read(response, TOKEN_RESPONSE_BYTES_MAX).await.map_err(to_failure)?;
     let grant: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let token = grant["access_token"]
         .as_str()
@@ -202,20 +195,6 @@ fn body(payload: &[u8], parameters: &Value) -> Vec<u8> {
 
 async fn send(request: RequestBuilder) -> Result<Response, Failure> {
     request.send().await.map_err(to_failure)
-}
-
-fn to_failure(error: reqwest::Error) -> Failure {
-    let error = error.without_url();
-    let mut cause: &dyn std::error::Error = &error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    if cause.is::<Forbidden>() {
-        return forbidden();
-    }
-
-    let message = format!("The endpoint cannot be called: {cause}.");
-    if error.is_builder() { Failure::permanent(message) } else { Failure::transient(message) }
 }
 
 fn check_status(subject: &str, response: &Response) -> Result<(), Failure> {

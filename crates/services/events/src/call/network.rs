@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use barque_context::MasterContext;
-use barque_outbound::{AddressPolicy, system_roots};
+use barque_outbound::{AddressPolicy, Client, Proxies, system_roots};
 use barque_service_kit::Error;
 use ipnet::IpNet;
-use reqwest::{Client, Url};
+use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::OnceCell;
 
 use super::Failure;
@@ -43,34 +43,51 @@ pub(crate) fn parse_url(text: &str) -> Result<Url, Error> {
         .ok_or_else(|| Error::invalid("The endpoint must be an HTTPS or HTTP URL without credentials."))
 }
 
-/// Returns the failure of a call to an address that is not allowed.
-pub(super) fn forbidden() -> Failure {
-    Failure::permanent(format!("The endpoint cannot be called: {FORBIDDEN}."))
+/// Converts the error of a call.
+pub(super) fn to_failure(error: impl Into<barque_outbound::Error>) -> Failure {
+    let error = error.into();
+    if matches!(error, barque_outbound::Error::Forbidden(_)) {
+        return Failure::permanent(format!("The endpoint cannot be called: {FORBIDDEN}."));
+    }
+
+    let mut cause: &dyn std::error::Error = &error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+
+    let message = format!("The endpoint cannot be called: {cause}.");
+    let is_invalid = matches!(&error, barque_outbound::Error::Request(error) if error.is_builder());
+    if is_invalid { Failure::permanent(message) } else { Failure::transient(message) }
 }
 
-/// Returns the client for a URL. It uses no proxy and follows no redirect.
-pub(super) async fn client(master: &MasterContext, url: &Url) -> Result<Client, Failure> {
+/// Starts a request that uses no proxy and follows no redirect.
+pub(super) async fn request(
+    master: &MasterContext,
+    method: Method,
+    url: Url,
+) -> Result<RequestBuilder, Failure> {
     let network = master.local::<Network>();
     let is_tls = url.scheme() == "https";
     let allowed = network.allowed.clone();
     let policy = if is_tls { AddressPolicy::RoutableOr(allowed) } else { AddressPolicy::Only(allowed) };
-    policy.check(url).map_err(|_| forbidden())?;
 
     let cell = &network.clients[usize::from(is_tls)];
     let built = cell
-        .get_or_try_init(|| async move { tokio::task::spawn_blocking(move || build(&policy, is_tls)).await? })
+        .get_or_try_init(|| async move { tokio::task::spawn_blocking(move || build(policy, is_tls)).await? })
         .await;
-    built.cloned().map_err(|error| Failure::transient(format!("Failed to create an HTTP client: {error}.")))
+    let client =
+        built.map_err(|error| Failure::transient(format!("Failed to create an HTTP client: {error}.")))?;
+    client.request(method, url).await.map_err(to_failure)
 }
 
-fn build(policy: &AddressPolicy, is_tls: bool) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
+fn build(policy: AddressPolicy, is_tls: bool) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
     let roots = if is_tls { system_roots() } else { rustls::RootCertStore::empty() };
     let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
-    Ok(policy
-        .client_builder()
-        .tls_backend_preconfigured(tls)
-        .timeout(TIMEOUT)
-        .user_agent("Amazon/EventBridge/ApiDestinations")
-        .build()?)
+    Ok(Client::new(policy, &Proxies::default(), |builder| {
+        builder
+            .tls_backend_preconfigured(tls)
+            .timeout(TIMEOUT)
+            .user_agent("Amazon/EventBridge/ApiDestinations")
+    })?)
 }

@@ -3,10 +3,11 @@
 //! Anyone can present a token, so the work that a token causes is bounded: a master has at most one fetch in
 //! progress per provider, and pauses between fetches whatever their result.
 
-use barque_outbound::{AddressPolicy, Forbidden, system_roots};
+use barque_outbound::{AddressPolicy, Client, Proxies, system_roots};
 use barque_service_kit::Error;
 use parking_lot::Mutex;
-use reqwest::Client;
+use reqwest::Url;
+use reqwest::header::HeaderMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
@@ -27,8 +28,6 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const DOCUMENT_BYTES_MAX: usize = 256 * 1024;
 /// Number of entries at which the cache is cleared. It is twice the quota of providers.
 const ENTRIES_MAX: usize = 200;
-/// A provider may be on a private network or on loopback.
-const ADDRESSES: AddressPolicy = AddressPolicy::Unrestricted;
 
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
@@ -36,12 +35,10 @@ enum FetchError {
     Roots(#[from] tokio::task::JoinError),
     #[error("failed to configure TLS")]
     Tls(#[from] rustls::Error),
-    #[error(transparent)]
-    Forbidden(#[from] Forbidden),
     #[error("the request failed")]
-    Request(#[from] reqwest::Error),
-    #[error("a document exceeds {DOCUMENT_BYTES_MAX} bytes")]
-    TooLarge,
+    Request(#[from] barque_outbound::Error),
+    #[error("the URL of a document is invalid")]
+    InvalidUrl,
     #[error("a document is malformed")]
     Malformed(#[from] serde_json::Error),
     #[error("the discovery document names another issuer")]
@@ -77,6 +74,7 @@ impl KeyCache {
         name: &str,
         thumbprints: &[String],
         token: &Token<'_>,
+        policy: &AddressPolicy,
     ) -> Result<Arc<KeySet>, Error> {
         let entry = self.entry((name.to_owned(), thumbprints.to_vec()));
         if let Some(keys) = entry.current().filter(|keys| token.has_key_in(keys)) {
@@ -84,7 +82,7 @@ impl KeyCache {
         }
         let mut last_fetch = entry.last_fetch.lock().await;
         if last_fetch.is_none_or(|at| at.elapsed() >= FETCH_INTERVAL) {
-            let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(name, thumbprints)).await;
+            let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(name, thumbprints, policy)).await;
             match fetched.unwrap_or(Err(FetchError::Timeout)) {
                 Ok(keys) => *entry.keys.lock() = Some((Arc::new(keys), Instant::now())),
                 Err(error) => {
@@ -119,15 +117,13 @@ impl Entry {
     }
 }
 
-async fn fetch(name: &str, thumbprints: &[String]) -> Result<KeySet, FetchError> {
+async fn fetch(name: &str, thumbprints: &[String], policy: &AddressPolicy) -> Result<KeySet, FetchError> {
     let roots = tokio::task::spawn_blocking(system_roots).await?;
-    let client = ADDRESSES
-        .client_builder()
-        .tls_backend_preconfigured(tls::config(roots, thumbprints.to_vec())?)
-        .https_only(true)
-        .redirect(ADDRESSES.redirects(3))
-        .user_agent("barque")
-        .build()?;
+    let tls = tls::config(roots, thumbprints.to_vec())?;
+    let client = Client::new(policy.clone(), &Proxies::from_env(), |builder| {
+        builder.tls_backend_preconfigured(tls).https_only(true)
+    })?;
+
     let issuer = format!("https://{}", name.trim_end_matches('/'));
     let discovery: Discovery =
         document(&client, &format!("{issuer}/.well-known/openid-configuration")).await?;
@@ -138,16 +134,10 @@ async fn fetch(name: &str, thumbprints: &[String]) -> Result<KeySet, FetchError>
 }
 
 async fn document<T: DeserializeOwned>(client: &Client, url: &str) -> Result<T, FetchError> {
-    let request = client.get(url).build()?;
-    ADDRESSES.check(request.url())?;
+    let url = Url::parse(url).map_err(|_| FetchError::InvalidUrl)?;
+    let response = client.get(url, HeaderMap::new()).await?;
+    let response = response.error_for_status().map_err(barque_outbound::Error::from)?;
 
-    let mut response = client.execute(request).await?.error_for_status()?;
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await? {
-        if body.len() + chunk.len() > DOCUMENT_BYTES_MAX {
-            return Err(FetchError::TooLarge);
-        }
-        body.extend_from_slice(&chunk);
-    }
+    let body = barque_outbound::read(response, DOCUMENT_BYTES_MAX).await?;
     Ok(serde_json::from_slice(&body)?)
 }

@@ -14,7 +14,7 @@ use toml::{Table, Value};
 pub const KIND: &str = "settings:installation";
 
 /// The top-level keys that running masters take from the document.
-pub(crate) const LIVE_KEYS: [&str; 16] = [
+pub(crate) const LIVE_KEYS: [&str; 17] = [
     "api_destination_networks",
     "api_rate_administrators",
     "api_rate_users",
@@ -28,6 +28,7 @@ pub(crate) const LIVE_KEYS: [&str; 16] = [
     "logs",
     "machines",
     "metrics",
+    "outbound_networks",
     "replace_masters_after_s",
     "stopped_tasks_kept_s",
     "stopped_tasks_max",

@@ -26,6 +26,7 @@ impl Upstream {
     async fn start(master: &Master) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
         let url = format!("http://{}", listener.local_addr().expect("the listener is bound"));
+        allow(master, &["127.0.0.1/32"]);
         let upstream = Self(Arc::new(Mutex::new(Some(BTreeMap::new()))));
         let credentials = json!({"username": "ann", "accessToken": "secret"}).to_string();
         let input = json!({"Name": "ecr-pullthroughcache/hub", "SecretString": credentials});
@@ -85,6 +86,11 @@ impl Upstream {
     fn fail(&self) {
         self.0.lock().expect("no thread has panicked").take();
     }
+}
+
+fn allow(master: &Master, networks: &[&str]) {
+    let networks = networks.iter().map(|network| network.parse().expect("the network is valid"));
+    barque_services::allow_outbound_networks(&master.operations, networks.collect());
 }
 
 async fn outcomes(client: &Client, paths: &[String]) -> Vec<String> {
@@ -186,4 +192,19 @@ async fn redirects_get_no_credentials_and_require_tls() {
         };
     tokio::spawn(axum::serve(listener, Router::new().fallback(storage)).into_future());
     assert_eq!(client.call("GET", "hub/library/app/manifests/moved").await.outcome(), "200");
+}
+
+#[tokio::test]
+async fn upstream_and_its_redirects_need_allowed_addresses() {
+    let (master, client) = start(&[]).await;
+    let upstream = Upstream::start(&master).await;
+    let [tag, ..] = upstream.publish(b"layer");
+
+    upstream.put("location".to_owned(), b"http://127.0.0.2:1/");
+    let redirected = client.call("GET", "hub/library/app/manifests/moved").await.json();
+    assert!(redirected.to_string().contains("outbound_networks"), "{redirected}");
+
+    allow(&master, &[]);
+    let refused = client.call("GET", &tag).await.json();
+    assert!(refused.to_string().contains("outbound_networks"), "{refused}");
 }
