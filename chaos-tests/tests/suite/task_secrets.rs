@@ -22,7 +22,7 @@ fn files_with_marker(dir: &Path) -> String {
 async fn register(installation: &Installation, api: &Api) {
     workload::create_role(api, "execution", &["ssm:GetParameters"]).await;
     // Log delivery fails with errors that would quote this address.
-    for (name, value) in [("key", PEM), ("address", &format!("unix:///{MARKER}"))] {
+    for (name, value) in [("key", PEM), ("address", &format!("tcp://127.0.0.1:1/{MARKER}"))] {
         workload::invoke(
             api,
             "ssm:PutParameter",

@@ -15,7 +15,7 @@
 //!
 //! # Not here
 //! Parsers that Barque does not have (cron expressions) and parsers inside dependencies
-//! (registry responses in `oci-client`). The binary's own tests cover master and agent configuration.
+//! (authentication challenges in `http-auth`). The binary's own tests cover master and agent configuration.
 //! Malicious connections are tested in `/chaos-tests`.
 //!
 //! # Map

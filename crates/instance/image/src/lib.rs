@@ -44,10 +44,11 @@ mod registry;
 mod store;
 
 pub use archive::export::{Export, ExportedManifest};
+pub use barque_outbound::Proxies;
 pub use build::{ImageFile, ImageRecipe};
 pub use config::{ImageConfig, ProcessDefaults, RootFs};
 pub use copy::copy_directory;
 pub use error::{ImageError, ReferenceError};
 pub use pull::PullOptions;
-pub use registry::{Proxies, Registries, RegistrySettings};
+pub use registry::{Registries, RegistrySettings};
 pub use store::{ImageStore, StoredImage};

@@ -93,9 +93,9 @@ impl ImageStore {
         options: &PullOptions,
     ) -> Result<ImageInfo, ImageError> {
         let description = with_timeout(options.manifest_timeout, parsed, session.describe()).await?;
-        let manifest = description.manifest;
+        let layers = description.layers;
         let config = ImageConfig::parse(&description.config)?;
-        if config.rootfs.diff_ids.len() != manifest.layers.len() {
+        if config.rootfs.diff_ids.len() != layers.len() {
             return Err(ImageError::malformed(
                 "image",
                 "its configuration and manifest list different numbers of layers",
@@ -103,12 +103,12 @@ impl ImageStore {
         }
         let store = self.clone();
         let lock = Arc::new(blocking(move || store.lock_shared()).await?);
-        layers::fetch(self, &lock, session, &manifest.layers, &config.rootfs.diff_ids).await?;
+        layers::fetch(self, &lock, session, &layers, &config.rootfs.diff_ids).await?;
         let record = RefRecord {
             reference: parsed.whole(),
             image_id: digest::sha256(&description.config),
             manifest_digest: description.digest,
-            size_bytes: manifest.layers.iter().map(|layer| u64::try_from(layer.size).unwrap_or(0)).sum(),
+            size_bytes: layers.iter().map(|layer| layer.size).fold(0, u64::saturating_add),
             origin: Origin::Registry,
             diff_ids: config.rootfs.diff_ids,
         };

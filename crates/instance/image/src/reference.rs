@@ -121,7 +121,7 @@ fn check_tag(tag: &str) -> Result<(), ReferenceError> {
     }
 }
 
-fn check_digest(digest: &str) -> Result<(), ReferenceError> {
+pub(crate) fn check_digest(digest: &str) -> Result<(), ReferenceError> {
     let digits = match digest.split_once(':') {
         Some(("sha256", hex)) => (hex, 64),
         Some(("sha384", hex)) => (hex, 96),

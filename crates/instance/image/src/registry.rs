@@ -3,24 +3,29 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientProtocol};
-use oci_client::errors::OciDistributionError;
-use oci_client::manifest::ImageIndexEntry;
-use oci_client::{Client, Reference};
+use barque_outbound::{AddressPolicy, Client, Proxies, Repository};
+use barque_runtime::RegistryCredentials;
+use oci_client::Reference;
+use reqwest::{Certificate, Url};
 
-use super::platform::{self, Platform};
-use super::reference;
-
-/// Timeout for establishing a connection to a registry.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+use super::{ImageError, reference};
 
 /// Connection settings for registries.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Registries {
     /// Per-registry settings, keyed by `host` or `host:port`.
     pub overrides: BTreeMap<String, RegistrySettings>,
     /// Proxies for registries that are not on this host.
     pub proxies: Proxies,
+    /// The addresses of registries, and of the token services and redirects that they refer to.
+    pub addresses: AddressPolicy,
+}
+
+impl Default for Registries {
+    fn default() -> Self {
+        let addresses = AddressPolicy::LoopbackOr(Vec::new());
+        Self { overrides: BTreeMap::new(), proxies: Proxies::default(), addresses }
+    }
 }
 
 /// Settings for one registry.
@@ -33,68 +38,34 @@ pub struct RegistrySettings {
     pub ca_certificates: Vec<Vec<u8>>,
 }
 
-/// Proxies, as `host:port` or a URL.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Proxies {
-    /// Proxy for plain HTTP registries, and for all registries if `https` is unset.
-    pub http: Option<String>,
-    /// Proxy for HTTPS registries.
-    pub https: Option<String>,
-    /// Comma-separated hosts, domains and networks that bypass the proxy.
-    pub no_proxy: String,
-}
-
 impl Registries {
-    /// Creates a client for a single pull. Clients are not reused because they cache the first credentials
-    /// used for a host.
-    pub(super) fn client(
+    /// Returns the repository of an image, for a single pull.
+    pub(super) fn repository(
         &self,
         image: &Reference,
+        credentials: Option<&RegistryCredentials>,
         read_timeout: Duration,
-    ) -> Result<Client, OciDistributionError> {
-        // Fails only if a provider is already installed, which is fine.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+    ) -> Result<Repository, ImageError> {
         let registry = image.resolve_registry();
+        let invalid = |cause: &dyn std::error::Error| {
+            ImageError::Registry(format!("failed to create a client for the registry {registry}: {cause}"))
+        };
+
         let overrides = self.overrides.get(registry).or_else(|| self.overrides.get(image.registry()));
         let settings = overrides.cloned().unwrap_or_default();
         let is_local = reference::is_local_registry(registry);
         let is_plain = settings.plain_http || is_local && settings.ca_certificates.is_empty();
-        let certificate = |data| Certificate { encoding: CertificateEncoding::Der, data };
-        let no_proxy = match self.proxies.no_proxy.as_str() {
-            _ if is_local => reference::host(registry),
-            no_proxy => no_proxy,
-        };
-        let proxy =
-            |proxy: &Option<String>| proxy.as_deref().filter(|address| !address.is_empty()).map(proxy_url);
-        let http_proxy = proxy(&self.proxies.http);
-        Client::try_from(ClientConfig {
-            protocol: if is_plain { ClientProtocol::Http } else { ClientProtocol::Https },
-            extra_root_certificates: settings.ca_certificates.into_iter().map(certificate).collect(),
-            connect_timeout: Some(CONNECT_TIMEOUT),
-            read_timeout: Some(read_timeout),
-            user_agent: concat!("barque/", env!("CARGO_PKG_VERSION")),
-            https_proxy: proxy(&self.proxies.https).or_else(|| http_proxy.clone()),
-            http_proxy,
-            no_proxy: Some(no_proxy.to_owned()),
-            platform_resolver: Some(Box::new(select_manifest)),
-            ..ClientConfig::default()
-        })
+        let scheme = if is_plain { "http" } else { "https" };
+        let url = Url::parse(&format!("{scheme}://{registry}")).map_err(|error| invalid(&error))?;
+
+        let authorities = settings.ca_certificates.iter().map(|der| Certificate::from_der(der));
+        let authorities = authorities.collect::<Result<Vec<_>, _>>().map_err(|error| invalid(&error))?;
+        let policy = self.addresses.for_registry(reference::host(registry));
+        let client = Client::new(policy, &self.proxies, |builder| {
+            builder.tls_certs_merge(authorities).read_timeout(read_timeout)
+        });
+
+        let login = credentials.map(|login| (login.user.as_str(), login.password.as_str()));
+        Ok(Repository::new(client.map_err(|error| invalid(&error))?, url, image.repository(), login))
     }
-}
-
-/// Returns the digest of the best manifest for this host.
-fn select_manifest(manifests: &[ImageIndexEntry]) -> Option<String> {
-    let supported = platform::supported(manifests, |entry| {
-        entry.platform.as_ref().map(|platform| Platform {
-            os: platform.os.to_string(),
-            architecture: platform.architecture.to_string(),
-            variant: platform.variant.clone(),
-        })
-    });
-    supported.first().map(|entry| entry.digest.clone())
-}
-
-/// Adds the `http://` scheme, which proxy settings often omit.
-fn proxy_url(proxy: &str) -> String {
-    if proxy.contains("://") { proxy.to_owned() } else { format!("http://{proxy}") }
 }

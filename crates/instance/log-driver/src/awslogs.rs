@@ -1,11 +1,14 @@
 //! The `awslogs` driver, for Amazon CloudWatch Logs and compatible services.
 
+use crate::access::Access;
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
-use crate::options::{Container, Options};
+use crate::options::{Container, Options, invalid_value};
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
+use barque_outbound::{AddressPolicy, Client, Proxies};
+use reqwest::{Method, Url};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::fmt;
@@ -31,8 +34,8 @@ pub(crate) const LIMITS: Limits = Limits {
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// Maximum number of characters to quote from an unrecognized response.
-const RESPONSE_LENGTH_MAX: usize = 200;
+/// Maximum size of a response. Those of CloudWatch Logs have a few hundred bytes.
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
 
 /// The endpoint and credentials for CloudWatch Logs.
 #[derive(Clone, PartialEq, Eq)]
@@ -86,9 +89,9 @@ impl Stream {
 
 /// A destination for one log stream.
 pub(crate) struct Awslogs {
-    client: reqwest::Client,
+    client: Client,
     credentials: Credentials,
-    endpoint: String,
+    endpoint: Url,
     region: String,
     stream: Stream,
 }
@@ -137,31 +140,27 @@ impl Awslogs {
         options: &mut Options,
         container: &Container,
         cloud_watch: Option<&CloudWatch>,
+        access: &Access,
     ) -> Result<Self, LogDriverError> {
         let no_credentials = || {
             LogDriverError::Options("this host has no credentials to sign CloudWatch Logs requests".into())
         };
-        let access = cloud_watch.ok_or_else(no_credentials)?;
+        let cloud_watch = cloud_watch.ok_or_else(no_credentials)?;
         let region = options.take_required("awslogs-region")?;
-        let configured = options.take("awslogs-endpoint").or_else(|| access.endpoint.clone());
-        let endpoint = configured.unwrap_or_else(|| {
-            let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-            format!("https://logs.{region}.{domain}")
-        });
-        let token = Some(access.session_token.clone()).filter(|token| !token.is_empty());
-        // Another part of this process may have installed the provider already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = reqwest::Client::builder().timeout(REQUEST_TIMEOUT).build();
+        let (endpoint, policy) = endpoint(options, &region, cloud_watch, access)?;
+
+        let token = Some(cloud_watch.session_token.clone()).filter(|token| !token.is_empty());
+        let client = Client::new(policy, &Proxies::from_env(), |builder| builder.timeout(REQUEST_TIMEOUT));
         Ok(Self {
             client: client.map_err(|error| LogDriverError::Unavailable(error.to_string()))?,
             credentials: Credentials::new(
-                &access.access_key_id,
-                &access.secret_access_key,
+                &cloud_watch.access_key_id,
+                &cloud_watch.secret_access_key,
                 token,
                 None,
                 "agent",
             ),
-            endpoint: format!("{}/", endpoint.trim_end_matches('/')),
+            endpoint,
             region,
             stream: Stream::take(options, container)?,
         })
@@ -199,31 +198,35 @@ impl Awslogs {
             .build()
             .map_err(|error| request_error(&error))?
             .into();
-        let request =
-            SignableRequest::new("POST", &self.endpoint, headers.into_iter(), SignableBody::Bytes(&body));
+        let request = SignableRequest::new(
+            "POST",
+            self.endpoint.as_str(),
+            headers.into_iter(),
+            SignableBody::Bytes(&body),
+        );
         let signed =
             request.and_then(|request| sign(request, &params)).map_err(|error| request_error(&error))?;
         let (signature, _) = signed.into_parts();
-        let mut call = self.client.post(&self.endpoint);
+        let call = self.client.request(Method::POST, self.endpoint.clone()).await;
+        let mut call = call.map_err(|error| request_error(&error))?;
         for (name, value) in headers.into_iter().chain(signature.headers()) {
             call = call.header(name, value);
         }
         let response = call.body(body).send().await.map_err(|error| request_error(&error))?;
         let status = response.status();
-        let body = response.bytes().await.map_err(|error| request_error(&error))?;
+        let body = barque_outbound::read(response, RESPONSE_BYTES_MAX)
+            .await
+            .map_err(|error| request_error(&error))?;
         if status.is_success() {
-            return Ok(body.into());
+            return Ok(body);
         }
         let fault = serde_json::from_slice::<ErrorBody>(&body).ok().filter(|fault| !fault.kind.is_empty());
         Err(match fault {
             Some(ErrorBody { kind, message }) => {
                 ApiError { code: kind.rsplit('#').next().unwrap_or_default().to_owned(), message }
             }
-            None => {
-                let text = String::from_utf8_lossy(&body);
-                let text: String = text.trim().chars().take(RESPONSE_LENGTH_MAX).collect();
-                ApiError { code: String::new(), message: format!("{}: {status}: {text}", self.endpoint) }
-            }
+            // The server may be another kind of service, whose pages the task must not read.
+            None => ApiError { code: String::new(), message: format!("{}: {status}", self.endpoint) },
         })
     }
 
@@ -240,6 +243,34 @@ impl Awslogs {
             _ => LogDriverError::Unavailable(reason),
         }
     }
+}
+
+/// Returns the URL of the service, and the addresses that it may have.
+fn endpoint(
+    options: &mut Options,
+    region: &str,
+    cloud_watch: &CloudWatch,
+    access: &Access,
+) -> Result<(Url, AddressPolicy), LogDriverError> {
+    if let Some(text) = options.take("awslogs-endpoint") {
+        // A task may choose the server of a signed request, but not its path.
+        let is_origin = |url: &Url| url.as_str() == format!("{}/", url.origin().ascii_serialization());
+        let url = Url::parse(&text).ok().filter(is_origin);
+        return Ok((
+            url.ok_or_else(|| invalid_value("awslogs-endpoint", &text))?,
+            access.for_signed_requests(),
+        ));
+    }
+
+    // The region is a part of the host name.
+    if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        return Err(invalid_value("awslogs-region", region));
+    }
+
+    let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+    let text = cloud_watch.endpoint.clone().unwrap_or_else(|| format!("https://logs.{region}.{domain}"));
+    let url = Url::parse(&format!("{}/", text.trim_end_matches('/')));
+    Ok((url.map_err(|_| invalid_value("awslogs.endpoint", &text))?, AddressPolicy::Unrestricted))
 }
 
 /// Treats `ResourceAlreadyExistsException` as success.

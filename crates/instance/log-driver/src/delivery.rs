@@ -1,5 +1,6 @@
 //! Delivers one log to its destination, retrying until messages are accepted.
 
+use crate::access::Access;
 use crate::awslogs::{Awslogs, CloudWatch, Stream};
 use crate::buffer::Buffer;
 use crate::destination::{Destination, Message};
@@ -56,6 +57,7 @@ impl Delivery {
         options: BTreeMap<String, String>,
         container: &Container,
         cloud_watch: Option<&CloudWatch>,
+        access: &Access,
     ) -> Result<Self, LogDriverError> {
         let mut options = Options::new(driver, options);
         let mut buffering = options.take_buffering()?;
@@ -63,14 +65,14 @@ impl Delivery {
         let destination: Box<dyn Destination> = match driver {
             "awslogs" => {
                 multiline_start = pattern::take(&mut options)?;
-                Box::new(Awslogs::new(&mut options, container, cloud_watch)?)
+                Box::new(Awslogs::new(&mut options, container, cloud_watch, access)?)
             }
             "fluentd" => {
                 buffering.messages_max = options.take_count("fluentd-buffer-limit")?.unwrap_or(usize::MAX);
-                Box::new(Fluentd::new(&mut options, container)?)
+                Box::new(Fluentd::new(&mut options, container, access)?)
             }
-            "gelf" => Box::new(Gelf::new(&mut options, container)?),
-            "syslog" => Box::new(Syslog::new(&mut options, container)?),
+            "gelf" => Box::new(Gelf::new(&mut options, container, access)?),
+            "syslog" => Box::new(Syslog::new(&mut options, container, access)?),
             other => return Err(LogDriverError::Options(format!("unsupported log driver {other}"))),
         };
         options.finish()?;

@@ -1,6 +1,7 @@
 //! The `fluentd` driver, which implements `Forward` mode of version 1 of the Fluentd and Fluent Bit forward
 //! protocol.
 
+use crate::access::Access;
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
 use crate::options::{Container, Options};
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The default address of a local Fluentd.
-const DEFAULT_ADDRESS: &str = "127.0.0.1:24224";
+pub(crate) const DEFAULT_ADDRESS: &str = "127.0.0.1:24224";
 const PORT: u16 = 24224;
 
 pub(crate) struct Fluentd {
@@ -68,10 +69,14 @@ struct Ack {
 }
 
 impl Fluentd {
-    pub(crate) fn new(options: &mut Options, container: &Container) -> Result<Self, LogDriverError> {
+    pub(crate) fn new(
+        options: &mut Options,
+        container: &Container,
+        access: &Access,
+    ) -> Result<Self, LogDriverError> {
         let address = options.take("fluentd-address").unwrap_or_else(|| DEFAULT_ADDRESS.to_owned());
         let address = if address.contains("://") { address } else { format!("tcp://{address}") };
-        let address = Address::parse("fluentd-address", &address, PORT)?;
+        let address = Address::parse("fluentd-address", &address, PORT, access)?;
         if address.is_datagram() {
             return Err(LogDriverError::Options(
                 "fluentd-address must start with tcp:// or unix://".to_owned(),
@@ -83,7 +88,7 @@ impl Fluentd {
         fields.insert("container_id".to_owned(), container.id.clone());
         fields.insert("container_name".to_owned(), format!("/{}", container.docker_name));
         Ok(Self {
-            socket: Socket::new(address),
+            socket: Socket::new(address, access),
             requests_ack: options.take_flag("fluentd-request-ack")?,
             tag: options.take_tag(container, "{{.ID}}")?,
             fields,

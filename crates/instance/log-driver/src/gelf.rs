@@ -1,5 +1,6 @@
 //! The `gelf` driver, which sends Graylog's format over UDP or TCP.
 
+use crate::access::Access;
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
 use crate::options::{Container, Options, invalid_value};
@@ -73,8 +74,12 @@ impl Codec {
 }
 
 impl Gelf {
-    pub(crate) fn new(options: &mut Options, container: &Container) -> Result<Self, LogDriverError> {
-        let address = Address::parse("gelf-address", &options.take_required("gelf-address")?, PORT)?;
+    pub(crate) fn new(
+        options: &mut Options,
+        container: &Container,
+        access: &Access,
+    ) -> Result<Self, LogDriverError> {
+        let address = Address::parse("gelf-address", &options.take_required("gelf-address")?, PORT, access)?;
         if !matches!(address, Address::Tcp(_) | Address::Udp(_)) {
             return Err(LogDriverError::Options("gelf-address must start with udp:// or tcp://".to_owned()));
         }
@@ -92,7 +97,7 @@ impl Gelf {
         let all = standard.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(extra);
         Ok(Self {
             codec: Codec::take(options, address.is_datagram())?,
-            socket: Socket::new(address),
+            socket: Socket::new(address, access),
             fields: all.map(|(name, value)| (name, Value::String(value))).collect(),
         })
     }

@@ -11,10 +11,12 @@
 //! - Buffering is bounded. The producer waits while the buffer is full, because the lines are still in the log
 //!   files. The `mode` only decides whether the runtime may delete undelivered files.
 //! - Unknown driver options are rejected.
+//! - A driver connects only to the destinations that its [`Access`] allows.
 //!
 //! **Not here**: storing lines until they are delivered (`barque-runtime`); choosing each container's driver
 //! and credentials, and persisting the delivery position (`barque-agent`).
 
+mod access;
 mod awslogs;
 mod buffer;
 mod delivery;
@@ -29,6 +31,7 @@ mod socket;
 mod store;
 mod syslog;
 
+pub use access::Access;
 pub use awslogs::{CloudWatch, Stream};
 pub use delivery::{Delivery, Progress};
 pub use error::{LogDriverError, redact};

@@ -1,12 +1,13 @@
 //! Sockets for the address formats in Docker's log options: `tcp://host:port`, `udp://host:port`,
 //! `unix://path` and `unixgram://path`.
 
+use crate::access::Access;
 use crate::error::LogDriverError;
 use crate::options::invalid_value;
+use barque_outbound::AddressPolicy;
 use rustix::fs::{FileType, Mode, OFlags};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket, UnixDatagram, UnixStream};
@@ -21,8 +22,13 @@ pub(crate) enum Address {
 }
 
 impl Address {
-    /// Parses the value of the option `name`.
-    pub(crate) fn parse(name: &str, value: &str, port_default: u16) -> Result<Self, LogDriverError> {
+    /// Parses the value of the option `name`, and checks the path of a Unix socket.
+    pub(crate) fn parse(
+        name: &str,
+        value: &str,
+        port_default: u16,
+        access: &Access,
+    ) -> Result<Self, LogDriverError> {
         let (scheme, location) = value.split_once("://").ok_or_else(|| invalid_value(name, value))?;
         let with_port = || {
             let has_port = location.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
@@ -32,8 +38,10 @@ impl Address {
             _ if location.is_empty() => Err(invalid_value(name, value)),
             "tcp" => Ok(Self::Tcp(with_port())),
             "udp" => Ok(Self::Udp(with_port())),
-            "unix" => Ok(Self::Unix(location.to_owned())),
-            "unixgram" => Ok(Self::UnixDatagram(location.to_owned())),
+            "unix" => access.check_socket(name, location).map(|()| Self::Unix(location.to_owned())),
+            "unixgram" => {
+                access.check_socket(name, location).map(|()| Self::UnixDatagram(location.to_owned()))
+            }
             _ => Err(invalid_value(name, value)),
         }
     }
@@ -47,6 +55,7 @@ impl Address {
 /// A socket that connects on first use and reconnects after a failure.
 pub(crate) struct Socket {
     pub(crate) address: Address,
+    policy: AddressPolicy,
     connection: Option<Connection>,
 }
 
@@ -58,8 +67,8 @@ enum Connection {
 }
 
 impl Socket {
-    pub(crate) const fn new(address: Address) -> Self {
-        Self { address, connection: None }
+    pub(crate) fn new(address: Address, access: &Access) -> Self {
+        Self { address, policy: access.addresses.clone(), connection: None }
     }
 
     pub(crate) async fn connect(&mut self) -> Result<(), LogDriverError> {
@@ -67,8 +76,8 @@ impl Socket {
             self.connection = None;
         }
         if self.connection.is_none() {
-            self.connection =
-                Some(Connection::open(&self.address).await.map_err(|error| self.failed(&error))?);
+            let opened = Connection::open(&self.address, &self.policy).await;
+            self.connection = Some(opened.map_err(|error| self.failed(&error))?);
         }
         Ok(())
     }
@@ -113,12 +122,14 @@ impl Socket {
 }
 
 impl Connection {
-    async fn open(address: &Address) -> io::Result<Self> {
+    async fn open(address: &Address, policy: &AddressPolicy) -> io::Result<Self> {
         match address {
-            Address::Tcp(location) => TcpStream::connect(location).await.map(Self::Tcp),
+            Address::Tcp(location) => {
+                TcpStream::connect(policy.resolve(location).await?.as_slice()).await.map(Self::Tcp)
+            }
             Address::Udp(location) => {
                 let target =
-                    tokio::net::lookup_host(location).await?.next().ok_or(io::ErrorKind::NotFound)?;
+                    policy.resolve(location).await?.into_iter().next().ok_or(io::ErrorKind::NotFound)?;
                 let any = if target.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
                 let socket = UdpSocket::bind(any).await?;
                 socket.connect(target).await?;
@@ -144,42 +155,44 @@ impl Connection {
     }
 }
 
-/// Connects to a Unix socket. A symlink is followed only if its directory is not world-writable. Otherwise a
-/// log router could replace its socket with a link and make the agent, which runs as root, connect to any
-/// other socket.
+/// Connects to a Unix socket without following a symbolic link. Otherwise a log router could replace its socket with
+/// a link and make the agent, which runs as root, connect to any other socket.
 async fn connect_unix(location: &Path) -> io::Result<UnixStream> {
     let file = rustix::fs::open(location, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
-    if FileType::from_raw_mode(rustix::fs::fstat(&file)?.st_mode) != FileType::Symlink {
-        // Connect through the descriptor, so that the path cannot be swapped after the check.
-        return UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await;
+    if FileType::from_raw_mode(rustix::fs::fstat(&file)?.st_mode) == FileType::Symlink {
+        return Err(io::Error::other("the path is a symbolic link: name the socket itself"));
     }
-    let dir = location.parent().unwrap_or(Path::new("/"));
-    if dir.metadata()?.permissions().mode() & 0o002 != 0 {
-        return Err(io::Error::new(
-            io::ErrorKind::PermissionDenied,
-            "the socket is a symbolic link in a world-writable directory",
-        ));
-    }
-    UnixStream::connect(location).await
+
+    // Connect through the descriptor, so that the path cannot be swapped after the check.
+    UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::{self, Permissions};
-    use tokio::net::UnixListener;
+    use tokio::net::{TcpListener, UnixListener};
 
+    /// A log router that runs as root can change the mode of its directory, so a private one proves nothing.
     #[tokio::test]
-    async fn follows_symlink_only_outside_world_writable_directory() {
+    async fn never_follows_a_symlink() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("socket");
         let link = dir.path().join("link");
         let _listener = UnixListener::bind(&socket).unwrap();
         std::os::unix::fs::symlink(&socket, &link).unwrap();
-        for (mode, follows) in [(0o755, true), (0o777, false)] {
-            fs::set_permissions(dir.path(), Permissions::from_mode(mode)).unwrap();
-            assert!(connect_unix(&socket).await.is_ok());
-            assert_eq!(connect_unix(&link).await.is_ok(), follows, "{mode:o}");
+
+        connect_unix(&socket).await.unwrap();
+        connect_unix(&link).await.unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn each_connection_is_checked_after_resolution() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let location = format!("localhost:{}", listener.local_addr().unwrap().port());
+
+        for address in [Address::Tcp(location.clone()), Address::Udp(location)] {
+            let error = Socket::new(address, &Access::default()).connect().await.unwrap_err();
+            assert!(error.to_string().contains("outbound_networks"), "{error}");
         }
     }
 }

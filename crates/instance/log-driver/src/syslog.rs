@@ -1,5 +1,6 @@
 //! The `syslog` driver, which sends one record per message in the formats of Docker's driver.
 
+use crate::access::Access;
 use crate::destination::{Destination, Limits, Message};
 use crate::error::LogDriverError;
 use crate::options::{Container, Options, invalid_value};
@@ -10,7 +11,7 @@ use jiff::tz::TimeZone;
 use std::time::Duration;
 
 /// The address of the host's syslog.
-const DEFAULT_ADDRESS: &str = "unixgram:///dev/log";
+pub(crate) const DEFAULT_ADDRESS: &str = "unixgram:///dev/log";
 const PORT: u16 = 514;
 /// Facility names, indexed by number.
 const FACILITIES: [&str; 24] = [
@@ -66,7 +67,11 @@ enum Format {
 }
 
 impl Syslog {
-    pub(crate) fn new(options: &mut Options, container: &Container) -> Result<Self, LogDriverError> {
+    pub(crate) fn new(
+        options: &mut Options,
+        container: &Container,
+        access: &Access,
+    ) -> Result<Self, LogDriverError> {
         let address = options.take("syslog-address").unwrap_or_else(|| DEFAULT_ADDRESS.to_owned());
         let facility = options.take("syslog-facility").unwrap_or_else(|| "daemon".to_owned());
         let by_name = FACILITIES.iter().position(|name| *name == facility);
@@ -79,7 +84,7 @@ impl Syslog {
             Some(other) => return Err(invalid_value("syslog-format", other)),
         };
         Ok(Self {
-            socket: Socket::new(Address::parse("syslog-address", &address, PORT)?),
+            socket: Socket::new(Address::parse("syslog-address", &address, PORT, access)?, access),
             facility: by_name
                 .or_else(by_number)
                 .ok_or_else(|| invalid_value("syslog-facility", &facility))?,
@@ -160,7 +165,8 @@ mod tests {
         let pairs = [("syslog-format", format), ("syslog-facility", "local1"), ("tag", "web")];
         let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let mut options = Options::new("syslog", pairs.into());
-        let mut driver = Syslog::new(&mut options, &Container::default()).unwrap();
+        let access = Access { sockets: vec!["/dev/log".into()], ..Access::default() };
+        let mut driver = Syslog::new(&mut options, &Container::default(), &access).unwrap();
         driver.host = "ship".to_owned();
         let message = Message {
             position: 0,

@@ -2,111 +2,106 @@
 
 use std::io;
 
+use barque_outbound::Error;
 use barque_runtime::registry::access_denied_hint;
 use oci_client::Reference;
-use oci_client::errors::{DigestError, OciDistributionError, OciEnvelope, OciErrorCode};
-use oci_client::secrets::RegistryAuth;
+use reqwest::{Response, StatusCode};
 
 use crate::ImageError;
 
-/// Maximum length of a quoted response. Token servers may return whole web pages.
-const RESPONSE_LENGTH_MAX: usize = 200;
+/// Maximum size of an error response that is read for its message.
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
+/// Maximum length of a quoted message.
+const MESSAGE_LENGTH_MAX: usize = 200;
 
-/// The reason that a layer transfer ended early.
-pub(super) enum Interruption {
-    /// The layer could not be accepted or stored locally.
-    Local(ImageError),
-    /// The registry or the network failed.
-    Remote(OciDistributionError),
+/// The reason that a request to a registry failed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The content is invalid.
+    Image(ImageError),
+    /// The registry is unreachable, or the client refused it.
+    Client(Error),
+    /// The registry responded with an error.
+    Status { status: StatusCode, message: String, is_manifest: bool },
+    /// The index has no manifest for this host.
+    NoPlatform,
 }
 
-impl From<ImageError> for Interruption {
+impl From<ImageError> for Failure {
     fn from(error: ImageError) -> Self {
-        Self::Local(error)
+        Self::Image(error)
     }
 }
 
-impl From<OciDistributionError> for Interruption {
-    fn from(error: OciDistributionError) -> Self {
-        Self::Remote(error)
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Client(error)
     }
 }
 
-/// Returns whether retrying the request may succeed.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "large external enum; unlisted variants are permanent errors"
-)]
-pub(super) fn is_transient(error: &OciDistributionError) -> bool {
-    match error {
-        OciDistributionError::RequestError(source) => !source.is_builder() && tls_failure(source).is_none(),
-        OciDistributionError::IoError(source) => {
-            !source.get_ref().is_some_and(|inner| inner.is::<DigestError>()) && tls_failure(source).is_none()
-        }
-        OciDistributionError::ServerError { code, .. } => *code >= 500 || *code == 429,
-        OciDistributionError::RegistryError { envelope, .. } => {
-            has_code(envelope, &[OciErrorCode::Toomanyrequests])
-        }
-        _ => false,
-    }
-}
+impl Failure {
+    /// Keeps only a message in a registry's format, so that a pull does not disclose the pages of other servers.
+    pub(super) async fn of_response(path: &str, response: Response) -> Self {
+        let status = response.status();
+        let body = barque_outbound::read(response, RESPONSE_BYTES_MAX).await.unwrap_or_default();
+        let body: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
 
-/// Converts a registry error into a message that includes a remedy.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "large external enum; the other variants are self-explanatory"
-)]
-pub(super) fn explain(image: &Reference, auth: &RegistryAuth, error: &OciDistributionError) -> ImageError {
-    let name = image.whole();
-    let registry = image.registry();
-    let user = if let RegistryAuth::Basic(user, _) = auth { Some(user.as_str()) } else { None };
-    let not_found = || match image.digest() {
-        None => format!("no image \"{name}\" in the registry {registry}; check its name and tag"),
-        Some(_) => format!(
-            "no image \"{name}\" in the registry {registry} any more; a new deployment of the service \
-             resolves its tag again"
-        ),
-    };
-    let denied = |response: &str| {
-        let response: String = response.trim().chars().take(RESPONSE_LENGTH_MAX).collect();
-        format!("the registry {registry} refused \"{name}\": {} ({response})", access_denied_hint(user))
-    };
-    let message = match error {
-        OciDistributionError::ImageManifestNotFoundError(reason) if reason.contains("index manifest") => {
-            format!(
-                "no matching manifest for linux/{} in the index of \"{name}\"",
-                crate::platform::host_architecture()
-            )
-        }
-        OciDistributionError::ImageManifestNotFoundError(_) => not_found(),
-        OciDistributionError::AuthenticationFailure(response) => denied(response),
-        OciDistributionError::UnauthorizedError { .. } => denied("unauthorized"),
-        OciDistributionError::RegistryError { envelope, .. }
-            if has_code(envelope, &[OciErrorCode::ManifestUnknown, OciErrorCode::NameUnknown]) =>
-        {
-            not_found()
-        }
-        OciDistributionError::RegistryError { envelope, .. }
-            if has_code(envelope, &[OciErrorCode::Unauthorized, OciErrorCode::Denied]) =>
-        {
-            denied(&envelope.to_string())
-        }
-        OciDistributionError::RequestError(source) => match tls_failure(source) {
-            Some(failure) => explain_tls_failure(registry, failure),
-            None => {
-                format!("the registry {registry} cannot be reached for \"{name}\": {}", error_chain(source))
+        let message = body["errors"][0]["message"].as_str().unwrap_or("no reason given");
+        let message = message.chars().take(MESSAGE_LENGTH_MAX).collect();
+        Self::Status { status, message, is_manifest: path.starts_with("manifests/") }
+    }
+
+    /// Returns whether retrying the request may succeed.
+    pub(super) fn is_transient(&self) -> bool {
+        match self {
+            Self::Client(Error::Request(source)) => !source.is_builder() && tls_failure(source).is_none(),
+            Self::Status { status, .. } | Self::Client(Error::NoToken(status)) => {
+                status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
             }
-        },
-        OciDistributionError::IoError(source) => {
-            format!("failed to download \"{name}\" from the registry {registry}: {}", error_chain(source))
+            Self::Image(_) | Self::Client(_) | Self::NoPlatform => false,
         }
-        _ => format!("failed to pull \"{name}\" from {registry}: {error}"),
-    };
-    ImageError::Registry(message)
-}
+    }
 
-fn has_code(envelope: &OciEnvelope, codes: &[OciErrorCode]) -> bool {
-    envelope.errors.iter().any(|error| codes.contains(&error.code))
+    /// Converts the failure into a message that includes a remedy.
+    pub(super) fn explain(self, image: &Reference, user: Option<&str>) -> ImageError {
+        let name = image.whole();
+        let registry = image.registry();
+        let denied = |reason: &str| {
+            format!("the registry {registry} refused \"{name}\": {} ({reason})", access_denied_hint(user))
+        };
+
+        ImageError::Registry(match self {
+            Self::Image(error) => return error,
+            Self::NoPlatform => {
+                let architecture = crate::platform::host_architecture();
+                format!("no matching manifest for linux/{architecture} in the index of \"{name}\"")
+            }
+            Self::Status { status: StatusCode::NOT_FOUND, is_manifest: true, .. } => match image.digest() {
+                None => format!("no image \"{name}\" in the registry {registry}; check its name and tag"),
+                Some(_) => format!(
+                    "no image \"{name}\" in the registry {registry} any more; a new deployment of the service \
+                     resolves its tag again"
+                ),
+            },
+            Self::Status { status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, message, .. } => {
+                denied(&message)
+            }
+            Self::Client(error @ Error::NoToken(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) => {
+                denied(&error.to_string())
+            }
+            Self::Client(Error::Request(source)) => match tls_failure(&source) {
+                Some(failure) => explain_tls_failure(registry, failure),
+                None => format!(
+                    "the registry {registry} cannot be reached for \"{name}\": {}",
+                    error_chain(&source)
+                ),
+            },
+            Self::Status { status, message, .. } => {
+                format!("failed to pull \"{name}\" from {registry}: {status}: {message}")
+            }
+            Self::Client(error) => format!("failed to pull \"{name}\" from {registry}: {error}"),
+        })
+    }
 }
 
 /// Returns the message and remedy for a TLS failure.

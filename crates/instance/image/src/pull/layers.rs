@@ -17,11 +17,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::stream::FuturesUnordered;
-use oci_client::manifest::OciDescriptor;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::blocking;
-use super::session::Session;
+use super::session::{Descriptor, Session};
 use crate::pipe::ChunkReader;
 use crate::{ImageError, ImageStore};
 
@@ -39,7 +38,7 @@ pub(super) async fn fetch(
     store: &ImageStore,
     lock: &Arc<File>,
     session: &Session<'_>,
-    layers: &[OciDescriptor],
+    layers: &[Descriptor],
     diff_ids: &[String],
 ) -> Result<(), ImageError> {
     let fetcher =
@@ -55,7 +54,7 @@ pub(super) async fn fetch(
 }
 
 /// Returns the distinct layers, largest first, so that the longest one does not run alone at the end.
-fn schedule<'a>(layers: &'a [OciDescriptor], diff_ids: &'a [String]) -> Vec<(&'a OciDescriptor, &'a String)> {
+fn schedule<'a>(layers: &'a [Descriptor], diff_ids: &'a [String]) -> Vec<(&'a Descriptor, &'a String)> {
     let mut seen = BTreeSet::new();
     let mut distinct: Vec<_> = layers.iter().zip(diff_ids).filter(|(_, id)| seen.insert(*id)).collect();
     distinct.sort_by_key(|(layer, _)| Reverse(layer.size));
@@ -70,7 +69,7 @@ struct Fetcher<'a> {
 }
 
 impl Fetcher<'_> {
-    async fn fetch(&self, layer: &OciDescriptor, diff_id: &str) -> Result<(), ImageError> {
+    async fn fetch(&self, layer: &Descriptor, diff_id: &str) -> Result<(), ImageError> {
         // The download and the worker share the slot. The semaphore is never closed.
         let slot = Arc::new(self.slots.clone().acquire_owned().await);
         if self.store.has_layer(diff_id) {

@@ -1,5 +1,7 @@
 //! Tests the real registry client against a minimal registry.
 
+mod hostile;
+
 use super::*;
 use crate::config::{ImageConfig, RootFs};
 use std::collections::BTreeMap;

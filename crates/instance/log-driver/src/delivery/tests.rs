@@ -14,6 +14,10 @@ fn options(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
+fn loopback() -> Access {
+    Access { addresses: barque_outbound::AddressPolicy::LoopbackOr(Vec::new()), sockets: Vec::new() }
+}
+
 fn container() -> Container {
     Container {
         id: "0123456789abcdef".into(),
@@ -62,7 +66,7 @@ fn awslogs_of(endpoint: &Endpoint, container: &Container, extra: &[(&str, &str)]
     let required =
         [("awslogs-group", "app"), ("awslogs-region", "us-east-1"), ("awslogs-stream-prefix", "web")];
     let pairs = options(&[&required, extra].concat());
-    Delivery::new("awslogs", pairs, container, Some(&access)).expect("the options are valid")
+    Delivery::new("awslogs", pairs, container, Some(&access), &loopback()).expect("the options are valid")
 }
 
 #[tokio::test]
@@ -188,8 +192,11 @@ async fn syslog_sends_one_record_per_message() {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = format!("udp://{}", socket.local_addr().unwrap());
     let pairs = options(&[("syslog-address", &address), ("syslog-format", "rfc5424"), ("tag", "{{.Name}}")]);
-    deliver(Delivery::new("syslog", pairs, &container(), None).unwrap(), [line(1, "one"), line(2, "two")])
-        .await;
+    deliver(
+        Delivery::new("syslog", pairs, &container(), None, &loopback()).unwrap(),
+        [line(1, "one"), line(2, "two")],
+    )
+    .await;
     let mut buffer = [0; 1000];
     for text in ["one", "two"] {
         let read = socket.recv(&mut buffer).await.unwrap();
@@ -206,7 +213,7 @@ async fn gelf_sends_compressed_json() {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = format!("udp://{}", socket.local_addr().unwrap());
     let pairs = options(&[("gelf-address", &address), ("labels", "team,none")]);
-    deliver(Delivery::new("gelf", pairs, &container(), None).unwrap(), [line(1, "ahoy")]).await;
+    deliver(Delivery::new("gelf", pairs, &container(), None, &loopback()).unwrap(), [line(1, "ahoy")]).await;
     let mut buffer = [0; 2000];
     let read = socket.recv(&mut buffer).await.unwrap();
     let mut text = String::new();
@@ -222,7 +229,7 @@ async fn fluentd_resends_unacknowledged_batch() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let pairs = options(&[("fluentd-address", &address), ("fluentd-request-ack", "true"), ("tag", "app")]);
-    let delivery = Delivery::new("fluentd", pairs, &container(), None).unwrap();
+    let delivery = Delivery::new("fluentd", pairs, &container(), None, &loopback()).unwrap();
     let serve = async {
         // Close the first connection without an acknowledgement, so that the batch is resent.
         drop(listener.accept().await.unwrap());
@@ -246,7 +253,7 @@ async fn fluentd_supports_sub_second_precision() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let pairs = options(&[("fluentd-address", &address), ("fluentd-sub-second-precision", "true")]);
-    let delivery = Delivery::new("fluentd", pairs, &container(), None).unwrap();
+    let delivery = Delivery::new("fluentd", pairs, &container(), None, &loopback()).unwrap();
     let serve = async {
         let mut bytes = Vec::new();
         listener.accept().await.unwrap().0.read_to_end(&mut bytes).await.unwrap();
@@ -314,4 +321,11 @@ async fn events_keep_their_positions_when_sent_or_read_again() {
     let [lost, resent, reread] = store.0.lock().clone().try_into().unwrap();
     assert!(lost.len() == 4 && lost.is_sorted_by(|a, b| a.position < b.position));
     assert!(resent == lost && reread == lost[1..]);
+}
+
+#[tokio::test]
+async fn response_of_another_service_is_not_quoted() {
+    let endpoint = Endpoint::start(&["app"], &[Fault::ServerError]).await;
+    let error = awslogs(&endpoint, &[]).destination.send(&[]).await.unwrap_err().to_string();
+    assert!(error.contains("503") && !error.contains("out of order"), "{error}");
 }

@@ -111,10 +111,8 @@ async fn custom_ca(_fixture: Fixture) {
     let image = registry.image().replace(&registry.address, UNRESOLVABLE_REGISTRY);
     let (_directory, store) = store();
     let proxies = Proxies { http: Some(proxy.address.clone()), ..Proxies::default() };
-    let mut options = PullOptions {
-        registries: Registries { proxies, overrides: BTreeMap::new() },
-        ..PullOptions::default()
-    };
+    let mut options =
+        PullOptions { registries: Registries { proxies, ..Registries::default() }, ..PullOptions::default() };
     let error =
         store.pull(&image, PullBehavior::Default, None, &options).await.expect_err("the CA is not trusted");
     assert!(error.to_string().contains("set its `certificate_authority`"), "{error}");
@@ -139,7 +137,8 @@ async fn by_proxy(_fixture: Fixture) {
         ..Proxies::default()
     };
     let overrides = BTreeMap::from([(UNRESOLVABLE_REGISTRY.to_owned(), plain)]);
-    let mut options = PullOptions { registries: Registries { proxies, overrides }, ..PullOptions::default() };
+    let registries = Registries { proxies, overrides, ..Registries::default() };
+    let mut options = PullOptions { registries, ..PullOptions::default() };
     store.pull(&image, PullBehavior::Default, None, &options).await.expect("the proxy reaches the registry");
     let request_count = proxy.requests.lock().len();
     store
