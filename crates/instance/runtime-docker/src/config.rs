@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use barque_host::network::BridgeConfig;
+use barque_outbound::AddressPolicy;
 
 use super::error::ProbeError;
 
@@ -26,6 +27,8 @@ pub struct DockerConfig {
     pub dynamic_ports: Option<(u16, u16)>,
     /// Bridge settings for `awsvpc` tasks. Agents on the same host should use the same settings.
     pub bridge: BridgeConfig,
+    /// The addresses of the registries that the Docker Engine may be asked to pull from.
+    pub registry_addresses: AddressPolicy,
     /// Timeouts for Docker API calls.
     pub timeouts: Timeouts,
 }
@@ -40,6 +43,7 @@ impl Default for DockerConfig {
             mount_dir: PathBuf::from("/run/barque/mounts"),
             dynamic_ports: None,
             bridge: BridgeConfig::default(),
+            registry_addresses: AddressPolicy::LoopbackOr(Vec::new()),
             timeouts: Timeouts::default(),
         }
     }

@@ -108,6 +108,12 @@ async fn fetch(
     reference: &str,
     credentials: Option<&RegistryCredentials>,
 ) -> Result<ImageInfo, RuntimeError> {
+    // The Docker Engine follows redirects and challenges itself, so only the first address can be checked.
+    if let Some(host) = registry_host(reference) {
+        let checked = engine.config.registry_addresses.for_registry(host).check_host(host).await;
+        checked.map_err(|error| RuntimeError::new(KIND, format!("failed to pull {reference}: {error}")))?;
+    }
+
     let (repository, tag) = split_reference(reference);
     let options = CreateImageOptionsBuilder::new().from_image(repository).tag(tag).build();
     let login = credentials.map(|credentials| DockerCredentials {
@@ -121,6 +127,16 @@ async fn fetch(
     let missing =
         || RuntimeError::new(KIND, format!("the Docker Engine pulled {reference} but cannot find it"));
     find(engine, reference).await?.ok_or_else(missing)
+}
+
+/// Returns the host that a reference names, or `None` for the Docker Engine's default registry.
+fn registry_host(reference: &str) -> Option<&str> {
+    let (first, _) = reference.split_once('/')?;
+    let is_host =
+        first == "localhost" || first.contains(|c: char| c == '.' || c == ':' || c.is_ascii_uppercase());
+    let without_port =
+        first.rsplit_once(':').filter(|_| !first.ends_with(']')).map_or(first, |(host, _)| host);
+    is_host.then_some(without_port)
 }
 
 /// Converts the credentials header to URL-safe base64. The client writes standard base64, which the Docker

@@ -31,6 +31,7 @@ mod exec;
 mod failure;
 mod image_usage;
 mod images;
+mod link_local;
 mod linux;
 mod logs;
 mod mounts;
@@ -201,10 +202,16 @@ impl DockerRuntime {
     ) -> Result<StartedContainer, RuntimeError> {
         let engine = &self.engine;
         let container = engine.inspect(id).await?;
+        let sandbox = container.config.as_ref().and_then(|config| naming::sandbox(config.labels.as_ref()?));
+        let is_bridged = sandbox.as_ref().is_some_and(|sandbox| sandbox.network_mode == NetworkMode::Bridge);
+        let blocks_link_local = is_bridged && engine.config.bridge.blocks_link_local;
+
         if should_start(&observe::state(&container)) {
             self.mounts.refresh(engine, id, &container).await?;
-            let labels = container.config.as_ref().and_then(|config| config.labels.as_ref());
-            if let Some(sandbox) = labels.and_then(naming::sandbox)
+            if blocks_link_local {
+                link_local::block_before_start(engine).await?;
+            }
+            if let Some(sandbox) = sandbox
                 && let Some(holder) = self.pause_containers.ensure(engine, &sandbox).await?
                 && endpoints::joins_other_network(&container)
             {
@@ -224,6 +231,9 @@ impl DockerRuntime {
         // The Docker Engine creates the network namespace only at start, so the container briefly runs
         // without a metadata listener.
         endpoints::open_listener(engine, id, started.pid).await;
+        if blocks_link_local {
+            link_local::block_after_start(id, started.pid).await;
+        }
         Ok(started)
     }
 

@@ -351,3 +351,53 @@ fn saved_archive(name: &str) -> Vec<u8> {
     }
     archive.into_inner().expect("finish")
 }
+
+#[tokio::test]
+#[ignore = "ci: needs Docker"]
+async fn engine_is_not_asked_to_pull_from_a_forbidden_address() {
+    require(&[Need::Docker]);
+
+    let directory = tempfile::tempdir().unwrap();
+    let mut config = config(Path::new(ENGINE_SOCKET), "addresses", directory.path());
+    config.registry_addresses = barque_outbound::AddressPolicy::PublicOr(Vec::new());
+    let runtime = DockerRuntime::connect(config).await.unwrap();
+
+    for (host, is_allowed) in
+        [("localhost", false), ("127.0.0.1", false), (barque_outbound::RELAY_HOST, true)]
+    {
+        let error = runtime.pull(&format!("{host}:1/web"), PullBehavior::Always, None).await.unwrap_err();
+        assert_eq!(error.message.contains("outbound_networks"), !is_allowed, "{error}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "ci: needs Docker, root and nft"]
+async fn bridged_container_is_filtered_at_the_bridge_and_in_its_namespace() {
+    require(&[Need::Docker, Need::Root, Need::Programs(&["nft", "nsenter"])]);
+
+    let directory = tempfile::tempdir().unwrap();
+    let mut config = config(Path::new(ENGINE_SOCKET), "link-local", directory.path());
+    config.bridge.blocks_link_local = true;
+    let runtime = DockerRuntime::connect(config).await.unwrap();
+    let image = sleeper_image(&runtime, "link-local", directory.path()).await;
+
+    let task = TaskKey(format!("{:032x}", rand::random::<u128>()));
+    let container = container(&task, &image);
+    runtime
+        .create_sandbox(&SandboxSpec { network_mode: NetworkMode::Bridge, ..sandbox(&task) })
+        .await
+        .unwrap();
+    runtime.create_container(&container).await.unwrap();
+    let started = runtime.start_container(&container.id).await.unwrap();
+
+    // Deleting the table shows that it exists, and leaves the host as it was.
+    let had_table = [std::process::id(), started.pid].map(|pid| {
+        let mut command = std::process::Command::new("nsenter");
+        command.args(["--net", "--target", &pid.to_string(), "nft", "delete table inet barque-link-local"]);
+        command.status().unwrap().success()
+    });
+
+    runtime.remove_sandbox(&task).await.unwrap();
+    runtime.remove_image(&image).await.unwrap();
+    assert_eq!(had_table, [true, true]);
+}

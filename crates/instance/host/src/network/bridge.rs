@@ -18,7 +18,7 @@ use super::interface::{mac_address, port_name};
 use super::namespace::Namespace;
 use super::overlay::{self, OverlayPeers};
 use super::switch::{self, Switch};
-use super::{Leases, host_access};
+use super::{Leases, host_access, link_local};
 use crate::NetworkError;
 use crate::netns::existing_index;
 use crate::netns::{self, addresses, ignore_exists, link_index, netlink, remove_link, set_link};
@@ -265,7 +265,11 @@ impl Bridge {
         // As in ECS, this setting applies only to `awsvpc` tasks.
         let blocks_metadata = self.config.blocks_instance_metadata && self.switch.is_some() && ip.is_some();
         let is_in_default_vpc = self.switch.is_some() && self.router.is_none() && ip.is_some();
+        let blocks_link_local = self.config.blocks_link_local && ip.is_some();
         let work = move || async move {
+            if blocks_link_local {
+                link_local::block(None)?;
+            }
             configure(ip, gateway, prefix).await?;
             if is_in_default_vpc {
                 route_to_hosts().await?;

@@ -23,6 +23,8 @@ pub struct BridgeConfig {
     /// Whether to block `awsvpc` tasks from reaching 169.254.169.254, where cloud providers serve instance
     /// metadata and credentials.
     pub blocks_instance_metadata: bool,
+    /// Whether to block tasks in all network modes but `host` from link-local addresses and metadata services.
+    pub blocks_link_local: bool,
 }
 
 impl Default for BridgeConfig {
@@ -34,6 +36,7 @@ impl Default for BridgeConfig {
             outbound: true,
             routed_sources: Vec::new(),
             blocks_instance_metadata: false,
+            blocks_link_local: false,
         }
     }
 }

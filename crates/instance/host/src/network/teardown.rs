@@ -79,6 +79,7 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
             || table.rsplit_once('-').is_some_and(|(bridge, _)| is_bridge(bridge))
     };
     filter::remove_tables(is_ours).map_err(failed)?;
+    super::link_local::unblock();
 
     let handle = netlink()?;
     host_access::remove_rules(&handle).await?;

@@ -147,6 +147,7 @@ impl Fixture {
             state,
             outbound: false,
             blocks_instance_metadata: true,
+            blocks_link_local: false,
         };
         Bridge::with_overlay(config, Some(filter))
     }

@@ -14,6 +14,7 @@
 mod conntrack;
 mod forwarding;
 mod inspect;
+mod link_local;
 mod nat;
 mod outbound;
 mod peers;

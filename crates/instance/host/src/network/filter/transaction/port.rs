@@ -9,8 +9,8 @@ use netlink_bindings::traits::Pusher;
 use std::net::Ipv4Addr;
 
 /// `NF_INET_LOCAL_OUT`.
-const OUTPUT: u32 = 3;
-const TCP: u8 = 6;
+pub(super) const OUTPUT: u32 = 3;
+pub(super) const TCP: u8 = 6;
 const SOURCE_PORT: Field = Field { base: PayloadBase::TransportHeader, offset: 0, length: 2 };
 /// `NFT_PAYLOAD_CSUM_INET` and the offset of the TCP checksum.
 const CHECKSUM: u32 = 1;
