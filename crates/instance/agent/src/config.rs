@@ -15,12 +15,13 @@ use crate::role::RoleCredentials;
 use crate::secret::Secrets;
 use barque_identity::Security;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag};
+use barque_outbound::IpNet;
 use barque_proxy_api::ProxyLink;
 use barque_runtime::PullBehavior;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -78,6 +79,10 @@ pub struct AgentConfig {
     pub own_log: Option<crate::OwnLog>,
     /// Restrictions on tasks' access to this host. The agent's own directory is always denied.
     pub tasks: TaskPolicy,
+    /// Networks of log servers that tasks may name, in addition to those that `tasks` implies.
+    pub outbound_networks: Vec<IpNet>,
+    /// Unix sockets of log servers that tasks may name.
+    pub outbound_sockets: Vec<PathBuf>,
     /// Sources of the secrets and environment files that task definitions refer to.
     pub secrets: Secrets,
     /// Restrictions on what operators may do on this host.
@@ -227,6 +232,8 @@ impl AgentConfig {
             aws_logs: AwsLogs::default(),
             own_log: None,
             tasks: TaskPolicy::default(),
+            outbound_networks: Vec::new(),
+            outbound_sockets: Vec::new(),
             secrets: Secrets::default(),
             operators: OperatorPolicy::default(),
             program: None,

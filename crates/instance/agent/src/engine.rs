@@ -42,7 +42,7 @@ use crate::role::RoleCredentials;
 use crate::secret_files::SecretFiles;
 use crate::task_client::TaskClient;
 use crate::task_secrets::TaskSecrets;
-use barque_log_driver::DRIVERS;
+use barque_log_driver::{Access, DRIVERS};
 use barque_model::container_definition::LogDriver;
 use barque_model::{Attribute, ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
@@ -98,6 +98,8 @@ pub(crate) struct Shared {
     pub(crate) registry_auth: RegistryAuth,
     pub(crate) builtin_registry: BuiltinRegistry,
     pub(crate) aws_logs: AwsLogs,
+    /// The destinations that tasks may choose for their logs.
+    pub(crate) log_access: Access,
     pub(crate) log_client: LogClient,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
     pub(crate) functions: Arc<Functions>,
@@ -140,8 +142,9 @@ impl Shared {
         let secret_files = SecretFiles::detect();
         policy.denied_paths.extend(secret_files.root().map(PathBuf::from));
         let capabilities = runtime.capabilities();
-        let agent_log_drivers: Vec<_> =
-            DRIVERS.into_iter().filter(|driver| is_agent_driver(driver, &capabilities)).collect();
+        // The Docker Engine would resolve a name, or follow a log router's link, after the agent has checked it.
+        let is_own = |driver: &&str| policy.untrusted || is_agent_driver(driver, &capabilities);
+        let agent_log_drivers: Vec<_> = DRIVERS.into_iter().filter(is_own).collect();
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self {
             runtime,
@@ -160,7 +163,7 @@ impl Shared {
             },
             cleanup_jitter_ms: ms(config.cleanup.task_wait_jitter),
             pull_behavior: config.pull_behavior,
-            task_pids_max: config.task_pids_max,
+            task_pids_max: policy.pids_max(config.task_pids_max),
             pulls: pulls::PullLimiter::new(config.pulls_max),
             starts: Semaphore::new(config.starts_max.max(1)),
             reservations: watch::Sender::new(Reservations::new(crate::machine::resources(config))),
@@ -169,6 +172,7 @@ impl Shared {
             locator,
             metadata_files,
             gpus: config.gpus.clone(),
+            log_access: policy.log_access(&config.outbound_networks, &config.outbound_sockets),
             policy: Arc::new(policy),
             log_client: LogClient::new(masters.clone()),
             builtin_registry: BuiltinRegistry::new(masters.clone(), stop.clone()),

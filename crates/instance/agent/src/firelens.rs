@@ -167,7 +167,7 @@ impl LogRouters {
         self.root.join(format!("{task}.conf"))
     }
 
-    fn socket(&self, task: TaskId) -> PathBuf {
+    pub(crate) fn socket(&self, task: TaskId) -> PathBuf {
         self.links.as_ref().unwrap_or(&self.root).join(task.to_string()).join(SOCKET)
     }
 }

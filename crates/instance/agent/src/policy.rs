@@ -13,6 +13,8 @@ mod protected;
 mod untrusted;
 mod volume;
 
+use barque_log_driver::Access;
+use barque_outbound::{AddressPolicy, IpNet};
 use barque_runtime::{
     ContainerSpec, MountSource, NamespaceMode, NetworkMode, RuntimeError, RuntimeErrorKind, SandboxSpec,
 };
@@ -22,8 +24,11 @@ use serde::{Deserialize, Serialize};
 use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 
-/// The host access that tasks may request. A rejection names the violated rule and becomes the container's
-/// reason.
+/// The default process limit of an untrusted task. It suits a large JVM, and is an eighth of the smallest `pid_max`.
+const UNTRUSTED_PIDS_MAX: u32 = 4096;
+
+/// The host access that tasks may request. A rejection names the violated rule and becomes the reason of the task
+/// or the container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TaskPolicy {
@@ -88,6 +93,33 @@ impl TaskPolicy {
         self.host_network && !self.untrusted
     }
 
+    /// Returns the addresses of the registries and log servers that tasks may name, with the operator's `exceptions`.
+    #[must_use]
+    pub fn address_policy(&self, exceptions: &[IpNet]) -> AddressPolicy {
+        let exceptions = exceptions.to_vec();
+        if self.untrusted {
+            // The agent's connections pass neither security groups nor the boundaries of VPCs.
+            AddressPolicy::PublicOr(exceptions)
+        } else if self.host_network {
+            // Such a task could connect to loopback itself.
+            AddressPolicy::LoopbackOr(exceptions)
+        } else {
+            AddressPolicy::RoutableOr(exceptions)
+        }
+    }
+
+    /// Returns the destinations that tasks may choose for their logs, with the operator's exceptions.
+    pub(crate) fn log_access(&self, networks: &[IpNet], sockets: &[PathBuf]) -> Access {
+        let system_log = (!self.untrusted).then(|| PathBuf::from("/dev/log"));
+        let sockets = sockets.iter().cloned().chain(system_log).collect();
+        Access { addresses: self.address_policy(networks), sockets }
+    }
+
+    /// Returns the maximum number of processes and threads per task. 0 means no limit.
+    pub(crate) const fn pids_max(&self, configured: u32) -> u32 {
+        if self.untrusted && configured == 0 { UNTRUSTED_PIDS_MAX } else { configured }
+    }
+
     /// Checks that a task may share the host namespaces that it requests.
     ///
     /// # Errors
@@ -105,9 +137,6 @@ impl TaskPolicy {
             (sandbox.ipc_mode == NamespaceMode::Host, "ipcMode host", self.host_ipc, "host_ipc"),
         ];
         for (is_requested, feature, is_allowed, setting) in rules {
-            if is_requested && self.untrusted {
-                return Err(untrusted::untrusted_violation(feature));
-            }
             if is_requested && !is_allowed {
                 return Err(policy_violation(&format!("tasks may not use {feature} (`tasks.{setting}`)")));
             }
@@ -124,7 +153,8 @@ impl TaskPolicy {
     /// Returns an error naming the violated rule.
     pub(crate) fn admit(&self, container: &mut ContainerSpec) -> Result<(), RuntimeError> {
         if self.untrusted {
-            untrusted::confine(container)?;
+            // With raw sockets, a container could impersonate its neighbours and bypass its packet filter.
+            container.linux.capabilities_drop.push("NET_RAW".to_owned());
         }
         if container.privileged && !self.privileged {
             return Err(policy_violation("tasks may not use privileged containers (`tasks.privileged`)"));

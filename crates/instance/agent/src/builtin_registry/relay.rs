@@ -12,6 +12,7 @@ use axum::http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use barque_identity::authorization::AWS_PATH;
+use barque_outbound::RELAY_HOST as HOST;
 use futures::StreamExt;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -22,9 +23,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-/// The address of all relays. Runtimes use plain HTTP and no proxy for any loopback address. This one is not
-/// 127.0.0.1, so that the images of relays differ from those of other local registries.
-const HOST: &str = "127.0.70.30";
 /// How long a request is retried. It covers an election and a change of master, and ends before the runtimes'
 /// own timeouts.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(45);

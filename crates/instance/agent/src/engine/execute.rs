@@ -64,6 +64,7 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             let scope = shared.scope.lock().clone();
             let mut sandbox = spec::sandbox(&scope, state.generation, &state.task, &state.definition)?;
             sandbox.limits.pids_max = shared.task_pids_max;
+            shared.policy.admit_task(&state.definition, &state.task.overrides)?;
             shared.policy.admit_sandbox(&sandbox)?;
             shared.policy.admit_definition(&state.definition)?;
             Box::pin(shared.secrets.check(state)).await?;
@@ -303,6 +304,9 @@ async fn environment_files(
 /// Checks the container's host mounts against the policy again. Containers that ran since its creation may
 /// have placed symlinks there, and a Docker Engine in its own mount namespace follows them.
 async fn recheck_policy(shared: &Shared, state: &TaskState, container: &str) -> Result<(), RuntimeError> {
+    // The agent may have restarted with a stricter policy since it created the sandbox.
+    shared.policy.admit_task(&state.definition, &state.task.overrides)?;
+
     let mut sources = vec![container];
     let mut index = 0;
     while let Some(name) = sources.get(index) {

@@ -5,7 +5,9 @@ use crate::engine::Shared;
 use crate::log_delivery::{LOGGING_DRIVER_PREFIX, is_agent_driver, transport_driver};
 use crate::naming::docker_name;
 use crate::role::static_credentials;
-use barque_log_driver::{CloudWatch, Container, DRIVERS, Delivery, LogDriverError, is_blocking, redact};
+use barque_log_driver::{
+    Access, CloudWatch, Container, DRIVERS, Delivery, LogDriverError, is_blocking, redact,
+};
 use barque_model::container_definition::{LogConfiguration, LogDriver};
 use barque_runtime::{LogSettings, Runtime, RuntimeError, RuntimeErrorKind};
 use std::collections::BTreeMap;
@@ -35,8 +37,8 @@ pub(crate) fn goes_to_masters(shared: &Shared, state: &TaskState, container: &st
     !has_endpoint && (shared.aws_logs.to_masters || !is_host_configured)
 }
 
-/// Returns a container's log settings for the runtime. If the agent handles the driver, this validates the
-/// options, and in blocking mode it fails unless the driver is ready.
+/// Checks a container's log destination, and returns its settings for the runtime. If the agent handles the driver,
+/// this validates the options, and in blocking mode it fails unless the driver is ready.
 pub(crate) async fn settings(
     shared: &Shared,
     state: &TaskState,
@@ -46,13 +48,16 @@ pub(crate) async fn settings(
     let Some(log) = configuration(state, container) else { return Ok(LogSettings::default()) };
     let driver = transport_driver(log.driver);
     let options = options(shared, state, container, secret_options)?;
-    if !shared.handles_log_driver(driver) {
-        return Ok(runtime_settings(driver, options));
-    }
     let failed = |error: LogDriverError| {
         let message = format!("failed to initialize logging driver: {error}");
         RuntimeError::new(RuntimeErrorKind::CannotStartContainer, message)
     };
+
+    access(shared, state, log).check(driver, &options).await.map_err(failed)?;
+    if !shared.handles_log_driver(driver) {
+        return Ok(runtime_settings(driver, options));
+    }
+
     let waits_for_delivery = is_blocking(&options);
     let mut delivery = delivery(shared, state, container, "", secret_options).map_err(failed)?;
     if waits_for_delivery {
@@ -97,12 +102,27 @@ pub(super) fn delivery(
     let delivery = if goes_to_masters(shared, state, container) {
         Delivery::to_store(options, &source, shared.log_client.store(Some((state.task.id, container))))
     } else {
-        Delivery::new(transport_driver(log.driver), options, &source, cloud_watch(shared, state).as_ref())
+        let access = access(shared, state, log);
+        Delivery::new(
+            transport_driver(log.driver),
+            options,
+            &source,
+            cloud_watch(shared, state).as_ref(),
+            &access,
+        )
     };
     match delivery {
         Ok(delivery) => Ok(delivery.with_secrets(secrets)),
         Err(error) => Err(LogDriverError::Options(redact(error.to_string(), &secrets))),
     }
+}
+
+/// Returns the destinations that a container's driver may use. The agent chooses the socket of a log router.
+fn access(shared: &Shared, state: &TaskState, log: &LogConfiguration) -> Access {
+    let routers = shared.log_routers.as_ref().filter(|_| log.driver == LogDriver::Awsfirelens);
+    let mut access = shared.log_access.clone();
+    access.sockets.extend(routers.map(|routers| routers.socket(state.task.id)));
+    access
 }
 
 /// Returns the options for the transport driver.

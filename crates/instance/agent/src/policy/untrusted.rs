@@ -1,129 +1,122 @@
-//! The restrictions of `tasks.untrusted` on a container.
+//! What a task may request under `tasks.untrusted`.
+//!
+//! The patterns here name every field and variant of the model, so a new one does not compile until it is classified:
+//! either bound and checked, or ignored with `_` because it affects only the task itself. A test rejects the rest
+//! patterns and wildcard arms that would hide one.
 
-use barque_runtime::{ContainerSpec, MountSource, RuntimeError};
-
-/// Docker's default capabilities, without `NET_RAW`. Task definitions commonly drop `ALL` and add some of
-/// these again.
-const HARMLESS_CAPABILITIES: [&str; 13] = [
-    "AUDIT_WRITE",
-    "CHOWN",
-    "DAC_OVERRIDE",
-    "FOWNER",
-    "FSETID",
-    "KILL",
-    "MKNOD",
-    "NET_BIND_SERVICE",
-    "SETFCAP",
-    "SETGID",
-    "SETPCAP",
-    "SETUID",
-    "SYS_CHROOT",
-];
-
-/// Checks the container and drops `NET_RAW`, with which it could impersonate its neighbours on the bridge.
-///
-/// # Errors
-///
-/// Returns an error if the container requests anything that weakens its isolation.
-pub(super) fn confine(container: &mut ContainerSpec) -> Result<(), RuntimeError> {
-    let linux = &mut container.linux;
-    if container.privileged {
-        return Err(untrusted_violation("privileged containers"));
-    }
-    let is_harmless =
-        |name: &str| HARMLESS_CAPABILITIES.contains(&name.to_ascii_uppercase().trim_start_matches("CAP_"));
-    if let Some(name) = linux.capabilities_add.iter().find(|name| !is_harmless(name)) {
-        return Err(untrusted_violation(&format!("the capability {name}")));
-    }
-    if let Some(device) = linux.devices.first() {
-        return Err(untrusted_violation(&format!("the device {}", device.host_path)));
-    }
-    if let Some(option) =
-        linux.security_options.iter().find(|option| !option.starts_with("no-new-privileges"))
-    {
-        return Err(untrusted_violation(&format!("the security option {option}")));
-    }
-    for mount in &container.mounts {
-        if let MountSource::Volume(volume) = &mount.source
-            && !(matches!(volume.driver.as_str(), "" | "local") && volume.options.is_empty())
-        {
-            return Err(untrusted_violation(&format!(
-                "a driver or driver options for the volume {}",
-                volume.name
-            )));
-        }
-    }
-    linux.capabilities_drop.push("NET_RAW".to_owned());
-    Ok(())
-}
-
-pub(super) fn untrusted_violation(feature: &str) -> RuntimeError {
-    super::policy_violation(&format!("with `tasks.untrusted`, tasks may not use {feature}"))
-}
-
+mod container;
 #[cfg(test)]
-mod tests {
-    use crate::TaskPolicy;
-    use barque_runtime::{
-        ContainerSpec, Device, Mount, MountSource, NamespaceMode, NetworkMode, SandboxSpec, Volume,
-    };
+mod tests;
 
-    fn untrusted() -> TaskPolicy {
-        TaskPolicy { untrusted: true, ..TaskPolicy::default() }
-    }
+use super::{TaskPolicy, policy_violation};
+use barque_model::managed::is_managed_definition;
+use barque_model::task::ContainerOverride;
+use barque_model::task_definition::{IpcMode, NetworkMode, PidMode, RuntimePlatform, TaskDefinitionSpec};
+use barque_model::volume::{DockerVolume, Volume, VolumeScope, VolumeSource};
+use barque_model::{TaskDefinition, TaskOverride};
+use barque_runtime::RuntimeError;
 
-    fn mount(container: &mut ContainerSpec, source: MountSource) {
-        container.mounts.push(Mount { source, container_path: "/v".into(), read_only: true });
-    }
-
-    #[test]
-    fn untrusted_rejects_what_default_policy_allows() {
-        type Request = fn(&mut ContainerSpec);
-        let requests: [(&str, Request); 8] = [
-            ("privileged", |spec| spec.privileged = true),
-            ("capability SYS_ADMIN", |spec| spec.linux.capabilities_add.push("SYS_ADMIN".into())),
-            ("capability ALL", |spec| spec.linux.capabilities_add.push("ALL".into())),
-            ("apparmor:unconfined", |spec| spec.linux.security_options.push("apparmor:unconfined".into())),
-            ("device /dev/null", |spec| {
-                let host_path = "/dev/null".into();
-                let container_path = "/dev/other".into();
-                spec.linux.devices.push(Device { host_path, container_path, access: "rw".into() });
-            }),
-            ("only listed paths", |spec| mount(spec, MountSource::Host("/srv/volume".into()))),
-            ("a driver", |spec| {
-                mount(spec, MountSource::Volume(Volume { driver: "sshfs".into(), ..Volume::default() }))
-            }),
-            ("driver options", |spec| {
-                let options = [("type".into(), "nfs".into()), ("device".into(), ":/export".into())].into();
-                mount(spec, MountSource::Volume(Volume { options, ..Volume::default() }));
-            }),
-        ];
-        for (expected_error, request) in requests {
-            let mut container = ContainerSpec::default();
-            request(&mut container);
-            TaskPolicy::default().admit(&mut container.clone()).unwrap();
-            let error = untrusted().admit(&mut container).unwrap_err().to_string();
-            assert!(error.contains(expected_error), "{error}");
+impl TaskPolicy {
+    /// Checks a task against the list of what untrusted tasks may request, if that list applies.
+    pub(crate) fn admit_task(
+        &self,
+        definition: &TaskDefinition,
+        overrides: &TaskOverride,
+    ) -> Result<(), RuntimeError> {
+        if !self.untrusted {
+            return Ok(());
         }
-        for sandbox in [
-            SandboxSpec { network_mode: NetworkMode::Host, ..SandboxSpec::default() },
-            SandboxSpec { pid_mode: NamespaceMode::Host, ..SandboxSpec::default() },
-            SandboxSpec { ipc_mode: NamespaceMode::Host, ..SandboxSpec::default() },
-        ] {
-            assert!(untrusted().admit_sandbox(&sandbox).unwrap_err().to_string().contains("tasks.untrusted"));
-        }
+        admit_spec(&definition.spec, is_managed_definition(definition))?;
+        admit_overrides(overrides)
     }
+}
 
-    #[test]
-    fn admits_ordinary_container_without_raw_sockets() {
-        let mut container = ContainerSpec::default();
-        container.linux.capabilities_add.push("NET_BIND_SERVICE".into());
-        container.linux.security_options.push("no-new-privileges".into());
-        mount(&mut container, MountSource::Volume(Volume::default()));
-        mount(&mut container, MountSource::Host("/srv/volume".into()));
-        let policy = TaskPolicy { allowed_read_only_paths: vec!["/srv/volume".into()], ..untrusted() };
-        policy.admit_sandbox(&SandboxSpec::default()).unwrap();
-        policy.admit(&mut container).unwrap();
-        assert_eq!(container.linux.capabilities_drop, ["NET_RAW"]);
+fn admit_spec(spec: &TaskDefinitionSpec, is_managed: bool) -> Result<(), RuntimeError> {
+    let TaskDefinitionSpec {
+        containers,
+        network_mode,
+        volumes,
+        pid_mode,
+        ipc_mode,
+        proxy_configuration,
+        runtime_platform,
+        trusted_execution,
+        enable_fault_injection,
+        // The masters authorize the roles, and the others describe, place or limit the task.
+        task_role_arn: _,
+        execution_role_arn: _,
+        family: _,
+        network_mode_given: _,
+        cpu_units: _,
+        memory_mib: _,
+        placement_constraints: _,
+        requires_compatibilities: _,
+        ephemeral_storage_gib: _,
+        tags: _,
+        verbatim: _,
+    } = spec;
+    let (None | Some(RuntimePlatform { cpu_architecture: _, operating_system_family: _ })) = runtime_platform;
+
+    let has_own_network =
+        matches!(network_mode, NetworkMode::Bridge | NetworkMode::Awsvpc | NetworkMode::None);
+    allow(has_own_network, "networkMode host")?;
+    allow(matches!(pid_mode, None | Some(PidMode::Task)), "pidMode host")?;
+    allow(matches!(ipc_mode, None | Some(IpcMode::Task | IpcMode::None)), "ipcMode host")?;
+    allow(proxy_configuration.is_none(), "proxyConfiguration")?;
+    allow(trusted_execution.is_none(), "a trusted execution environment")?;
+    allow(*enable_fault_injection != Some(true), "enableFaultInjection")?;
+
+    volumes.iter().try_for_each(|volume| admit_volume(volume, is_managed))?;
+    containers.iter().try_for_each(container::admit)
+}
+
+fn admit_volume(Volume { name, source }: &Volume, is_managed: bool) -> Result<(), RuntimeError> {
+    match source {
+        // `TaskPolicy::admit` allows only the host paths that the operator has listed.
+        VolumeSource::Scratch | VolumeSource::Host(_) => Ok(()),
+        VolumeSource::Docker(DockerVolume { scope, driver, driver_options, autoprovision: _, labels: _ }) => {
+            let is_local = matches!(driver.as_str(), "" | "local") && driver_options.is_empty();
+            allow(is_local, &format!("a driver or driver options for the volume {name}"))?;
+
+            // Any task can name a shared volume, except for those of EKS.
+            allow(
+                is_managed || matches!(scope, None | Some(VolumeScope::Task)),
+                &format!("the shared volume {name}"),
+            )
+        }
+        VolumeSource::Efs(_)
+        | VolumeSource::FsxWindows(_)
+        | VolumeSource::S3Files(_)
+        | VolumeSource::AtLaunch => allow(false, &format!("the type of the volume {name}")),
     }
+}
+
+fn admit_overrides(overrides: &TaskOverride) -> Result<(), RuntimeError> {
+    let TaskOverride {
+        containers,
+        cpu_units: _,
+        memory_mib: _,
+        task_role_arn: _,
+        execution_role_arn: _,
+        verbatim: _,
+    } = overrides;
+
+    containers.iter().try_for_each(|overrides| {
+        let ContainerOverride {
+            resource_requirements,
+            name: _,
+            command: _,
+            environment: _,
+            environment_files: _,
+            cpu_units: _,
+            memory_mib: _,
+            memory_reservation_mib: _,
+        } = overrides;
+        resource_requirements.iter().try_for_each(container::admit_resource)
+    })
+}
+
+fn allow(is_allowed: bool, feature: &str) -> Result<(), RuntimeError> {
+    let violation = || policy_violation(&format!("with `tasks.untrusted`, tasks may not use {feature}"));
+    is_allowed.then_some(()).ok_or_else(violation)
 }

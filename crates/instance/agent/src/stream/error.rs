@@ -31,6 +31,8 @@ pub(super) enum StreamError {
     ContainerExited { task: TaskId, name: String },
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
+    #[error("failed to pull {0}: its address is reserved for the agent; use the address of a registry")]
+    RelayImage(String),
     #[error("the fault of another drill is in effect")]
     FaultInEffect,
     #[error("no command was specified")]

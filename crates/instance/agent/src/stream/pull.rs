@@ -13,6 +13,11 @@ pub(super) async fn serve(
     caller: &CallerSender,
 ) -> Outcome {
     let reference = request.reference;
+    // The address policy exempts the relay's host, on which the services of all addresses also listen.
+    if shared.builtin_registry.find(&reference).is_some_and(|image| image.names_relay()) {
+        return Err(StreamError::RelayImage(reference));
+    }
+
     let pull = async {
         let _permit = shared.pulls.permit(&reference).await;
         let credentials = shared.registry_auth.for_image(&reference);

@@ -30,6 +30,8 @@ pub(crate) struct CountingRuntime {
     pub(crate) starts: Counts,
     pub(crate) environments: Environments,
     pub(crate) pulls: Pulls,
+    pub(crate) capabilities: Vec<String>,
+    pub(crate) sandboxes: Arc<Mutex<Vec<SandboxSpec>>>,
     /// The tasks for which `disconnect` was called.
     pub(crate) disconnects: Arc<Mutex<Vec<TaskKey>>>,
     /// Holding the only permit blocks `disconnect`.
@@ -53,7 +55,7 @@ impl Runtime for CountingRuntime {
     }
 
     fn capabilities(&self) -> Vec<String> {
-        self.inner.capabilities()
+        [self.inner.capabilities(), self.capabilities.clone()].concat()
     }
 
     async fn pull(
@@ -82,6 +84,7 @@ impl Runtime for CountingRuntime {
     }
 
     async fn create_sandbox(&self, sandbox: &SandboxSpec) -> Result<(), RuntimeError> {
+        self.sandboxes.lock().push(sandbox.clone());
         self.inner.create_sandbox(sandbox).await
     }
 

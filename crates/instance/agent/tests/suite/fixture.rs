@@ -12,7 +12,7 @@ use barque_model::{
 };
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Assignment;
-use barque_runtime::TaskKey;
+use barque_runtime::{SandboxSpec, TaskKey};
 use barque_runtime_sim::{LatencyRange, SimConfig, SimRuntime, SimWorld};
 use barque_test_support::wait;
 use parking_lot::Mutex;
@@ -36,6 +36,9 @@ pub(crate) struct Fixture {
     starts: Counts,
     environments: Environments,
     pulls: Pulls,
+    /// Capabilities that the runtime has in addition to those of the simulated one.
+    pub(crate) capabilities: Vec<String>,
+    pub(crate) sandboxes: Arc<Mutex<Vec<SandboxSpec>>>,
     pub(crate) disconnects: Arc<Mutex<Vec<TaskKey>>>,
     pub(crate) disconnect_gate: Arc<Semaphore>,
     pub(crate) image_counts: Arc<Mutex<Vec<usize>>>,
@@ -73,6 +76,8 @@ impl Fixture {
             starts: Counts::default(),
             environments: Environments::default(),
             pulls: Pulls::default(),
+            capabilities: Vec::new(),
+            sandboxes: Arc::default(),
             disconnects: Arc::default(),
             disconnect_gate: Arc::new(Semaphore::new(1)),
             image_counts: Arc::default(),
@@ -102,6 +107,8 @@ impl Fixture {
             starts: Arc::clone(&self.starts),
             environments: Arc::clone(&self.environments),
             pulls: Arc::clone(&self.pulls),
+            capabilities: self.capabilities.clone(),
+            sandboxes: Arc::clone(&self.sandboxes),
             disconnects: Arc::clone(&self.disconnects),
             disconnect_gate: Arc::clone(&self.disconnect_gate),
             image_counts: Arc::clone(&self.image_counts),

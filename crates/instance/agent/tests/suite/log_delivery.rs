@@ -70,6 +70,20 @@ async fn delivers_log_when_exit_precedes_start_response() {
 }
 
 #[tokio::test]
+async fn log_of_an_untrusted_task_is_not_left_to_the_runtime() {
+    let mut fixture = Fixture::new(1);
+    fixture.capabilities = vec!["com.amazonaws.ecs.capability.logging-driver.syslog".into()];
+    fixture.config.tasks.untrusted = true;
+    fixture.config.outbound_networks = vec!["127.0.0.1/32".parse().unwrap()];
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+
+    let _agent = fixture.start();
+    fixture.control.assign(with_containers(TaskId(1), vec![syslog_container(&address)]));
+    tokio::time::timeout(TIMEOUT, receive_last_line(&listener)).await.expect("the agent delivers the log");
+}
+
+#[tokio::test]
 async fn stopped_task_keeps_its_log_through_a_long_outage() {
     let mut fixture = Fixture::new(1);
     fixture.config.cleanup.task_wait = std::time::Duration::ZERO;

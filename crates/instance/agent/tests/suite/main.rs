@@ -19,3 +19,4 @@ mod secrets;
 mod session;
 mod streams;
 mod tasks;
+mod untrusted;

@@ -15,6 +15,7 @@ use barque_host::network::BridgeConfig;
 use barque_image::{Proxies, PullOptions};
 use barque_model::container_definition::PortRange;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag, attribute, tag};
+use barque_outbound::IpNet;
 use barque_runtime::PullBehavior;
 use barque_runtime_docker::DockerConfig;
 use serde::{Deserialize, Serialize};
@@ -101,6 +102,12 @@ pub struct AgentFile {
     /// CIDR blocks whose hosts may route packets to the addresses of tasks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routed_sources: Vec<String>,
+    /// CIDR blocks of registries and log servers that tasks may name, besides those that the task policy allows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outbound_networks: Vec<String>,
+    /// Unix sockets of log servers that tasks may name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outbound_sockets: Vec<PathBuf>,
     /// Whether `awsvpc` tasks are blocked from the cloud's instance metadata service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub block_instance_metadata: bool,
@@ -289,12 +296,25 @@ impl AgentFile {
         let mut options = PullOptions::default();
         self.timeouts.apply_to_pulls(&mut options)?;
         options.registries.overrides = registries::settings(&self.registries)?;
+        options.registries.addresses = self.tasks.address_policy(&self.outbound_networks()?);
         options.registries.proxies = Proxies {
             http: self.http_proxy.clone(),
             https: self.https_proxy.clone(),
             no_proxy: self.no_proxy.clone().unwrap_or_default(),
         };
         Ok(options)
+    }
+
+    fn outbound_networks(&self) -> Result<Vec<IpNet>, ConfigError> {
+        let parse = |text: &String| {
+            let expected = "a CIDR block such as 10.0.9.0/24";
+            text.parse().map_err(|_| ConfigError::Value {
+                key: "outbound_networks",
+                text: text.clone(),
+                expected,
+            })
+        };
+        self.outbound_networks.iter().map(parse).collect()
     }
 
     /// Returns the dynamic host port range, or `None` to use the kernel's ephemeral range.
@@ -319,6 +339,7 @@ impl AgentFile {
     /// Returns an error that names the invalid setting.
     pub(super) fn apply_to_bridge(&self, bridge: &mut BridgeConfig) -> Result<(), ConfigError> {
         bridge.blocks_instance_metadata = self.block_instance_metadata || self.tasks.untrusted;
+        bridge.blocks_link_local = self.tasks.untrusted;
 
         for text in &self.routed_sources {
             let expected = "an IPv4 CIDR block such as 10.0.9.0/24";
@@ -342,6 +363,7 @@ impl AgentFile {
             ..DockerConfig::default()
         };
         config.dynamic_ports = self.dynamic_ports()?;
+        config.registry_addresses = self.tasks.address_policy(&self.outbound_networks()?);
         self.apply_to_bridge(&mut config.bridge)?;
         self.timeouts.apply_to_docker(&mut config.timeouts)?;
         if let Some(host) = &self.docker_host {
@@ -375,6 +397,8 @@ impl AgentFile {
         config.roles.clone_from(&self.roles);
         config.aws_logs.clone_from(&self.awslogs);
         config.tasks.clone_from(&self.tasks);
+        config.outbound_networks = self.outbound_networks()?;
+        config.outbound_sockets.clone_from(&self.outbound_sockets);
         config.operators.clone_from(&self.operators);
         config.cleanup = self.cleanup.settings()?;
         self.timeouts.apply_to_agent(&mut config)?;
@@ -536,6 +560,18 @@ mod tests {
         let file: AgentFile = toml::from_str(&format!("runtime = \"sim\"\n{text}")).unwrap();
         assert_eq!(file.simulation.as_ref().unwrap().config().pull_ms.max, 9);
         file.agent_config().unwrap();
+    }
+
+    #[test]
+    fn untrusted_restricts_both_runtimes() {
+        let file: AgentFile =
+            toml::from_str("outbound_networks = ['10.1.0.0/16']\ntasks.untrusted = true").unwrap();
+        let expected = barque_outbound::AddressPolicy::PublicOr(vec!["10.1.0.0/16".parse().unwrap()]);
+        assert_eq!(file.pull_options().unwrap().registries.addresses, expected);
+
+        let docker = file.docker_config().unwrap();
+        assert_eq!(docker.registry_addresses, expected);
+        assert!(docker.bridge.blocks_link_local);
     }
 
     #[test]

@@ -154,7 +154,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("reserved_ports", "ECS_RESERVED_PORTS", Numbers, "22, 2375, 2376, 51678, 51679", "TCP ports that tasks cannot bind"),
     setting("reserved_ports_udp", "ECS_RESERVED_PORTS_UDP", Numbers, "[]", "UDP ports that tasks cannot bind"),
     setting("dynamic_ports", "ECS_DYNAMIC_HOST_PORT_RANGE", Text, "", "Range for dynamic host ports, such as `40000-41000`; defaults to the kernel's ephemeral range"),
-    setting("task_pids_max", "ECS_TASK_PIDS_LIMIT", Number, "0", "Maximum number of processes and threads per task; 0 means no task-level limit"),
+    setting("task_pids_max", "ECS_TASK_PIDS_LIMIT", Number, "0", "Maximum number of processes and threads per task; 0 means no task-level limit, or 4096 with `tasks.untrusted`"),
     setting("gpu_support", "ECS_ENABLE_GPU_SUPPORT", Switch, "false", "Offer GPUs detected on the host to tasks"),
     setting("gpus", "", Table, "", "Device files of GPUs that are not detected automatically, by GPU ID"),
     setting("metrics", "ECS_DISABLE_METRICS", NegatedSwitch, "true", "Report container resource usage to the masters (`barque top`)"),
@@ -189,8 +189,10 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("cleanup.disk_free_percent_min", "", Number, "10", "The instance receives no new tasks while free disk space is below both this percentage and 4 \
      GiB; 0 disables the check"),
     // Task policy.
-    setting("tasks.untrusted", "", Switch, "false", "Reject privileged containers, host namespaces, devices, added capabilities, volume drivers and \
-     unlisted host paths"),
+    setting("tasks.untrusted", "", Switch, "false", "Allow only task settings that stay within the task, limit its processes, block link-local \
+     addresses, and use only public registries and log servers"),
+    setting("outbound_networks", "", Names, "", "CIDR blocks of registries and log servers that tasks may name although the task policy refuses them"),
+    setting("outbound_sockets", "", Names, "", "Unix sockets of log servers that tasks may name; without `tasks.untrusted`, `/dev/log` is also allowed"),
     setting("tasks.privileged", "ECS_DISABLE_PRIVILEGED", NegatedSwitch, "true", "Allow privileged containers"),
     setting("tasks.kubernetes_nodes", "", Switch, "false", "Allow EKS to run Kubernetes nodes, which are privileged: a user who may create \
      privileged pods controls this host"),
