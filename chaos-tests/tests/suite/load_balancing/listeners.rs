@@ -40,7 +40,7 @@ async fn confined_proxy_serves_docker_tasks_under_masters_with_tls() {
     let proxy = PathBuf::from(format!("/proc/{}", site.proxies("agent-1").first().unwrap().pid));
     for thread in fs::read_dir(proxy.join("task")).unwrap() {
         let status = fs::read_to_string(thread.unwrap().path().join("status")).unwrap();
-        for line in ["Uid:\t0\t65534\t0\t65534", "CapPrm:\t0000000000281404", "NoNewPrivs:\t1", "Seccomp:\t2"]
+        for line in ["Uid:\t0\t65534\t0\t65534", "CapPrm:\t0000000000000404", "NoNewPrivs:\t1", "Seccomp:\t2"]
         {
             assert!(status.contains(line), "{status}");
         }

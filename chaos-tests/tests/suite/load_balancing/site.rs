@@ -127,7 +127,10 @@ impl Site {
     pub(super) fn proxies(&self, agent: &str) -> BTreeSet<Process> {
         let mut found = processes::mentioning(&self.installation.agent(agent).data_dir);
         found.retain(|process| {
-            processes::command_line(process.pid).get(1).is_some_and(|command| command == "proxy")
+            // A proxy's broker has the same command line.
+            let name = std::fs::read_to_string(format!("/proc/{}/comm", process.pid)).unwrap_or_default();
+            name.trim() != "barque-broker"
+                && processes::command_line(process.pid).get(1).is_some_and(|command| command == "proxy")
         });
         found
     }

@@ -1,9 +1,11 @@
 //! Drops the privileges that a proxy process does not need.
 //!
-//! Entering network namespaces requires `CAP_SYS_ADMIN`, which would allow almost anything. A seccomp filter
-//! therefore limits the process to the system calls that it uses. It can run no program, signal or trace no
-//! process and mount nothing, and it writes files only as an unprivileged user.
+//! The process that serves traffic has its own directory as the root directory, and writes files there only as an
+//! unprivileged user. Entering network namespaces requires `CAP_SYS_ADMIN`, so it leaves that to its [`broker`]. A
+//! seccomp filter limits both processes to the system calls that they use: they can run no program, signal or trace no
+//! process and mount nothing.
 
+use crate::broker;
 use nix::libc;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
@@ -19,10 +21,12 @@ use syscalls::Sysno;
 /// The conventional unprivileged user and group.
 const UNPRIVILEGED_ID: u32 = 65_534;
 
-/// For `setns`, ports below 1024, the redirection of Service Connect aliases, the namespaces of containers in
-/// `/proc`, and paths below the agent's private directories.
-const CAPABILITIES: CapabilitySet = CapabilitySet::SYS_ADMIN
-    .union(CapabilitySet::NET_BIND_SERVICE)
+/// For ports below 1024, and for the proxy's directory, which stays private to root on the host.
+const PROXY_CAPABILITIES: CapabilitySet =
+    CapabilitySet::NET_BIND_SERVICE.union(CapabilitySet::DAC_READ_SEARCH);
+/// For `setns`, the redirection of Service Connect aliases, the namespaces of containers in `/proc`, and paths below
+/// the agent's private directories.
+const BROKER_CAPABILITIES: CapabilitySet = CapabilitySet::SYS_ADMIN
     .union(CapabilitySet::NET_ADMIN)
     .union(CapabilitySet::SYS_PTRACE)
     .union(CapabilitySet::DAC_READ_SEARCH);
@@ -39,16 +43,34 @@ const SYSTEM_CALLS: &str = "\
     rt_sigaction rt_sigprocmask rt_sigreturn sched_getaffinity sched_yield set_robust_list sigaltstack sysinfo uname \
     clock_gettime clock_nanosleep gettimeofday nanosleep";
 
-/// Confines this process, which must not have started a thread. `dir` is the directory of its control socket.
+/// Confines this process, which must not have started a thread. `dir` is the directory of its control socket. It becomes
+/// the working directory, and afterwards only paths relative to it are valid.
 ///
 /// # Errors
 ///
 /// Returns the first error. The other restrictions still apply.
 pub fn confine(dir: &Path) -> io::Result<()> {
-    let user = if geteuid().is_root() { change_user(dir) } else { Ok(()) };
-    let capabilities = drop_capabilities();
-    let filter = filter_system_calls().map_err(|error| io::Error::other(format!("seccomp: {error}")));
-    user.and(capabilities).and(filter)
+    let is_root = geteuid().is_root();
+    let directory = std::env::set_current_dir(dir);
+    let user = if is_root && directory.is_ok() { change_user(Path::new(".")) } else { Ok(()) };
+
+    // The same failures occur in this process, which reports them.
+    let broker = broker::start(|| drop(restrict(BROKER_CAPABILITIES)));
+
+    let root = directory.and_then(|()| if is_root { change_root() } else { Ok(()) });
+    root.and(user).and(broker).and(restrict(PROXY_CAPABILITIES))
+}
+
+fn change_root() -> io::Result<()> {
+    // The change of user has cleared the effective set.
+    keep_capabilities(CapabilitySet::all())?;
+    std::os::unix::fs::chroot(".").map_err(|error| io::Error::other(format!("chroot: {error}")))
+}
+
+fn restrict(capabilities: CapabilitySet) -> io::Result<()> {
+    let dropped = keep_capabilities(capabilities);
+    let filter = filter_system_calls(capabilities.contains(CapabilitySet::SYS_ADMIN));
+    dropped.and(filter.map_err(|error| io::Error::other(format!("seccomp: {error}"))))
 }
 
 /// Changes the effective IDs. The real user stays root, so that other unprivileged processes cannot signal this one.
@@ -73,14 +95,14 @@ fn change_user(dir: &Path) -> io::Result<()> {
     Ok(thread::set_thread_res_uid(Uid::ROOT, Uid::from_raw(UNPRIVILEGED_ID), Uid::ROOT)?)
 }
 
-fn drop_capabilities() -> io::Result<()> {
-    let kept = thread::capabilities(None)?.permitted & CAPABILITIES;
+fn keep_capabilities(capabilities: CapabilitySet) -> io::Result<()> {
+    let kept = thread::capabilities(None)?.permitted & capabilities;
     let sets = CapabilitySets { effective: kept, permitted: kept, inheritable: CapabilitySet::empty() };
     Ok(thread::set_capabilities(None, sets)?)
 }
 
 /// Other calls fail with `ENOSYS`, so that the C library falls back as on an older kernel.
-fn filter_system_calls() -> Result<(), Box<dyn Error>> {
+fn filter_system_calls(enters_namespaces: bool) -> Result<(), Box<dyn Error>> {
     let known = SYSTEM_CALLS.split_whitespace().filter_map(|name| name.parse::<Sysno>().ok());
     let mut rules: BTreeMap<i64, _> = known.map(|call| (call.id().into(), Vec::new())).collect();
     #[allow(clippy::unnecessary_cast, reason = "the types of the constants depend on the C library")]
@@ -93,6 +115,9 @@ fn filter_system_calls() -> Result<(), Box<dyn Error>> {
     ] {
         let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, value)?;
         rules.insert(call.id().into(), vec![SeccompRule::new(vec![condition])?]);
+    }
+    if !enters_namespaces {
+        rules.remove(&Sysno::setns.id().into());
     }
     let denied = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
     let filter = SeccompFilter::new(rules, denied, SeccompAction::Allow, std::env::consts::ARCH.try_into()?)?;

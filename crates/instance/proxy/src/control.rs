@@ -23,6 +23,12 @@ pub(crate) fn bind(dir: &Path, name: &str) -> io::Result<UnixListener> {
 }
 
 pub(crate) async fn connect(dir: &Path, name: &str) -> io::Result<UnixStream> {
+    // A confined proxy has no `/proc`, but its paths are short.
+    let path = dir.join(name);
+    if std::os::unix::net::SocketAddr::from_pathname(&path).is_ok() {
+        return UnixStream::connect(path).await;
+    }
+
     let dir = File::open(dir)?;
     UnixStream::connect(short_path(&dir, name)).await
 }

@@ -4,12 +4,12 @@
 use crate::control;
 use barque_proxy_api::local_request::Request;
 use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
-    SendFlags,
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags,
 };
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use tokio::io::Interest;
 use tokio::net::UnixStream;
@@ -17,14 +17,7 @@ use tokio::net::UnixStream;
 /// Sends sockets, each with the ID of its namespace.
 pub(crate) async fn export(stream: &UnixStream, sockets: Vec<(u64, OwnedFd)>) -> io::Result<()> {
     for (namespace, socket) in sockets {
-        let send = || {
-            let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-            let descriptors = [socket.as_fd()];
-            let id = namespace.to_be_bytes();
-            let mut ancillary = SendAncillaryBuffer::new(&mut space);
-            ancillary.push(SendAncillaryMessage::ScmRights(&descriptors));
-            Ok(rustix::net::sendmsg(stream, &[IoSlice::new(&id)], &mut ancillary, SendFlags::NOSIGNAL)?)
-        };
+        let send = || send_descriptor(stream, &namespace.to_be_bytes(), Some(socket.as_fd()));
         stream.async_io(Interest::WRITABLE, send).await?;
     }
     Ok(())
@@ -35,23 +28,54 @@ pub(crate) async fn import(dir: &Path, name: &str) -> io::Result<Vec<(u64, Owned
     let mut stream = control::connect(dir, name).await?;
     control::request(&mut stream, Request::ExportSockets(true)).await?;
     let receive = || {
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut ancillary = RecvAncillaryBuffer::new(&mut space);
         let mut id = [0; 8];
-        rustix::net::recvmsg(
-            &stream,
-            &mut [IoSliceMut::new(&mut id)],
-            &mut ancillary,
-            RecvFlags::CMSG_CLOEXEC,
-        )?;
-        let Some(RecvAncillaryMessage::ScmRights(mut descriptors)) = ancillary.drain().next() else {
-            return Ok(None);
-        };
-        Ok(descriptors.next().map(|socket| (u64::from_be_bytes(id), socket)))
+        let (_, socket) = receive_descriptor(&stream, &mut id)?;
+        Ok(socket.map(|socket| (u64::from_be_bytes(id), socket)))
     };
     let mut sockets = Vec::new();
     while let Some(socket) = stream.async_io(Interest::READABLE, receive).await? {
         sockets.push(socket);
     }
     Ok(sockets)
+}
+
+/// Sends one message over a Unix socket.
+pub(crate) fn send_descriptor(
+    channel: impl AsFd,
+    bytes: &[u8],
+    descriptor: Option<BorrowedFd<'_>>,
+) -> io::Result<()> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut ancillary = SendAncillaryBuffer::new(&mut space);
+    if descriptor.is_some() {
+        ancillary.push(SendAncillaryMessage::ScmRights(descriptor.as_slice()));
+    }
+
+    rustix::net::sendmsg(channel, &[IoSlice::new(bytes)], &mut ancillary, SendFlags::NOSIGNAL)?;
+    Ok(())
+}
+
+/// Receives what [`send_descriptor`] sends, and returns the length of the message with the descriptor.
+pub(crate) fn receive_descriptor(
+    channel: impl AsFd,
+    bytes: &mut [u8],
+) -> io::Result<(usize, Option<OwnedFd>)> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+    let message = rustix::net::recvmsg(
+        channel,
+        &mut [IoSliceMut::new(bytes)],
+        &mut ancillary,
+        RecvFlags::CMSG_CLOEXEC,
+    )?;
+
+    // The kernel discards a descriptor if this process has too many.
+    if message.flags.contains(ReturnFlags::CTRUNC) {
+        return Err(rustix::io::Errno::MFILE.into());
+    }
+
+    let Some(RecvAncillaryMessage::ScmRights(mut descriptors)) = ancillary.drain().next() else {
+        return Ok((message.bytes, None));
+    };
+    Ok((message.bytes, descriptors.next()))
 }

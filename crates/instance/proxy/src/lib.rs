@@ -13,6 +13,7 @@
 //! - A node that has a namespace connects from the machine's own only to host ports.
 //! - A draining target is reported as idle only if no proxy process has anything in flight to it.
 //! - The number of connections and flows is bounded, each has a timeout, and no node can take all of them.
+//! - The process that serves traffic can enter no namespace and, under root, sees only its own directory.
 //! - A port or host name stays with the listener that claimed it first.
 //!
 //! **Not here**: HTTP and the selection of targets (`barque-proxy-http`), the compilation of configurations
@@ -22,10 +23,11 @@
 //! - Configuration: `proxy`, `catalog`, `node`, `group`, `service`, `certificate`.
 //! - Traffic: `ports`, `routes`, `accept`, `limit`, `tcp`, `udp`, `activity`, `proxy_protocol`, `network`,
 //!   `health`.
-//! - Processes: `process`, `confine`, `control`, `handover`, `supervisor`.
+//! - Processes: `process`, `confine`, `broker`, `control`, `handover`, `supervisor`.
 
 mod accept;
 mod activity;
+mod broker;
 mod catalog;
 mod certificate;
 mod confine;

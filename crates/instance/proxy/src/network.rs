@@ -1,13 +1,13 @@
 //! Opens sockets inside network namespaces.
 
+use crate::broker;
 use barque_proxy_http::{Connector, Stream};
 use parking_lot::RwLock;
-use rustix::net::{AddressFamily, SocketFlags, SocketType};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use rustix::net::SocketType;
 use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,25 +21,15 @@ pub(crate) struct Namespace(Option<Arc<Foreign>>);
 struct Foreign {
     inode: u64,
     file: File,
-    /// The namespace of this process.
-    home: File,
     /// Whether the ports of Service Connect aliases are known to be redirected.
     redirects_aliases: AtomicBool,
 }
 
 impl Namespace {
     pub(crate) fn open(path: &str) -> io::Result<Self> {
-        let file = File::open(path)?;
-        let home = File::open("/proc/thread-self/ns/net")?;
+        let Some(file) = broker::open(path)? else { return Ok(Self(None)) };
         let inode = file.metadata()?.ino();
-        if inode == home.metadata()?.ino() {
-            return Ok(Self(None));
-        }
-        let namespace =
-            Self(Some(Arc::new(Foreign { inode, file, home, redirects_aliases: AtomicBool::new(false) })));
-        // Fails without the privilege, or if the file is not a namespace.
-        namespace.socket(([0, 0, 0, 0], 0).into(), SocketType::DGRAM)?;
-        Ok(namespace)
+        Ok(Self(Some(Arc::new(Foreign { inode, file, redirects_aliases: AtomicBool::new(false) }))))
     }
 
     /// Returns the inode number, or 0 for the namespace of this process.
@@ -56,28 +46,16 @@ impl Namespace {
     /// Redirects connections to aliases to their [`Self::alias_port`].
     pub(crate) fn redirect_aliases(&self) -> io::Result<()> {
         if let Some(foreign) = self.0.as_ref().filter(|it| !it.redirects_aliases.load(Ordering::Relaxed)) {
-            barque_host::network::redirect_aliases(&foreign.file)?;
+            broker::redirect_aliases(&foreign.file)?;
             foreign.redirects_aliases.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    /// Creates a non-blocking socket of the family of `address`. A socket stays in the namespace in which it
-    /// was created, so the thread is there for only one system call.
+    /// Creates a non-blocking socket of the family of `address`.
     pub(crate) fn socket(&self, address: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
-        let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
-        let create = || rustix::net::socket_with(family, kind, flags, None);
-        let Some(foreign) = &self.0 else { return Ok(create()?) };
-        move_into_link_name_space(foreign.file.as_fd(), Some(LinkNameSpaceType::Network))?;
-        let socket = create();
-        if let Err(error) = move_into_link_name_space(foreign.home.as_fd(), Some(LinkNameSpaceType::Network))
-        {
-            // The thread would open the sockets of other nodes in this namespace.
-            tracing::error!(%error, "failed to leave a network namespace");
-            std::process::abort();
-        }
-        Ok(socket?)
+        let namespace = self.0.as_ref().map(|foreign| &foreign.file);
+        broker::socket(namespace, address.is_ipv6(), kind == SocketType::DGRAM)
     }
 }
 

@@ -66,7 +66,10 @@ pub fn run(options: &ProxyOptions) -> Result<(), Error> {
         builder.worker_threads(options.threads.get());
     }
     let runtime = builder.enable_all().thread_name("proxy").build()?;
-    Ok(runtime.block_on(barque_proxy::serve(listener, &options.socket))?)
+
+    // The directory of the socket is now the working directory, and may be the root directory.
+    let socket = Path::new(".").join(options.socket.file_name().unwrap_or_default());
+    Ok(runtime.block_on(barque_proxy::serve(listener, &socket))?)
 }
 
 fn command(socket: &Path, threads: usize) -> Command {
