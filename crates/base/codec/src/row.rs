@@ -49,6 +49,7 @@ impl ToProto<Replicated> for Row {
             tags: self.tags.to_proto(),
             indexes: self.indexes.iter().map(index).collect(),
             references: self.references.iter().map(reference).collect(),
+            owner: self.owner.clone(),
         }
     }
 }
@@ -69,6 +70,7 @@ impl FromProto<Replicated> for Row {
             tags: Vec::from_proto(proto.tags)?,
             indexes: proto.indexes.into_iter().map(index).collect(),
             references: proto.references.into_iter().map(reference).collect::<Result<_, DecodeError>>()?,
+            owner: proto.owner,
         })
     }
 }

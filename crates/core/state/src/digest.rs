@@ -192,6 +192,9 @@ impl Fold {
         self.write_u64(*version);
         self.bytes(&row.body);
         self.bytes(&row.secret);
+        if !row.owner.is_empty() {
+            self.bytes(row.owner.as_bytes());
+        }
         self.write_u64(row.tags.len() as u64);
         for tag in &row.tags {
             self.text(&tag.key);

@@ -9,6 +9,7 @@
 //! - A row's version is the log index of the commit that last wrote it.
 //! - Every [`Reference`] points to an existing row.
 //! - No other row of the same kind shares a unique [`IndexEntry`].
+//! - No owner can use up the store or the quota of a kind.
 //! - The work of a commit is bounded by [`limits`], however large the store is.
 //! - Cloning takes constant time, and a clone is isolated from later commits.
 //!

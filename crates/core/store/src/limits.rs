@@ -14,6 +14,14 @@ pub const ROW_BYTES_MAX: usize = 256 << 10;
 /// Maximum total size of all rows. Writes that do not grow the store are accepted beyond it.
 pub const STORE_BYTES_MAX: usize = 1 << 30;
 
+/// How much one [owner](crate::Row::owner) may hold of the store's bytes or of a kind's quota, as a multiple of what
+/// is still free. One owner can thus take four fifths, and the next four fifths of the rest. The bytes of rows without
+/// an owner are limited in the same way for each kind.
+pub const SHARE_PER_FREE: u64 = 4;
+
+/// The last twentieth of the store and of each quota is reserved for rows without an owner.
+pub const RESERVE_DIVISOR: u64 = 20;
+
 /// Maximum number of conditions plus the rows that they cover, per commit.
 pub const READ_UNITS_MAX: u64 = 20_000;
 

@@ -25,14 +25,14 @@ pub enum StoreRejection {
         /// One of the rows that reference it.
         referrer: Key,
     },
-    /// The kind has the maximum number of rows.
+    /// The kind has the maximum number of rows, or the row's owner has its share of them.
     QuotaExceeded {
         /// The kind.
         kind: String,
         /// The maximum number of rows.
         quota: u32,
     },
-    /// The store has reached [`STORE_BYTES_MAX`](crate::limits::STORE_BYTES_MAX).
+    /// The store has reached [`STORE_BYTES_MAX`](crate::limits::STORE_BYTES_MAX), or the row's owner has its share of that.
     Full,
     /// A row or the commit violates another of the [`limits`](crate::limits), as the message explains.
     Invalid(String),
@@ -48,7 +48,7 @@ impl fmt::Display for StoreRejection {
             Self::QuotaExceeded { kind, quota } => {
                 write!(f, "The quota of {quota} resources of kind {kind} has been reached.")
             }
-            Self::Full => f.write_str("The resource store is full. Delete resources that are not needed."),
+            Self::Full => f.write_str("The resource store, or the caller's share of it, is full. Delete resources that are not needed."),
             Self::Invalid(message) => f.write_str(message),
         }
     }

@@ -56,13 +56,24 @@ pub struct Row {
     pub indexes: Vec<IndexEntry>,
     /// The rows that this row depends on.
     pub references: Vec<Reference>,
+    /// The user or role whose [share](crate::limits::SHARE_PER_FREE) the row counts against. It is empty for the
+    /// rows of administrators and of Barque itself.
+    pub owner: String,
 }
 
 impl Row {
-    /// Creates a row without a secret, tags, index entries or references.
+    /// Creates a row without a secret, tags, index entries, references or an owner.
     #[must_use]
     pub const fn new(key: Key, body: Vec<u8>) -> Self {
-        Self { key, body, secret: Vec::new(), tags: Vec::new(), indexes: Vec::new(), references: Vec::new() }
+        Self {
+            key,
+            body,
+            secret: Vec::new(),
+            tags: Vec::new(),
+            indexes: Vec::new(),
+            references: Vec::new(),
+            owner: String::new(),
+        }
     }
 
     /// Returns the size that counts towards the [`limits`](crate::limits): the length of all strings and
@@ -73,8 +84,13 @@ impl Row {
         let tags = self.tags.iter().map(|tag| tag.key.len() + tag.value.len());
         let indexes = self.indexes.iter().map(|entry| entry.name.len() + entry.value.len());
         let references = self.references.iter().map(|reference| reference.target.size_bytes());
-        let own = self.key.size_bytes() + self.body.len() + self.secret.len();
+        let own = self.key.size_bytes() + self.body.len() + self.secret.len() + self.owner.len();
         tags.chain(indexes).chain(references).chain([own]).map(|bytes| bytes + OVERHEAD_BYTES).sum()
+    }
+
+    /// Returns the name that the row's bytes are charged to: its owner or, without one, its kind.
+    pub(crate) fn payer(&self) -> &String {
+        if self.owner.is_empty() { &self.key.kind } else { &self.owner }
     }
 
     /// Returns the index and referrer selectors that match this row.

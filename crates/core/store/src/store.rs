@@ -1,7 +1,7 @@
 //! The store's tables and reads.
 
 use crate::commit::{Condition, Selector};
-use crate::row::{Key, VersionedRow};
+use crate::row::{Key, Row, VersionedRow};
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
@@ -17,6 +17,10 @@ pub struct Store {
     secondary: Map<(Selector, Key), VersionedRow>,
     /// Number of rows of each kind that has any.
     counts: Map<String, u64>,
+    /// Number of rows by owner and kind, for the rows that have an owner.
+    owned_counts: Map<(String, String), u64>,
+    /// Size of the rows of each [payer](crate::Row::payer).
+    charged_bytes: Map<String, u64>,
     size_bytes: usize,
 }
 
@@ -74,6 +78,16 @@ impl Store {
         self.counts.get(kind).copied().unwrap_or_default()
     }
 
+    /// Returns the number of rows that have the owner and the kind of `row`.
+    pub(crate) fn owned_count(&self, row: &Row) -> u64 {
+        self.owned_counts.get(&(row.owner.clone(), row.key.kind.clone())).copied().unwrap_or_default()
+    }
+
+    /// Returns the size of the rows that have the payer of `row`.
+    pub(crate) fn charged_bytes(&self, row: &Row) -> u64 {
+        self.charged_bytes.get(row.payer()).copied().unwrap_or_default()
+    }
+
     /// Returns the total [size](crate::Row::size_bytes) of all rows.
     #[must_use]
     pub const fn size_bytes(&self) -> usize {
@@ -96,7 +110,7 @@ impl Store {
         for selector in row.secondary_selectors() {
             self.secondary.insert_mut((selector, row.key.clone()), versioned.clone());
         }
-        self.counts.insert_mut(row.key.kind.clone(), self.count(&row.key.kind) + 1);
+        self.account(row, u64::saturating_add);
         self.size_bytes += row.size_bytes();
         self.rows.insert_mut(row.key.clone(), versioned);
     }
@@ -108,11 +122,26 @@ impl Store {
         for selector in row.secondary_selectors() {
             self.secondary.remove_mut(&(selector, key.clone()));
         }
-        match self.count(&key.kind) - 1 {
-            0 => _ = self.counts.remove_mut(&key.kind),
-            count => self.counts.insert_mut(key.kind.clone(), count),
-        }
+        self.account(&row, u64::saturating_sub);
         self.size_bytes -= row.size_bytes();
+    }
+
+    /// Adds a row to the totals of its kind and its owner, or subtracts it.
+    fn account(&mut self, row: &Row, change: fn(u64, u64) -> u64) {
+        let kind = &row.key.kind;
+        update(&mut self.counts, kind.clone(), |count| change(count, 1));
+        update(&mut self.charged_bytes, row.payer().clone(), |bytes| change(bytes, row.size_bytes() as u64));
+        if !row.owner.is_empty() {
+            update(&mut self.owned_counts, (row.owner.clone(), kind.clone()), |count| change(count, 1));
+        }
+    }
+}
+
+/// Changes a total. A total of 0 has no entry, so that equal stores compare equal.
+fn update<K: Ord>(totals: &mut Map<K, u64>, key: K, change: impl FnOnce(u64) -> u64) {
+    match change(totals.get(&key).copied().unwrap_or_default()) {
+        0 => _ = totals.remove_mut(&key),
+        total => totals.insert_mut(key, total),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Applies commits.
 
 use crate::commit::{Commit, Condition, Selector, Write};
-use crate::limits::{READ_UNITS_MAX, STORE_BYTES_MAX, WRITE_UNITS_MAX};
+use crate::limits::{READ_UNITS_MAX, RESERVE_DIVISOR, SHARE_PER_FREE, STORE_BYTES_MAX, WRITE_UNITS_MAX};
 use crate::rejection::StoreRejection;
 use crate::row::{IndexEntry, Key, OnDelete, Row, VersionedRow};
 use crate::store::Store;
@@ -27,7 +27,15 @@ impl Store {
                 Write::Delete(key) => batch.delete(key)?,
             }
         }
-        if batch.store.size_bytes() > STORE_BYTES_MAX.max(self.size_bytes()) {
+
+        let exceeds_share = |write: &Write| {
+            let Write::Put { row, .. } = write else { return false };
+            let held_bytes = self.charged_bytes(row);
+            batch.store.charged_bytes(row) > held_bytes
+                && holds_share(row, held_bytes, self.size_bytes() as u64, STORE_BYTES_MAX as u64)
+        };
+        let is_overfull = batch.store.size_bytes() > STORE_BYTES_MAX.max(self.size_bytes());
+        if is_overfull || commit.writes.iter().any(exceeds_share) {
             return Err(StoreRejection::Full);
         }
         *self = batch.store;
@@ -63,6 +71,14 @@ impl Store {
     }
 }
 
+/// Returns whether the payer of `row`, which has `held` of the `used` units, may take no more of `total`.
+fn holds_share(row: &Row, held: u64, used: u64, total: u64) -> bool {
+    let reserve = if row.owner.is_empty() { 0 } else { total / RESERVE_DIVISOR };
+    let free = total.saturating_sub(reserve).saturating_sub(used);
+
+    (held > 0 || !row.owner.is_empty()) && held >= free.saturating_mul(SHARE_PER_FREE)
+}
+
 fn holds_uniquely(row: &Row, entry: &IndexEntry) -> bool {
     row.indexes.iter().any(|each| each.is_unique && each.name == entry.name && each.value == entry.value)
 }
@@ -84,9 +100,21 @@ impl Batch {
             return Err(StoreRejection::QuotaExceeded { kind: row.key.kind.clone(), quota });
         }
         charge(&mut self.units, row.write_units() + replaced_units.unwrap_or_default())?;
+        self.check_share(row, quota)?;
         self.store.insert(VersionedRow { version: self.version, row: Arc::clone(row) });
         self.changed.insert(row.key.clone());
         self.store.check_constraints(row)
+    }
+
+    /// Rejects a new row whose owner already holds its share of the kind's quota.
+    fn check_share(&self, row: &Row, quota: u32) -> Result<(), StoreRejection> {
+        let count = self.store.owned_count(row);
+        let used = self.store.count(&row.key.kind);
+        if self.store.get(&row.key).is_none() && holds_share(row, count, used, quota.into()) {
+            let quota = u32::try_from(count).unwrap_or(quota);
+            return Err(StoreRejection::QuotaExceeded { kind: row.key.kind.clone(), quota });
+        }
+        Ok(())
     }
 
     fn delete(&mut self, key: &Key) -> Result<(), StoreRejection> {

@@ -28,6 +28,7 @@ fn row(id: &str, references: Vec<Reference>) -> Arc<Row> {
         tags: samples::tags(),
         indexes: vec![IndexEntry::unique("name", id), IndexEntry::new("path", "/")],
         references,
+        owner: String::new(),
     })
 }
 
@@ -118,11 +119,10 @@ fn any_row() -> impl Strategy<Value = Arc<Row>> {
     });
     let reference =
         prop_oneof![any_key().prop_map(Reference::restrict), any_key().prop_map(Reference::cascade)];
-    (any_key(), bytes(), bytes(), arbitrary::tags(), vec(entry, 0..3), vec(reference, 0..3)).prop_map(
-        |(key, body, secret, tags, indexes, references)| {
-            Arc::new(Row { key, body, secret, tags, indexes, references })
-        },
-    )
+    (any_key(), bytes(), bytes(), arbitrary::tags(), vec(entry, 0..3), vec(reference, 0..3), "[a-z/]{0,8}")
+        .prop_map(|(key, body, secret, tags, indexes, references, owner)| {
+            Arc::new(Row { key, body, secret, tags, indexes, references, owner })
+        })
 }
 
 pub(crate) fn any_rows() -> BoxedStrategy<Vec<VersionedRow>> {

@@ -35,14 +35,18 @@ pub(super) fn commit_with(change: &mut Change<'_>, wrapper: &CommitWith) -> Resu
         let message = "A command cannot be combined with a change to IAM or with a second commit.";
         return Err(Rejection::Store(StoreRejection::Invalid(message.into())));
     }
-    let mut store = change.state.store.clone();
-    let changed = store.commit(change.index, commit).map_err(Rejection::Store)?;
-    let output = super::dispatch(change, command)?;
-    if output.batch_rejection().is_none() {
-        change.state.store = store;
+
+    // The command may write rows too, so it must start from the committed ones.
+    let before = change.state.store.clone();
+    let changed = change.state.store.commit(change.index, commit).map_err(Rejection::Store)?;
+    let outcome = super::dispatch(change, command);
+
+    if outcome.as_ref().is_ok_and(|output| output.batch_rejection().is_none()) {
         change.events.extend(changed.into_iter().map(Event::ResourceChanged));
+    } else {
+        change.state.store = before;
     }
-    Ok(output)
+    outcome
 }
 
 fn writes_iam(commit: &Commit) -> bool {

@@ -39,6 +39,46 @@ fn store_of(rows: impl Iterator<Item = Row>) -> Store {
     rows.map(|row| VersionedRow { version: 1, row: Arc::new(row) }).collect()
 }
 
+/// Puts rows of `owner` until one is rejected, and returns their number.
+fn fill(store: &mut Store, owner: &str, body: &[u8], quota: u32) -> usize {
+    let mut put = |number: &usize| {
+        let row = Row { owner: owner.into(), ..Row::new(key(&format!("{owner}-{number}")), body.to_vec()) };
+        store.commit(1, &commit(vec![Write::Put { row: Arc::new(row), quota }])).is_ok()
+    };
+    (0..).take_while(|number| put(number)).count()
+}
+
+#[test]
+fn each_owner_leaves_a_part_of_a_quota() {
+    let mut store = Store::default();
+
+    let counts =
+        ["user/ann", "role/ci", "user/bob", "user/eve", ""].map(|owner| fill(&mut store, owner, &[], 100));
+
+    assert_eq!(counts, [76, 16, 3, 0, 5]);
+    assert_eq!(store, store.rows().cloned().collect(), "a snapshot restores the same totals");
+}
+
+#[test]
+fn one_owner_leaves_a_part_of_the_store() {
+    let mut store = Store::default();
+
+    // The zeroed bodies are never read, so they take little memory.
+    for number in 0.. {
+        let row = Row {
+            owner: "user/ann".into(),
+            ..Row::new(key(&number.to_string()), vec![0; ROW_BYTES_MAX - 1000])
+        };
+        if let Err(rejection) = store.commit(1, &commit(vec![put(row)])) {
+            assert_eq!(rejection, StoreRejection::Full);
+            break;
+        }
+    }
+
+    assert!(store.size_bytes() < STORE_BYTES_MAX / 100 * 81);
+    assert_eq!(fill(&mut store, "user/bob", &[], 10_000).min(1), 1);
+}
+
 #[test]
 fn delete_cascades_unless_a_surviving_row_restricts_it() {
     let cascade = |id| Reference::cascade(key(id));
@@ -115,6 +155,7 @@ fn digest_covers_every_part_of_a_row() {
         row("b", &[]),
         Row { body: vec![1], ..base() },
         Row { secret: vec![1], ..base() },
+        Row { owner: "user/ann".into(), ..base() },
         Row { tags: vec![Tag { key: "k".into(), value: "v".into() }], ..base() },
         Row { indexes: vec![IndexEntry::new("name", "v")], ..base() },
         Row { indexes: vec![IndexEntry::unique("name", "v")], ..base() },
