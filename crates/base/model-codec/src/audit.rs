@@ -43,7 +43,8 @@ impl ToProto for ChainedRecord {
 
     fn to_proto(&self) -> wire::ChainedRecord {
         let previous = self.previous.to_vec().into();
-        wire::ChainedRecord { number: self.number, previous, record: Some(self.record.to_proto()) }
+        let record = Some(self.record.to_proto());
+        wire::ChainedRecord { number: self.number, previous, record, is_detached: self.is_detached }
     }
 }
 
@@ -54,7 +55,7 @@ impl FromProto for ChainedRecord {
         let previous = digest(&proto.previous, "previous")?;
         let record = proto.record.ok_or(DecodeError::Missing { field: "record" })?;
         let record = AuditRecord::from_proto(record)?;
-        Ok(Self { number: proto.number, previous, record })
+        Ok(Self { number: proto.number, previous, record, is_detached: proto.is_detached })
     }
 }
 

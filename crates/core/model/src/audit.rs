@@ -29,6 +29,17 @@ pub struct AuditRecord {
     pub count: u32,
 }
 
+/// Returns the name under which the records of `principal` are counted. All sessions of a role share one, as do all
+/// agents. Otherwise, anyone with many tasks or a reusable join token would have many shares of the trail.
+#[must_use]
+pub fn payer(principal: &str) -> &str {
+    if principal.starts_with("agent/") {
+        return "agent";
+    }
+    let role = principal.contains(":assumed-role/").then(|| principal.rsplit_once('/')).flatten();
+    role.map_or(principal, |(role, _)| role)
+}
+
 /// The head of the audit trail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct AuditHead {
@@ -67,7 +78,7 @@ impl AuditHead {
         let link = |record: AuditRecord| {
             let previous = head;
             head = head.after(&record);
-            ChainedRecord { number: head.count, previous: previous.digest, record }
+            ChainedRecord { number: head.count, previous: previous.digest, record, is_detached: false }
         };
         records.into_iter().map(link).collect()
     }
@@ -82,6 +93,8 @@ pub struct ChainedRecord {
     pub previous: [u8; 32],
     /// The record.
     pub record: AuditRecord,
+    /// Whether the record was kept after the records around it were evicted. The chain no longer proves it.
+    pub is_detached: bool,
 }
 
 impl ChainedRecord {

@@ -122,10 +122,17 @@ impl Trail {
 struct Chain {
     first: u64,
     last: Option<AuditHead>,
+    /// Number of records before the chain.
+    detached: u64,
 }
 
 impl Chain {
     fn add(&mut self, call: &ChainedRecord) -> Result<(), Error> {
+        if call.is_detached && self.last.is_none() {
+            self.detached += 1;
+            return Ok(());
+        }
+
         if let Some(last) = self.last {
             if call.number != last.count + 1 {
                 let after = last.count;
@@ -159,6 +166,15 @@ impl Chain {
         print(&format!(
             "calls {} to {} are intact; the last one has the digest {digest}",
             self.first, last.count
+        ))?;
+
+        let earlier = self.first.saturating_sub(1);
+        if earlier == 0 {
+            return Ok(());
+        }
+        let kept = self.detached;
+        print(&format!(
+            "{earlier} earlier calls are not verified: {kept} of them are present, but detached from the chain"
         ))
     }
 }
@@ -176,6 +192,8 @@ struct ExportedRecord {
     outcome: String,
     master: String,
     count: u32,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    detached: bool,
 }
 
 impl ExportedRecord {
@@ -184,15 +202,38 @@ impl ExportedRecord {
             call.record.clone();
         let number = call.number;
         let previous = hex::encode(call.previous);
-        Self { number, previous, at_ms: at.0, principal, source, action, resources, outcome, master, count }
+        Self {
+            number,
+            previous,
+            at_ms: at.0,
+            principal,
+            source,
+            action,
+            resources,
+            outcome,
+            master,
+            count,
+            detached: call.is_detached,
+        }
     }
 
     fn call(self) -> Option<ChainedRecord> {
-        let Self { number, previous, at_ms, principal, source, action, resources, outcome, master, count } =
-            self;
+        let Self {
+            number,
+            previous,
+            at_ms,
+            principal,
+            source,
+            action,
+            resources,
+            outcome,
+            master,
+            count,
+            detached,
+        } = self;
         let at = Timestamp(at_ms);
         let record = AuditRecord { at, principal, source, action, resources, outcome, master, count };
         let previous = hex::decode(previous).ok()?.try_into().ok()?;
-        Some(ChainedRecord { number, previous, record })
+        Some(ChainedRecord { number, previous, record, is_detached: detached })
     }
 }

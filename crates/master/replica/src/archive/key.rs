@@ -7,6 +7,7 @@ const TASK: u8 = b't';
 const ID: u8 = b'i';
 const EVENT: u8 = b'e';
 const CALL: u8 = b'a';
+const DETACHED_CALL: u8 = b'd';
 
 /// Sort key of a task: its stop time and ID.
 pub(super) type TaskPosition = (Timestamp, TaskId);
@@ -62,6 +63,12 @@ pub(super) type CallPosition = (u64, Timestamp);
 
 pub(super) fn for_call((number, at): CallPosition) -> Vec<u8> {
     [[CALL].as_slice(), &number.to_be_bytes(), &at.0.to_be_bytes()].concat()
+}
+
+pub(super) fn for_detached_call(position: CallPosition) -> Vec<u8> {
+    let mut key = for_call(position);
+    key[0] = DETACHED_CALL;
+    key
 }
 
 pub(super) fn read_call(key: &[u8]) -> Option<CallPosition> {

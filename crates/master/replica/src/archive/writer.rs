@@ -115,6 +115,7 @@ struct Store {
     calls: Series,
     /// Number of the newest audit record.
     last_call: u64,
+    detached: calls::Detached,
 }
 
 impl ArchiveWriter {
@@ -297,8 +298,8 @@ impl Store {
     fn new(records: Records) -> io::Result<Self> {
         let count = records.count(key::for_id(0)..=key::for_id(u128::MAX))?;
         let (events, last_event_index) = events::open(&records)?;
-        let (calls, last_call) = calls::open(&records)?;
-        Ok(Self { records, count, events, last_event_index, calls, last_call })
+        let (calls, last_call, detached) = calls::open(&records)?;
+        Ok(Self { records, count, events, last_event_index, calls, last_call, detached })
     }
 
     fn add_tasks(&mut self, tasks: &[Arc<Task>]) -> io::Result<()> {

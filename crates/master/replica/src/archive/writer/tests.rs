@@ -1,5 +1,6 @@
 use super::*;
 use crate::archive::key::TaskPosition;
+use barque_model::ChainedRecord;
 use barque_model::TaskId;
 use barque_state::builder::Builder;
 use tempfile::TempDir;
@@ -181,8 +182,37 @@ fn audit_trail_continues_across_restart_without_gaps() {
     );
     second.limits.calls_max = 20;
     second.trim();
-    assert_eq!(
-        second.with_store(|store| store.calls_after(0, 999)).expect("the read succeeds"),
-        trail[130..]
-    );
+    let detached = trail[110..130].iter().map(|call| ChainedRecord { is_detached: true, ..call.clone() });
+    let expected: Vec<_> = detached.chain(trail[130..].iter().cloned()).collect();
+    assert_eq!(second.with_store(|store| store.calls_after(0, 999)).expect("the read succeeds"), expected);
+}
+
+#[test]
+fn flood_of_one_role_keeps_the_records_of_others() {
+    let call = |principal: String| AuditRecord {
+        at: Timestamp(1),
+        principal,
+        source: String::new(),
+        action: "ecs:TagResource".into(),
+        resources: String::new(),
+        outcome: "OK".into(),
+        master: "m-1".into(),
+        count: 1,
+    };
+    let others = (0..30).map(|_| call("arn:aws:iam::1:user/ann".to_owned()));
+    let flood = (0..2000).map(|session| call(format!("arn:aws:sts::1:assumed-role/flood/{session}")));
+    let trail = AuditHead::default().chain(others.chain(flood).collect());
+    let dir = TempDir::new().expect("a directory");
+
+    // The writer restarts in between, so it has to count the detached records again.
+    for part in trail.chunks(700) {
+        let mut writer = new_writer(&dir, LIMITS);
+        writer.add_calls(part);
+        writer.trim();
+    }
+
+    let kept =
+        new_writer(&dir, LIMITS).with_store(|store| store.calls_after(0, 999)).expect("the read succeeds");
+    let numbers: Vec<u64> = kept.iter().map(|call| call.number).collect();
+    assert_eq!(numbers, (1..=30).chain(1861..=2030).collect::<Vec<_>>());
 }
