@@ -20,6 +20,14 @@ use crate::error::{Code, Error};
 use crate::schema::Schema;
 use crate::validate::path::truncate;
 
+pub use json::document as parse_json;
+
+/// Maximum number of values in a body. Each takes about 64 bytes in memory, however short it is in the body, and a
+/// body is parsed before the call is authorized.
+const VALUES_MAX: usize = 250_000;
+/// The number of values that an object counts as, because its map and then its typed form take about a kilobyte.
+const OBJECT_VALUES: usize = 16;
+
 /// Names that come from the caller are truncated to this size in messages.
 const NAME_BYTES_MAX: usize = 128;
 

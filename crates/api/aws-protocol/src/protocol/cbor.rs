@@ -1,5 +1,6 @@
 //! The rpcv2Cbor protocol: the operation is in the path, and both bodies are CBOR (RFC 8949).
 
+use super::{OBJECT_VALUES, VALUES_MAX};
 use std::convert::Infallible;
 
 use http::request::Parts;
@@ -17,9 +18,6 @@ use crate::shape::Blob;
 
 /// Maximum nesting of a body, which bounds the recursion.
 const DEPTH_MAX: usize = 64;
-/// Maximum data items in a body. An item of one byte takes 32 in memory, so the size of the body is too weak a
-/// bound.
-const ITEMS_MAX: usize = 250_000;
 
 /// Returns the service and the operation of the path `PREFIX/service/SERVICE/operation/OPERATION`.
 pub(super) fn target(parts: &Parts) -> Option<(&str, &str)> {
@@ -59,7 +57,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn value(&mut self, depth: usize) -> Result<Value, DecodeError> {
         self.items += 1;
-        if depth > DEPTH_MAX || self.items > ITEMS_MAX {
+        if depth > DEPTH_MAX || self.items > VALUES_MAX {
             return Err(DecodeError::message("too many items, or too deeply nested"));
         }
         let decoder = &mut self.decoder;
@@ -89,6 +87,7 @@ impl Reader<'_> {
             }
             Type::Map | Type::MapIndef => {
                 let mut remaining = decoder.map()?;
+                self.items += OBJECT_VALUES - 1;
                 let mut object = Map::new();
                 while self.has_next(&mut remaining)? {
                     if object.insert(self.text()?, self.value(depth + 1)?).is_some() {

@@ -4,14 +4,8 @@ use bytes::Bytes;
 use http::{HeaderMap, Response, StatusCode};
 use serde_json::{Map, Value};
 
-use super::{Call, Encoded, Input, respond};
+use super::{Call, Encoded, Input, OBJECT_VALUES, VALUES_MAX, respond};
 use crate::error::{Code, Error};
-
-/// Maximum values in a body above [`SMALL_BODY_BYTES_MAX`]. A value can take a hundred times its size in memory, and
-/// a body is parsed before the call is authorized.
-const VALUES_MAX: usize = 100_000;
-/// The size up to which the size of a body is a sufficient bound.
-const SMALL_BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Returns the prefix and the operation of `X-Amz-Target`.
 pub(super) fn target(headers: &HeaderMap) -> Option<(&str, &str)> {
@@ -28,13 +22,17 @@ pub(super) fn decode(headers: &HeaderMap, body: &[u8]) -> Result<Call, Error> {
 
 /// Parses the body. An empty body is an empty structure, as on AWS. The JSON parser limits nesting to 128
 /// levels.
-pub(super) fn document(body: &[u8]) -> Result<Value, Error> {
+///
+/// # Errors
+///
+/// Returns `SerializationException` if the body is not a JSON object, or has too many values.
+pub fn document(body: &[u8]) -> Result<Value, Error> {
     if body.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Object(Map::new()));
     }
     let serialization_error = |message: String| Error::new(Code::Serialization, message);
-    if body.len() > SMALL_BODY_BYTES_MAX && count_values(body) > VALUES_MAX {
-        return Err(serialization_error(format!("The body has more than {VALUES_MAX} values.")));
+    if body.len() > VALUES_MAX / OBJECT_VALUES && count_values(body) > VALUES_MAX {
+        return Err(serialization_error("The body has too many values.".to_owned()));
     }
     match serde_json::from_slice(body) {
         Ok(document @ Value::Object(_)) => Ok(document),
@@ -43,7 +41,7 @@ pub(super) fn document(body: &[u8]) -> Result<Value, Error> {
     }
 }
 
-/// Returns an upper bound of the number of array elements and object members, without allocating.
+/// Returns the memory that the parsed body takes, in the unit of [`VALUES_MAX`], without allocating.
 fn count_values(body: &[u8]) -> usize {
     let mut bytes = body.iter();
     let mut count = 0;
@@ -52,7 +50,9 @@ fn count_values(body: &[u8]) -> usize {
         match byte {
             b'"' => is_in_string = !is_in_string,
             b'\\' if is_in_string => _ = bytes.next(),
-            b',' | b'[' | b'{' if !is_in_string => count += 1,
+            b',' if !is_in_string => count += 1,
+            b'[' if !is_in_string => count += 3,
+            b'{' if !is_in_string => count += OBJECT_VALUES,
             _ => {}
         }
     }
@@ -80,9 +80,13 @@ mod tests {
     #[test]
     fn bounds_values_of_large_body() {
         // Punctuation in a string does not count, and an escape does not end the string or hide its end.
-        let text = format!("\"{}\\", ",".repeat(SMALL_BODY_BYTES_MAX));
+        let text = format!("\"{}\\", ",".repeat(VALUES_MAX));
         let parse = |count| document(json!({"a": text, "b": vec![0; count]}).to_string().as_bytes());
-        assert!(parse(VALUES_MAX - 2).is_ok());
+        assert!(parse(VALUES_MAX - 20).is_ok());
+        assert!(
+            document(json!({"a": vec![json!({"": 0}); VALUES_MAX / OBJECT_VALUES]}).to_string().as_bytes())
+                .is_err()
+        );
         assert_eq!(parse(VALUES_MAX).err().map(|error| error.code), Some(Code::Serialization));
     }
 }

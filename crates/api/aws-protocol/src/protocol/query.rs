@@ -17,6 +17,8 @@ const DEPTH_MAX: usize = 32;
 /// Maximum distinct name prefixes in a form, which bounds its memory. The largest valid requests, such as
 /// 1,000 metric values with their dimensions, have fewer.
 const NODES_MAX: usize = 50_000;
+/// Maximum number of prefixes that have further components. Each takes about 800 bytes.
+const PARENTS_MAX: usize = 14_000;
 
 /// The parameters whose names share a prefix.
 #[derive(Default)]
@@ -35,6 +37,7 @@ pub(super) fn decode(body: &[u8]) -> Result<Call, Error> {
     let text = std::str::from_utf8(body).map_err(|_| malformed("The form is not valid UTF-8."))?;
     let mut root = Node::default();
     let mut nodes = 0;
+    let mut parents = 0;
     for pair in text.trim_end().split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let name = unescape(name)?;
@@ -42,7 +45,8 @@ pub(super) fn decode(body: &[u8]) -> Result<Call, Error> {
         let mut node = &mut root;
         for (depth, component) in name.split('.').enumerate() {
             nodes += usize::from(!node.children.contains_key(component));
-            if depth >= DEPTH_MAX || nodes > NODES_MAX {
+            parents += usize::from(node.children.is_empty());
+            if depth >= DEPTH_MAX || nodes > NODES_MAX || parents > PARENTS_MAX {
                 return Err(malformed("The form has too many parameters, or nests them too deeply."));
             }
             node = node.children.entry(component.to_owned()).or_default();
