@@ -36,7 +36,7 @@ const SYSTEM_CALLS: &str = "\
     accept accept4 bind connect getpeername getsockname getsockopt listen recvfrom recvmmsg recvmsg sendmmsg sendmsg \
     sendto setsockopt shutdown socket socketpair splice \
     epoll_create1 epoll_ctl epoll_pwait epoll_pwait2 epoll_wait eventfd2 pipe2 poll ppoll \
-    close dup dup3 fcntl fdatasync fstat fsync getdents64 lseek lstat mkdir mkdirat newfstatat fstatat open openat \
+    close dup dup3 fdatasync fstat fsync getdents64 lseek lstat mkdir mkdirat newfstatat fstatat open openat \
     pread64 read readlink readlinkat readv rename renameat renameat2 stat statx unlink unlinkat write writev \
     brk madvise membarrier mmap mprotect mremap munmap \
     clone exit exit_group futex getcpu getpid gettid getrandom getrlimit getrusage prlimit64 restart_syscall rseq \
@@ -109,12 +109,20 @@ fn filter_system_calls(enters_namespaces: bool) -> Result<(), Box<dyn Error>> {
     for (call, argument, value) in [
         (Sysno::setns, 1, libc::CLONE_NEWNET as u64),
         (Sysno::ioctl, 1, libc::FIONBIO as u64),
+        // `F_SETOWN` would let the kernel signal other processes on behalf of the real user, which is root.
+        (Sysno::fcntl, 1, libc::F_DUPFD_CLOEXEC as u64),
+        (Sysno::fcntl, 1, libc::F_GETFD as u64),
+        (Sysno::fcntl, 1, libc::F_GETFL as u64),
+        (Sysno::fcntl, 1, libc::F_GETPIPE_SZ as u64),
+        (Sysno::fcntl, 1, libc::F_SETFD as u64),
+        (Sysno::fcntl, 1, libc::F_SETFL as u64),
+        (Sysno::fcntl, 1, libc::F_SETPIPE_SZ as u64),
         (Sysno::prctl, 0, libc::PR_SET_NAME as u64),
         // For `abort`.
         (Sysno::tgkill, 0, std::process::id().into()),
     ] {
         let condition = SeccompCondition::new(argument, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, value)?;
-        rules.insert(call.id().into(), vec![SeccompRule::new(vec![condition])?]);
+        rules.entry(call.id().into()).or_default().push(SeccompRule::new(vec![condition])?);
     }
     if !enters_namespaces {
         rules.remove(&Sysno::setns.id().into());
