@@ -21,7 +21,7 @@ fn issue(installation: &Installation, lifetime_days: u32, age_days: i64) -> Stri
     faults.shift_clock(-age_days * DAY_S);
 
     let mut command = command_line::command(installation);
-    command.args(["authority", "operator", "ann", "--days", &lifetime_days.to_string()]);
+    command.args(["authority", "operator", "ann", "--root", "--days", &lifetime_days.to_string()]);
     command.arg("--authority").arg(installation.data_dir().join("authority.pem"));
     let output = command.envs(faults.environment()).output_with_timeout().unwrap();
     assert!(output.status.success(), "{output:?}");
@@ -42,7 +42,7 @@ async fn operator_certificate_raises_an_alarm_when_it_is_used() {
 
     let identity = issue(installation, 365, 360);
     text(installation, &["cluster", "ls", "--identity", &identity]);
-    until_output(installation, &["status"], DEGRADED, &["`barque authority operator ann`"]).await;
+    until_output(installation, &["status"], DEGRADED, &["`barque authority operator ann --root`"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

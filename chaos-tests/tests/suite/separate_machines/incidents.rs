@@ -211,7 +211,7 @@ fn restores_as_root_with_hand_written_configuration() {
     site.add("master-1", "10.0.1.10");
     site["master-1"].run(
         "mkdir /etc/barque; cd /etc/barque; barque authority create authority.pem
-        barque authority operator ann > /mnt/shared/ann.pem",
+        barque authority operator ann --root > /mnt/shared/ann.pem",
     );
     for to in ["/var/tmp/backups", "/home/backups", "/mnt/shared/backups"] {
         let master = &site["master-1"];

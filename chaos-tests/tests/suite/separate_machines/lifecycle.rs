@@ -39,7 +39,7 @@ fn hosts_join_and_leave() {
     assert!(joined.contains("as a voter") && joined.contains("tolerates the failure of 1"), "{joined}");
     check_repetition(&first, &second, (for_masters, for_agents));
     check_secrets(&first, &[&first, &second, &worker]);
-    check_missing_cluster_and_unreadable_key(&third);
+    check_wrong_cluster_and_unreadable_key(&third);
 
     worker.wait_until("[ $(wc -l < /var/lib/barque/agent/masters) = 3 ]");
     first.power_off();
@@ -54,6 +54,7 @@ fn hosts_join_and_leave() {
     worker.run(&format!("{BINARY} join {for_agents}; barque uninstall --purge"));
     assert_eq!(worker.run(SNAPSHOT), clean);
     assert!(!second.run("barque instance ls").contains(worker.name()));
+    check_grant_of_a_team(&second, &worker);
 
     first.run("barque uninstall");
     second.run("barque uninstall --purge");
@@ -87,10 +88,13 @@ fn check_rejections(
         (format!("join --master {forged}"), "no master accepted"),
         (format!("join --master --name {} {for_masters}", master.name()), "already named"),
         (format!("join --master --address 10.9.9.9 {for_masters}"), "not an address of this host"),
-        (format!("join --cluster web {for_agents}"), "cluster web does not exist"),
+        (format!("join --cluster web {for_agents}"), "barque join-token --cluster web"),
     ] {
         assert_fails(host, &arguments, cause);
     }
+    host.run("mkdir /etc/ecs; echo ECS_CLUSTER=web > /etc/ecs/ecs.config");
+    assert_fails(host, &format!("join {for_agents}"), "ECS_CLUSTER in ecs.config is web");
+    host.run("rm -r /etc/ecs");
     host.run("systemd-run --unit blocker systemd-socket-activate --listen 7020 sleep infinity");
     host.wait_until("ss -Hltn 'sport = 7020' | grep .");
     assert_fails(host, "init", "is in use");
@@ -112,6 +116,24 @@ fn check_repetition(first: &Machine, both_roles: &Machine, (for_masters, for_age
     assert_fails(both_roles, "init", "has joined an existing installation");
 }
 
+/// Checks that a team's token admits a host to its cluster without roles, and again after a deregistration.
+fn check_grant_of_a_team(master: &Machine, host: &Machine) {
+    let name = host.name();
+    let output = master.run("barque cluster create red > /dev/null; barque join-token --cluster red");
+    let join = format!("{BINARY} join {}", agent_token(&output));
+
+    host.run(&join);
+    let instance = master.run(&format!("barque instance show {name} --cluster red -o json"));
+    assert!(instance.contains("ecs.os-type"), "{instance}");
+    assert!(!instance.contains("ingress-address") && !instance.contains("kubernetes-keys"), "{instance}");
+
+    master.run(&format!("barque instance deregister {name} --cluster red --force"));
+    host.wait_until("journalctl --unit barque-agent | grep 'has no grant'");
+    host.run(&join);
+    master.wait_until(&format!("barque instance ls --cluster red | grep {name}"));
+    host.run("barque uninstall --purge");
+}
+
 /// Checks that no token or key is in a journal or in a file that other users can read.
 fn check_secrets(master: &Machine, hosts: &[&Machine]) {
     let secret = master.run("eval \"$(barque env)\"; printf %s $AWS_SECRET_ACCESS_KEY");
@@ -127,11 +149,11 @@ fn check_secrets(master: &Machine, hosts: &[&Machine]) {
     }
 }
 
-fn check_missing_cluster_and_unreadable_key(host: &Machine) {
+fn check_wrong_cluster_and_unreadable_key(host: &Machine) {
     host.run("barque doctor; chown root /etc/barque/authority.pem");
     assert_fails(host, "doctor", "cannot read /etc/barque/authority.pem");
     host.run("chown barque /etc/barque/authority.pem; mkdir -p /etc/ecs; echo ECS_CLUSTER=web > /etc/ecs/ecs.config");
-    assert_fails(host, "doctor", "cluster web does not exist");
+    assert_fails(host, "doctor", "grant is not for the cluster 'web'");
     host.run("rm /etc/ecs/ecs.config");
 }
 

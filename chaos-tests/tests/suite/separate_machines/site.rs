@@ -164,7 +164,7 @@ impl Site {
 
         self["master-1"].run(&format!(
             "barque user create outside; barque policy attach outside AdministratorAccess
-            barque authority operator outside --authority /etc/barque/authority.pem > {SHARED_DIR}/outside.pem"
+            barque authority operator outside --root --authority /etc/barque/authority.pem > {SHARED_DIR}/outside.pem"
         ));
         self["client"].run(&format!("dpkg --install {}", self.package));
     }

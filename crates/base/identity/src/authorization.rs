@@ -1,7 +1,7 @@
 //! Role-based authorization of RPCs on the gRPC ports.
 
 use crate::connection::{Caller, Peer};
-use crate::name::Role;
+use crate::name::{Identity, Role};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::Status;
@@ -20,6 +20,9 @@ pub enum Access {
 /// Path prefix under which the gRPC port serves the AWS endpoint, including the image registry. Agents forward
 /// the requests of their containers there.
 pub const AWS_PATH: &str = "/aws";
+
+/// The call with which an agent registers. It checks the agent's grant itself, after a read barrier.
+const SESSION_PATH: &str = "/barque.agent.v1.AgentService/Session";
 
 /// The response body for requests that are not gRPC calls.
 const NOT_GRPC: &str = "this port serves only gRPC: use grpc.health.v1.Health, or /readyz on the AWS port\n";
@@ -93,18 +96,38 @@ pub fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
 /// Callback for denied calls. Receives the peer, the path and the returned status.
 pub type DenialHook = Arc<dyn Fn(&Peer, &str, &Status) + Send + Sync>;
 
+/// Returns whether the masters hold a grant for an agent, according to the local state.
+pub type GrantCheck = Arc<dyn Fn(&Identity) -> bool + Send + Sync>;
+
+/// Refuses the calls of an agent that has no grant, except those that report this or give it a new one.
+fn require_grant(caller: &Caller, path: &str, has_grant: &GrantCheck) -> Result<(), Status> {
+    let Caller::Authenticated(identity) = caller else { return Ok(()) };
+    let is_open = |(prefix, access): &(&str, Access)| *access == Access::Any && path.starts_with(prefix);
+    if identity.role() != Role::Agent
+        || path == SESSION_PATH
+        || PERMISSIONS.iter().any(is_open)
+        || has_grant(identity)
+    {
+        return Ok(());
+    }
+
+    // The status invites a retry, because this master may not have applied a new grant yet.
+    Err(Status::unavailable(format!("{identity} has no grant on this master: it may have been deregistered")))
+}
+
 /// Adds authorization to a gRPC server whose connections come from
 /// [`Security::incoming`](crate::Security::incoming).
 #[derive(Clone, Default)]
 pub struct AuthorizationLayer {
     on_denied: Option<DenialHook>,
+    has_grant: Option<GrantCheck>,
 }
 
 impl AuthorizationLayer {
-    /// Creates a layer that reports each denied call to a callback.
+    /// Creates a layer for a port that serves agents. It reports each denied call to `on_denied`.
     #[must_use]
-    pub fn with_denial_hook(on_denied: DenialHook) -> Self {
-        Self { on_denied: Some(on_denied) }
+    pub fn new(has_grant: GrantCheck, on_denied: DenialHook) -> Self {
+        Self { on_denied: Some(on_denied), has_grant: Some(has_grant) }
     }
 }
 
@@ -112,7 +135,7 @@ impl<S> Layer<S> for AuthorizationLayer {
     type Service = Authorization<S>;
 
     fn layer(&self, inner: S) -> Authorization<S> {
-        Authorization { inner, on_denied: self.on_denied.clone() }
+        Authorization { inner, layer: self.clone() }
     }
 }
 
@@ -120,7 +143,7 @@ impl<S> Layer<S> for AuthorizationLayer {
 #[derive(Clone)]
 pub struct Authorization<S> {
     inner: S,
-    on_denied: Option<DenialHook>,
+    layer: AuthorizationLayer,
 }
 
 impl<S> Service<http::Request<Body>> for Authorization<S>
@@ -148,12 +171,14 @@ where
             *response.status_mut() = http::StatusCode::UNSUPPORTED_MEDIA_TYPE;
             return futures::future::Either::Left(std::future::ready(Ok(response)));
         }
-        match authorize(&peer.caller, path) {
+        let AuthorizationLayer { on_denied, has_grant } = &self.layer;
+        let granted = |()| has_grant.iter().try_for_each(|check| require_grant(&peer.caller, path, check));
+        match authorize(&peer.caller, path).and_then(granted) {
             Ok(()) => futures::future::Either::Right(self.inner.call(request)),
             Err(status) => {
                 let address = peer.address.map(tracing::field::display);
                 tracing::warn!(address, path, reason = status.message(), "denied a call");
-                if let Some(hook) = &self.on_denied {
+                if let Some(hook) = on_denied {
                     hook(peer, path, &status);
                 }
                 futures::future::Either::Left(std::future::ready(Ok(status.into_http())))

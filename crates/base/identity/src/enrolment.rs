@@ -8,11 +8,13 @@ use crate::name::{Identity, Role};
 use crate::proxy::Proxy;
 use crate::security::Security;
 use crate::token::JoinToken;
+use barque_model::{Grant, InstanceId};
 use barque_proto::agent::v1::certificate_service_client::CertificateServiceClient;
 use barque_proto::agent::v1::certificate_service_server::{CertificateService, CertificateServiceServer};
 use barque_proto::agent::v1::{
     GetAuthorityRequest, GetAuthorityResponse, IssueCertificateRequest, IssueCertificateResponse,
 };
+use futures::future::BoxFuture;
 use rcgen::{CertificateParams, KeyPair};
 use rustls::pki_types::CertificateDer;
 use std::net::IpAddr;
@@ -33,11 +35,16 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// or an error code).
 pub type AuditHook = Arc<dyn Fn(&str, Option<IpAddr>, &str, &str) + Send + Sync>;
 
+/// Stores the grant of an instance. Without a grant, it checks that the instance still has one.
+pub type GrantHook =
+    Arc<dyn Fn(InstanceId, Option<Grant>) -> BoxFuture<'static, Result<(), Status>> + Send + Sync>;
+
 /// Issues certificates to agents and sends the CA to new masters.
 #[derive(Clone)]
 pub struct CertificateIssuer {
     ca: Arc<CertificateAuthority>,
     audit: AuditHook,
+    grants: GrantHook,
 }
 
 impl std::fmt::Debug for CertificateIssuer {
@@ -49,40 +56,44 @@ impl std::fmt::Debug for CertificateIssuer {
 impl CertificateIssuer {
     /// Creates the service for the gRPC port.
     #[must_use]
-    pub fn service(ca: Arc<CertificateAuthority>, audit: AuditHook) -> CertificateServiceServer<Self> {
-        CertificateServiceServer::new(Self { ca, audit })
+    pub fn service(
+        ca: Arc<CertificateAuthority>,
+        audit: AuditHook,
+        grants: GrantHook,
+    ) -> CertificateServiceServer<Self> {
+        CertificateServiceServer::new(Self { ca, audit, grants })
     }
 
-    /// Returns the identity to certify. An agent with a certificate keeps its identity; a host with a join
-    /// token becomes a new instance.
-    fn resolve_identity(&self, peer: Option<&Peer>, join_token: &str) -> Result<Identity, Status> {
-        if let Some(Caller::Authenticated(identity) | Caller::Expired(identity)) =
-            peer.map(|peer| &peer.caller)
-            && identity.role() == Role::Agent
-        {
-            return Ok(identity.clone());
-        }
-        let instance = format!("{:032x}", rand::random::<u128>());
-        self.admit(peer, join_token, (Role::Agent, &instance), ISSUE_CERTIFICATE_ACTION)
-    }
-
-    /// Verifies a join token for `role`, audits the attempt and returns the new identity.
+    /// Verifies a join token for the role of `identity`, audits the attempt and returns the token's grant.
     fn admit(
         &self,
         peer: Option<&Peer>,
         join_token: &str,
-        (role, name): (Role, &str),
+        identity: &Identity,
         action: &str,
-    ) -> Result<Identity, Status> {
-        let token = JoinToken::parse(join_token).and_then(|token| token.verify(&self.ca, role));
-        let admitted = token.and_then(|()| Identity::new(role, name));
+    ) -> Result<Grant, Status> {
+        let verify = |token: JoinToken| token.verify(&self.ca, identity.role()).map(|()| token);
+        let admitted = JoinToken::parse(join_token).and_then(verify);
+
         let source = peer.and_then(|peer| peer.address).map(|address| address.ip());
         match &admitted {
-            Ok(identity) => (self.audit)(&identity.to_string(), source, action, "OK"),
+            Ok(_) => (self.audit)(&identity.to_string(), source, action, "OK"),
             Err(_) => (self.audit)("", source, action, "Unauthenticated"),
         }
-        admitted.map_err(|error| Status::unauthenticated(error.to_string()))
+        admitted
+            .map(|token| token.grant().clone())
+            .map_err(|error| Status::unauthenticated(error.to_string()))
     }
+}
+
+/// Returns the instance in the caller's agent certificate, even if that has expired.
+fn certified_instance(peer: Option<&Peer>) -> Option<InstanceId> {
+    let (Caller::Authenticated(identity) | Caller::Expired(identity)) = &peer?.caller else { return None };
+    identity.name().parse().ok().filter(|_| identity.role() == Role::Agent)
+}
+
+fn invalid(error: IdentityError) -> Status {
+    Status::invalid_argument(error.to_string())
 }
 
 #[tonic::async_trait]
@@ -91,11 +102,19 @@ impl CertificateService for CertificateIssuer {
         &self,
         request: Request<IssueCertificateRequest>,
     ) -> Result<Response<IssueCertificateResponse>, Status> {
-        let identity =
-            self.resolve_identity(request.extensions().get::<Peer>(), &request.get_ref().join_token)?;
-        let signing_request = &request.get_ref().signing_request;
+        let peer = request.extensions().get::<Peer>();
+        let IssueCertificateRequest { signing_request, join_token } = request.get_ref();
+        let known = certified_instance(peer);
+        let instance = known.unwrap_or_else(|| InstanceId(rand::random()));
+        let identity = Identity::new(Role::Agent, &instance.to_string()).map_err(invalid)?;
+
+        let needs_token = known.is_none() || !join_token.is_empty();
+        let grant = needs_token.then(|| self.admit(peer, join_token, &identity, ISSUE_CERTIFICATE_ACTION));
+        let grant = grant.transpose()?;
         let certificate = self.ca.sign(signing_request, &identity, AGENT_CERTIFICATE_LIFETIME);
-        let certificate = certificate.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let certificate = certificate.map_err(invalid)?;
+        (self.grants)(instance, grant).await?;
+
         tracing::info!(%identity, "issued a certificate");
         let authorities = self.ca.certificates().iter().map(|root| root.to_vec().into()).collect();
         Ok(Response::new(IssueCertificateResponse { certificate: certificate.to_vec().into(), authorities }))
@@ -107,8 +126,8 @@ impl CertificateService for CertificateIssuer {
     ) -> Result<Response<GetAuthorityResponse>, Status> {
         // The name is a placeholder: a master takes its name from its own configuration.
         let peer = request.extensions().get::<Peer>();
-        let master = (Role::Master, "new");
-        self.admit(peer, &request.get_ref().join_token, master, GET_AUTHORITY_ACTION)?;
+        let master = Identity::new(Role::Master, "new").map_err(invalid)?;
+        self.admit(peer, &request.get_ref().join_token, &master, GET_AUTHORITY_ACTION)?;
         tracing::warn!("sent the CA to a new master that presented a join token");
         Ok(Response::new(GetAuthorityResponse { authority: self.ca.to_pem() }))
     }
@@ -140,6 +159,22 @@ pub async fn renew(
 ) -> Result<Credentials, IdentityError> {
     let security = Security::from_credentials(credentials)?.with_proxy(proxy.clone());
     request_certificate(masters, &security, "").await
+}
+
+/// Like [`renew`], and replaces the instance's grant with that of `token`. A deregistered instance can return in
+/// this way.
+///
+/// # Errors
+///
+/// Same as [`enrol`].
+pub async fn rejoin(
+    masters: &[String],
+    credentials: &Credentials,
+    token: &JoinToken,
+    proxy: &Proxy,
+) -> Result<Credentials, IdentityError> {
+    let security = Security::from_credentials(credentials)?.with_proxy(proxy.clone());
+    request_certificate(masters, &security, &token.to_proof()).await
 }
 
 /// Fetches the installation's CA for a new master, using a master join token.

@@ -13,6 +13,8 @@
 //!   Certificates signed by the old root become invalid when it is retired.
 //! - A certificate states its owner's [`Role`] and name. An agent cannot impersonate a master or another
 //!   instance.
+//! - An agent's certificate is useful only while the masters hold a grant for its instance. The grant comes from
+//!   the join token.
 //! - Authorization of RPCs by role is a single table ([`authorization`]); anything not listed is denied.
 //! - Private keys stay on the host that generated them: an agent sends a certificate signing request.
 //! - Without a CA there is no TLS, and a process listens and connects only on loopback ([`is_loopback`]).
@@ -63,7 +65,7 @@ pub use connection::{Caller, Connection, Peer, Socket};
 pub use connection_table::{AdmittedSocket, ConnectionSlot};
 pub use credentials::Credentials;
 pub use descriptors::ConnectionBudget;
-pub use enrolment::{AuditHook, CertificateIssuer, enrol, fetch_ca, renew};
+pub use enrolment::{AuditHook, CertificateIssuer, GrantHook, enrol, fetch_ca, rejoin, renew};
 pub use error::{IdentityError, root_cause};
 pub use isolation::{FAULT_DURATION_MAX, Fault, Isolation, Traffic};
 pub use name::{Identity, Role};
@@ -72,3 +74,7 @@ pub use sealer::Sealer;
 pub use security::{Dial, Security, is_loopback};
 pub use server_certificate::{ServerCertificate, ServerCertificateError};
 pub use token::JoinToken;
+
+/// The metadata key with which a master refuses the session of an agent that has no grant. Its value is the ID of the
+/// master's Raft cluster.
+pub const NO_GRANT_KEY: &str = "barque-no-grant";

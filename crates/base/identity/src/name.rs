@@ -16,6 +16,8 @@ const SCHEME: &str = "barque://";
 /// How long after expiry an agent's certificate can still be renewed, so that a host that was off for a few
 /// weeks rejoins automatically. Revoked certificates cannot be renewed.
 const RENEWAL_GRACE_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// Starts the name of an operator that acts as the root user. Neither IAM nor [`Identity::new`] allows a colon.
+const ROOT_PREFIX: &str = "root:";
 /// Maximum length of a name, in bytes.
 const NAME_LENGTH_MAX: usize = 128;
 
@@ -79,6 +81,22 @@ impl Identity {
         Ok(Self { role, name: name.to_owned() })
     }
 
+    /// Creates the identity `operator/root:NAME`, which needs no policy.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Identity::new`].
+    pub fn root(name: &str) -> Result<Self, IdentityError> {
+        let Self { role, name } = Self::new(Role::Operator, name)?;
+        Ok(Self { role, name: format!("{ROOT_PREFIX}{name}") })
+    }
+
+    /// Returns the argument of [`Identity::root`] if `name` is that of such an operator.
+    #[must_use]
+    pub fn root_holder(name: &str) -> Option<&str> {
+        name.strip_prefix(ROOT_PREFIX)
+    }
+
     /// Returns the role.
     #[must_use]
     pub const fn role(&self) -> Role {
@@ -122,7 +140,10 @@ impl FromStr for Identity {
                 "invalid identity '{text}': expected operator/NAME, agent/ID or master/NAME"
             ))
         })?;
-        Self::new(role, name)
+        match name.strip_prefix(ROOT_PREFIX) {
+            Some(name) if role == Role::Operator => Self::root(name),
+            Some(_) | None => Self::new(role, name),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Certificate revocation, and the closing of affected connections.
 
 use crate::error::IdentityError;
-use crate::name::{Owner, Role};
+use crate::name::{Identity, Owner, Role};
 use crate::trust::{ClientVerifier, TrustStore, TrustedRoots};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
@@ -10,7 +10,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 /// Tracks trusted roots, revoked identities and open connections.
@@ -33,6 +33,7 @@ struct RegistryState {
 struct OpenConnection {
     owner: Owner,
     certificate: CertificateDer<'static>,
+    opened_at: Instant,
     closed: CancellationToken,
 }
 
@@ -77,9 +78,10 @@ impl TrustRegistry {
         let id = state.next_id;
         let closed = CancellationToken::new();
         state.next_id += 1;
-        state
-            .connections
-            .insert(id, OpenConnection { owner, certificate: certificate.clone(), closed: closed.clone() });
+        let opened_at = Instant::now();
+        let open =
+            OpenConnection { owner, certificate: certificate.clone(), opened_at, closed: closed.clone() };
+        state.connections.insert(id, open);
         drop(state);
         let registration =
             Registration { registry: Arc::clone(self), id, closed: Box::pin(closed.cancelled_owned()) };
@@ -95,13 +97,25 @@ impl TrustRegistry {
         let current = self.trust.current();
         // Verify outside the lock: there may be many signatures, and every new connection needs the lock.
         let connections: Vec<OpenConnection> = self.state.lock().connections.values().cloned().collect();
-        for OpenConnection { owner, certificate, closed } in connections {
+        for OpenConnection { owner, certificate, closed, .. } in connections {
             if !current.verifies(&certificate, owner.issued_at) {
                 tracing::info!(identity = %owner.identity, "closing connection: the root of its certificate is no longer trusted");
                 closed.cancel();
             }
         }
         Ok(())
+    }
+
+    /// Closes the connections that are older than `age_min` and whose agent fails `has_grant`.
+    pub(crate) fn disconnect_agents(&self, age_min: Duration, has_grant: impl Fn(&Identity) -> bool) {
+        // Check outside the lock, because `has_grant` takes that of the replicated state.
+        let connections: Vec<OpenConnection> = self.state.lock().connections.values().cloned().collect();
+        for OpenConnection { owner: Owner { identity, .. }, opened_at, closed, .. } in connections {
+            if identity.role() == Role::Agent && opened_at.elapsed() >= age_min && !has_grant(&identity) {
+                tracing::info!(%identity, "closing connection: its instance has no grant");
+                closed.cancel();
+            }
+        }
     }
 
     /// Replaces the revocation list and closes connections whose certificate is revoked.

@@ -202,6 +202,14 @@ impl Security {
         }
     }
 
+    /// Closes the connections of the agents that fail `has_grant`. Connections younger than `age_min` stay open, so
+    /// that such an agent can learn why, or join again.
+    pub fn disconnect_agents(&self, age_min: Duration, has_grant: impl Fn(&Identity) -> bool) {
+        if let Some(tls) = &self.tls {
+            tls.registry.disconnect_agents(age_min, has_grant);
+        }
+    }
+
     /// Connects to a master. Name resolution, TCP and TLS each have their own timeout here, so the endpoint
     /// should have no `connect_timeout`, which would include the wait for the name server.
     ///

@@ -4,6 +4,7 @@ use crate::authority::CertificateAuthority;
 use crate::credentials::Credentials;
 use crate::error::IdentityError;
 use crate::name::Role;
+use barque_model::Grant;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
@@ -17,6 +18,8 @@ const KINDS: [(Role, &str, &[u8]); 2] = [
 ];
 /// Ends the optional list of master addresses. The list comes first, so that no truncated token is valid.
 const MASTERS_END: char = '.';
+/// Ends the text of the grant, which follows the proof.
+const GRANT_END: u8 = b'\n';
 const EXPIRY_BYTES: usize = 8;
 const PROOF_BYTES: usize = 32;
 /// The end of the year 9999, the latest representable date.
@@ -27,6 +30,8 @@ const LATEST_S: u64 = 253_402_300_799;
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken {
     role: Role,
+    /// What an agent that joins with the token is trusted with. A master is trusted with everything.
+    grant: Grant,
     expires_at_s: u64,
     proof: [u8; PROOF_BYTES],
     ca_roots: Vec<CertificateDer<'static>>,
@@ -45,25 +50,31 @@ impl std::fmt::Debug for JoinToken {
 }
 
 impl JoinToken {
-    /// Creates an agent token that is valid for `lifetime`.
+    /// Creates an agent token with the default grant that is valid for `lifetime`.
     #[must_use]
     pub fn new(ca: &CertificateAuthority, lifetime: Duration) -> Self {
-        Self::issue(Role::Agent, ca, lifetime)
+        Self::for_agents(ca, lifetime, Grant::default())
+    }
+
+    /// Creates an agent token that is valid for `lifetime`.
+    #[must_use]
+    pub fn for_agents(ca: &CertificateAuthority, lifetime: Duration, grant: Grant) -> Self {
+        Self::issue(Role::Agent, ca, lifetime, grant)
     }
 
     /// Creates a master token that is valid for `lifetime`. It can be exchanged for the CA key and must be
     /// kept equally secret.
     #[must_use]
     pub fn for_masters(ca: &CertificateAuthority, lifetime: Duration) -> Self {
-        Self::issue(Role::Master, ca, lifetime)
+        Self::issue(Role::Master, ca, lifetime, Grant::default())
     }
 
-    fn issue(role: Role, ca: &CertificateAuthority, lifetime: Duration) -> Self {
+    fn issue(role: Role, ca: &CertificateAuthority, lifetime: Duration, grant: Grant) -> Self {
         let expires_at_s = seconds(SystemTime::now() + lifetime);
         let mut proof = [0; PROOF_BYTES];
         let key = ca.derive_from_newest(|secret| key(role, secret));
-        proof.copy_from_slice(hmac::sign(&key, &expires_at_s.to_be_bytes()).as_ref());
-        Self { role, expires_at_s, proof, ca_roots: ca.certificates(), masters: Vec::new() }
+        proof.copy_from_slice(hmac::sign(&key, &claims(expires_at_s, &grant)).as_ref());
+        Self { role, grant, expires_at_s, proof, ca_roots: ca.certificates(), masters: Vec::new() }
     }
 
     /// Sets the gRPC addresses (`host:port`) of the masters that a new host contacts.
@@ -82,6 +93,12 @@ impl JoinToken {
     #[must_use]
     pub const fn role(&self) -> Role {
         self.role
+    }
+
+    /// Returns what an agent that joins with the token is trusted with.
+    #[must_use]
+    pub const fn grant(&self) -> &Grant {
+        &self.grant
     }
 
     /// Returns the text to present to a master. It omits the addresses, which the master does not need.
@@ -117,7 +134,8 @@ impl JoinToken {
         let masters = decode_masters(masters).ok_or_else(malformed)?;
         let bytes = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| malformed())?;
         let (expiry, rest) = bytes.split_first_chunk::<EXPIRY_BYTES>().ok_or_else(malformed)?;
-        let (proof, mut rest) = rest.split_first_chunk::<PROOF_BYTES>().ok_or_else(malformed)?;
+        let (proof, rest) = rest.split_first_chunk::<PROOF_BYTES>().ok_or_else(malformed)?;
+        let (grant, mut rest) = split_grant(rest).ok_or_else(malformed)?;
         let mut ca_roots = Vec::new();
         while ca_roots.is_empty() || !rest.is_empty() {
             let (after, _) = x509_parser::parse_x509_certificate(rest).map_err(|_| malformed())?;
@@ -125,7 +143,7 @@ impl JoinToken {
             ca_roots.push(CertificateDer::from(root.to_vec()));
             rest = after;
         }
-        Ok(Self { role, expires_at_s: u64::from_be_bytes(*expiry), proof: *proof, ca_roots, masters })
+        Ok(Self { role, grant, expires_at_s: u64::from_be_bytes(*expiry), proof: *proof, ca_roots, masters })
     }
 
     /// Verifies that the CA issued this token for `role` and that it has not expired.
@@ -141,8 +159,8 @@ impl JoinToken {
                 "the join token is for {actual}, not for {expected}"
             )));
         }
-        let expiry = self.expires_at_s.to_be_bytes();
-        let is_signed_by = |secret: &[u8]| hmac::verify(&key(role, secret), &expiry, &self.proof).is_ok();
+        let claims = claims(self.expires_at_s, &self.grant);
+        let is_signed_by = |secret: &[u8]| hmac::verify(&key(role, secret), &claims, &self.proof).is_ok();
         if !ca.any_trusted_key(is_signed_by) {
             return Err(IdentityError::Malformed(
                 "the join token belongs to another installation".to_owned(),
@@ -169,13 +187,27 @@ impl JoinToken {
 impl std::fmt::Display for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let ca_roots: Vec<u8> = self.ca_roots.iter().flat_map(|root| root.to_vec()).collect();
-        let bytes = [self.expires_at_s.to_be_bytes().as_slice(), &self.proof, &ca_roots].concat();
+        let expiry = self.expires_at_s.to_be_bytes();
+        let grant = self.grant.to_string();
+        let bytes = [expiry.as_slice(), &self.proof, grant.as_bytes(), &[GRANT_END], &ca_roots].concat();
         f.write_str(kind(self.role).0)?;
         if !self.masters.is_empty() {
             write!(f, "{}{MASTERS_END}", URL_SAFE_NO_PAD.encode(self.masters.join(",")))?;
         }
         f.write_str(&URL_SAFE_NO_PAD.encode(bytes))
     }
+}
+
+/// Returns the bytes that the proof covers.
+fn claims(expires_at_s: u64, grant: &Grant) -> Vec<u8> {
+    [expires_at_s.to_be_bytes().as_slice(), grant.to_string().as_bytes()].concat()
+}
+
+/// Returns the grant at the start of `bytes`, and the bytes after it.
+fn split_grant(bytes: &[u8]) -> Option<(Grant, &[u8])> {
+    let mut parts = bytes.splitn(2, |byte| *byte == GRANT_END);
+    let grant = std::str::from_utf8(parts.next()?).ok()?.parse().ok()?;
+    Some((grant, parts.next()?))
 }
 
 /// Decodes a comma-separated list of `host:port` addresses.
@@ -220,6 +252,18 @@ mod tests {
         let proof = JoinToken::parse(&token.to_proof()).unwrap();
         assert!(proof.masters().is_empty() && proof.verify(&ca, Role::Agent).is_ok());
         assert!(token.matches_ca(&ca) && !token.matches_ca(&CertificateAuthority::generate().unwrap()));
+    }
+
+    #[test]
+    fn proof_covers_the_grant() {
+        let ca = CertificateAuthority::generate().unwrap();
+        let token = JoinToken::for_agents(&ca, Duration::from_secs(3600), "cluster=a".parse().unwrap());
+        assert!(JoinToken::parse(&token.to_string()).unwrap().verify(&ca, Role::Agent).is_ok());
+
+        for grant in ["cluster=b", "cluster=a,ingress", "cluster=a,group=web"] {
+            let forged = JoinToken { grant: grant.parse().unwrap(), ..token.clone() };
+            assert!(JoinToken::parse(&forged.to_string()).unwrap().verify(&ca, Role::Agent).is_err());
+        }
     }
 
     #[test]

@@ -27,7 +27,11 @@ async fn master(name: &str, file: &str) -> (String, Security) {
     let mut server = Server::builder().layer(AuthorizationLayer::default());
     tokio::spawn(
         server
-            .add_service(CertificateIssuer::service(ca, Arc::new(|_, _, _, _| {})))
+            .add_service(CertificateIssuer::service(
+                ca,
+                Arc::new(|_, _, _, _| {}),
+                Arc::new(|_, _| Box::pin(async { Ok(()) })),
+            ))
             .serve_with_incoming(incoming),
     );
     (address, security)

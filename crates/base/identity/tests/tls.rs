@@ -35,7 +35,11 @@ async fn serve(security: &Security, ca: &Arc<CertificateAuthority>, clients: Cli
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let incoming = security.incoming(listener, clients).unwrap();
-    let service = CertificateIssuer::service(Arc::clone(ca), Arc::new(|_, _, _, _| {}));
+    let service = CertificateIssuer::service(
+        Arc::clone(ca),
+        Arc::new(|_, _, _, _| {}),
+        Arc::new(|_, _| Box::pin(async { Ok(()) })),
+    );
     let server = Server::builder().layer(AuthorizationLayer::default()).add_service(service);
     tokio::spawn(server.serve_with_incoming(incoming));
     address
@@ -75,7 +79,7 @@ async fn agent_joins_with_token_and_keeps_identity_on_renewal() {
 async fn only_agents_can_renew_expired_certificate() {
     let ca = Arc::new(CertificateAuthority::generate().unwrap());
     let masters = vec![master(&ca, Clients::Any).await];
-    let agent = Identity::new(Role::Agent, "i-7").unwrap();
+    let agent = Identity::new(Role::Agent, &"7".repeat(32)).unwrap();
     let expired = ca.issue(&agent, &[], Duration::ZERO).unwrap();
     assert!(!expired.fresh_period().contains(&SystemTime::now()));
     let renewed =

@@ -78,6 +78,7 @@ const CONTAINER_REQUIREMENTS: &[Requirement<ContainerDefinition>] = &[
         !subject.repository_credentials.is_empty()
     }),
     (SECRET_FILES, |subject| subject.secrets.iter().any(Secret::is_file)),
+    (crate::managed::KEYS_CAPABILITY, crate::managed::has_keys),
     (crate::managed::NODE_CAPABILITY, crate::managed::is_node),
     ("ecs.capability.gmsa", |subject| !subject.credential_specs.is_empty()),
     ("barque.capability.gpu", |subject| {

@@ -59,6 +59,7 @@ pub mod error;
 pub mod failure;
 pub mod fargate;
 pub mod function;
+pub mod grant;
 pub mod healthy_after;
 pub mod id;
 pub mod limits;
@@ -102,6 +103,7 @@ pub use container_instance::ContainerInstance;
 pub use deployment::{CircuitBreaker, Rollback, ServiceDeployment, ServiceRevision, Threshold};
 pub use error::Invalid;
 pub use failure::Failure;
+pub use grant::{Grant, HostRole};
 pub use id::{
     CapacityProviderName, ClusterName, DeploymentId, Family, InstanceId, ServiceName, TaskDefinitionId,
     TaskId,

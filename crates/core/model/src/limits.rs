@@ -71,6 +71,8 @@ pub const STRATEGY_WEIGHT_MAX: u32 = 1000;
 pub const WAITING_TASK_MS_MAX: u64 = 15 * 60 * 1000;
 /// `awsvpcConfiguration.subnets`: up to 16.
 pub const SUBNETS_MAX: usize = 16;
+/// Zones that a cluster other than `default` can add to the default VPC, which has 16 subnets.
+pub const ZONES_PER_CLUSTER_MAX: usize = 6;
 /// `awsvpcConfiguration.securityGroups`: up to 5.
 pub const SECURITY_GROUPS_MAX: usize = 5;
 /// VPCs besides the default one.

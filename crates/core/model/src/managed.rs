@@ -22,6 +22,15 @@ pub const NODE_LABEL: &str = "barque.kubernetes.node";
 /// The attribute of instances whose operator allows Kubernetes nodes.
 pub const NODE_CAPABILITY: &str = "barque.capability.kubernetes-nodes";
 
+/// The attribute of instances that may receive the keys of Kubernetes clusters.
+pub const KEYS_CAPABILITY: &str = "barque.capability.kubernetes-keys";
+
+/// Returns whether a container receives keys from EKS.
+#[must_use]
+pub fn has_keys(container: &ContainerDefinition) -> bool {
+    container.secrets.iter().any(|secret| secret.value_from.starts_with(SECRET_PREFIX))
+}
+
 /// Returns whether EKS registered the definition. Only EKS can run tasks of such a definition.
 #[must_use]
 pub fn is_managed_definition(definition: &TaskDefinition) -> bool {

@@ -83,8 +83,8 @@ pub struct User {
     pub tags: Vec<Tag>,
     /// Attached policies; a user without any has no permissions.
     pub policies: BTreeSet<PolicyName>,
-    /// Whether a policy has ever been attached. Until then an operator has full permissions; detaching all
-    /// policies does not restore them.
+    /// Whether a policy has ever been attached. Deleting such a user revokes the operator certificates with its
+    /// name.
     pub is_limited: bool,
     /// Access keys, oldest first.
     pub access_keys: Vec<AccessKey>,

@@ -190,6 +190,13 @@ impl State {
         revisions.values().rev().find(|definition| definition.status == TaskDefinitionStatus::Active)
     }
 
+    /// Returns the highest revision that a family has ever had, including deleted ones, or 0.
+    #[must_use]
+    pub fn last_revision(&self, family: &Family) -> u32 {
+        let existing = self.task_definitions.get(family).and_then(|revisions| revisions.keys().next_back());
+        existing.max(self.last_revisions.get(family)).copied().unwrap_or_default()
+    }
+
     /// Returns all revisions, or those of one family, sorted by family and revision.
     pub fn task_definitions<'a>(
         &'a self,
@@ -461,6 +468,12 @@ impl State {
     #[must_use]
     pub fn account_setting(&self, name: AccountSettingName, principal: &str) -> Option<&str> {
         self.account_settings.get(&(name, principal.to_owned())).map(String::as_str)
+    }
+
+    /// Returns the number of account settings of all principals.
+    #[must_use]
+    pub fn account_setting_count(&self) -> usize {
+        self.account_settings.len()
     }
 
     /// Returns the number of addresses in a subnet that tasks and other interfaces hold.

@@ -92,7 +92,7 @@ class Installation:
         self.cli("authority", "create", authority)
         self.ca.write_text(re.search(r"-----BEGIN CERTIFICATE.*?END CERTIFICATE-----\n", authority.read_text(), re.S)[0])
         self.tls = ssl.create_default_context(cafile=self.ca)
-        identity.write_text(self.cli("authority", "operator", "soak", "--authority", authority))
+        identity.write_text(self.cli("authority", "operator", "soak", "--root", "--authority", authority))
         control = [addresses(master)["control_addr"] for master in MASTERS]
         os.environ |= {"BARQUE_IDENTITY": str(identity), "BARQUE_ENDPOINT": ",".join(f"https://{it}" for it in control)}
         members = "".join("[[masters]]\n" + toml(addresses(master)) for master in MASTERS)

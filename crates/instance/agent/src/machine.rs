@@ -94,7 +94,7 @@ pub(crate) fn attributes(
         }
     }
     if SecretFiles::detect().root().is_some() {
-        capabilities.push(capability::SECRET_FILES.to_owned());
+        capabilities.extend([capability::SECRET_FILES, managed::KEYS_CAPABILITY].map(str::to_owned));
     }
     for name in capabilities.into_iter().filter(allowed) {
         add(Attribute { name, value: None });

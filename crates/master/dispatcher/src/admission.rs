@@ -5,10 +5,12 @@
 //! is admitted only once the owner is lost.
 
 use crate::inner::Inner;
+use barque_identity::NO_GRANT_KEY;
 use barque_model::attribute::INCARNATION;
-use barque_model::{ClusterName, ContainerInstance, InstanceId};
-use barque_replica::{Consistency, ProposeError};
-use barque_state::command::{CreateCluster, RegisterInstance};
+use barque_model::{AuditRecord, ClusterName, ContainerInstance, Grant, InstanceId};
+use barque_replica::{Consistency, ProposeError, Replica};
+use barque_state::command::{CommitWith, CreateCluster, RegisterInstance};
+use barque_state::store::Commit;
 use barque_state::{Command, Rejection, RequestId, State};
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
@@ -41,8 +43,34 @@ pub(crate) fn is_owned_by_other(state: &State, instance: InstanceId, incarnation
     owner.zip(incarnation).is_some_and(|(owner, own)| owner != own)
 }
 
+/// Returns the refusal of an agent whose instance has no grant in the committed state.
+#[must_use]
+pub fn no_grant(instance: InstanceId) -> Status {
+    Status::permission_denied(format!(
+        "instance {instance} has no grant, because it was deregistered, did not register within an hour, or joined after \
+         the backup from which the masters were restored: run `barque join` with a new token, or set `join_token`"
+    ))
+}
+
+/// Limits a registration to the grant of its instance, and returns the condition that the grant is unchanged.
+fn apply_grant(inner: &Inner, registration: &mut RegisterInstance) -> Result<Commit, Status> {
+    let id = registration.id;
+    let (grant, condition) = inner.replica.with_state(|state| (state.grant(id), state.require_grant(id)));
+    let grant = grant.ok_or_else(|| {
+        let mut status = no_grant(id);
+        if let Ok(cluster_id) = inner.config.cluster_id.parse() {
+            status.metadata_mut().insert(NO_GRANT_KEY, cluster_id);
+        }
+        status
+    })?;
+
+    let restricted = grant.restrict(&registration.cluster, &mut registration.attributes);
+    restricted.map_err(|error| Status::permission_denied(error.message()))?;
+    Ok(condition)
+}
+
 /// Registers the instance unless another agent owns it. `generation` is the highest log index that the agent
-/// has seen.
+/// has seen. `certified` is the address of an agent that has a certificate, and therefore needs a grant.
 ///
 /// # Errors
 ///
@@ -50,18 +78,24 @@ pub(crate) fn is_owned_by_other(state: &State, instance: InstanceId, incarnation
 pub(crate) async fn admit(
     inner: &Inner,
     principal: &str,
-    registration: RegisterInstance,
+    mut registration: RegisterInstance,
     generation: u64,
+    certified: Option<String>,
 ) -> Result<Admission, Status> {
     let replica = &inner.replica;
     // When a master dies, its agents all reconnect at once, usually unchanged, so skip the write. A
     // partitioned master cannot trust its own state for this.
-    let is_unchanged =
-        |state: &State| state.last_applied() >= generation && state.has_registered(&registration);
+    let is_unchanged = |state: &State| {
+        let mut granted = registration.clone();
+        let restrict = |grant: Grant| grant.restrict(&granted.cluster, &mut granted.attributes).is_ok();
+        let is_granted = certified.is_none() || state.grant(registration.id).is_some_and(restrict);
+        is_granted && state.last_applied() >= generation && state.has_registered(&granted)
+    };
     if inner.is_reaching_leader() && replica.with_state(is_unchanged) {
         return Ok(Admission::Admitted);
     }
     replica.ready(Consistency::Linearizable).await.map_err(|error| Status::unavailable(error.to_string()))?;
+    let condition = certified.is_some().then(|| apply_grant(inner, &mut registration)).transpose()?;
     prepare_cluster(inner, principal, &registration).await?;
     let id = registration.id;
     let own = incarnation(&registration).map(str::to_owned);
@@ -73,18 +107,37 @@ pub(crate) async fn admit(
         (Some(known), _) if !known.connected && known.cluster == registration.cluster => claim_id(&known),
         _ => RequestId(rand::random()),
     };
-    let applied = replica.propose_with_id(
-        request,
-        principal,
-        Command::RegisterInstance(registration),
-        REGISTER_TIMEOUT,
-    );
-    let applied = applied.await.map_err(|error| registration_error(&error))?;
+
+    let is_new = replica.with_state(|state| state.instance(id).is_none());
+    let record = certified.filter(|_| is_new).map(|source| audit_record(replica, &registration, source));
+    let mut command = Command::RegisterInstance(registration);
+    // A deregistration may commit first, and the instance must not return without a grant.
+    if let Some(commit) = condition {
+        command = Command::CommitWith(CommitWith { commit, command: command.into() });
+    }
+    let applied = match record {
+        Some(record) => replica.propose_audited(vec![record], principal, command).await,
+        None => replica.propose_with_id(request, principal, command, REGISTER_TIMEOUT).await,
+    };
+    let applied = applied.map_err(|error| registration_error(&error))?;
     applied.outcome.map_err(|rejection| Status::failed_precondition(rejection.to_string()))?;
     if replica.with_state(is_taken) {
         return Err(Status::unavailable(format!("another agent has just registered as instance {id}")));
     }
     Ok(Admission::Admitted)
+}
+
+fn audit_record(replica: &Replica, registration: &RegisterInstance, source: String) -> AuditRecord {
+    AuditRecord {
+        at: replica.wall_clock(),
+        principal: format!("agent/{}", registration.id),
+        source,
+        action: "ecs:RegisterContainerInstance".to_owned(),
+        resources: format!("cluster/{}", registration.cluster),
+        outcome: "OK".to_owned(),
+        master: replica.consensus().name().unwrap_or_default(),
+        count: 1,
+    }
 }
 
 /// Returns whether an instance can register into `cluster`: it is active, or is created on first use.

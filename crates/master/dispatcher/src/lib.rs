@@ -65,6 +65,6 @@ mod subscriber;
 mod task_network;
 mod vpcs;
 
-pub use admission::is_cluster_available;
+pub use admission::{is_cluster_available, no_grant};
 pub use config::DispatcherConfig;
 pub use dispatcher::Dispatcher;

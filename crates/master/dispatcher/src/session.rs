@@ -53,6 +53,15 @@ type Outbound = mpsc::Sender<Result<MasterMessage, Status>>;
 /// The stream of messages to an agent.
 pub(crate) type OutboundStream = Pin<Box<dyn Stream<Item = Result<MasterMessage, Status>> + Send>>;
 
+async fn read_hello(inner: &Inner, inbound: &mut Streaming<AgentMessage>) -> Result<Hello, Status> {
+    match tokio::time::timeout(inner.config.hello_timeout, inbound.next()).await {
+        Ok(Some(Ok(AgentMessage { message: Some(agent_message::Message::Hello(hello)) }))) => Ok(hello),
+        Ok(Some(Err(status))) => Err(status),
+        Ok(_) => Err(Status::invalid_argument("the first message of a session must be a hello")),
+        Err(_) => Err(Status::deadline_exceeded("timed out waiting for the hello")),
+    }
+}
+
 /// Accepts a session: reads the hello, registers the instance, then serves the session in the background.
 pub(crate) async fn accept(
     inner: &Arc<Inner>,
@@ -61,15 +70,12 @@ pub(crate) async fn accept(
     let owner = certified_instance(&request);
     let address = request.extensions().get::<Peer>().and_then(|peer| peer.address);
     let mut inbound = request.into_inner();
-    let hello = match tokio::time::timeout(inner.config.hello_timeout, inbound.next()).await {
-        Ok(Some(Ok(AgentMessage { message: Some(agent_message::Message::Hello(hello)) }))) => hello,
-        Ok(Some(Err(status))) => return Err(status),
-        Ok(_) => return Err(Status::invalid_argument("the first message of a session must be a hello")),
-        Err(_) => return Err(Status::deadline_exceeded("timed out waiting for the hello")),
-    };
+    let hello = read_hello(inner, &mut inbound).await?;
     let number = hello.session_number;
     let generation = hello.generation;
     let tags = tags(&hello)?;
+    let source = address.map(|address| address.ip().to_canonical().to_string());
+    let certified = owner.is_some().then(|| source.unwrap_or_default());
     let hello = bind_to_certificate(hello, owner)?;
     let origin = origin(&hello.name, address);
     if hello.is_copy {
@@ -82,7 +88,8 @@ pub(crate) async fn accept(
     let cluster = registration.cluster.clone();
     let incarnation = admission::incarnation(&registration).map(str::to_owned);
     let principal = format!("barque:agent/{instance}");
-    if admission::admit(inner, &principal, registration, generation).await? == Admission::Duplicate {
+    if admission::admit(inner, &principal, registration, generation, certified).await? == Admission::Duplicate
+    {
         return Ok(reject_duplicate(inner, instance, &origin));
     }
     tag_if_untagged(inner, &principal, TaggedResource::Instance(cluster.clone(), instance), tags).await?;

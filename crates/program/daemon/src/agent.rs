@@ -91,6 +91,12 @@ pub fn with_host_settings(table: toml::Table) -> Result<AgentFile, Error> {
     Ok(settings::merge(table, &ecs_config, |_| None, &Flags::default())?.file)
 }
 
+/// Returns the cluster into which the agent of `file` registers, if `ecs_config` is its only other source of settings.
+pub(crate) fn effective_cluster(file: &AgentFile, ecs_config: &std::path::Path) -> Option<String> {
+    let merged = settings::merge(toml::Table::try_from(file).ok()?, ecs_config, |_| None, &Flags::default());
+    Some(merged.ok()?.file.cluster)
+}
+
 type Driver = (Arc<dyn Runtime>, Option<Arc<dyn ImageLoader>>);
 
 /// Runs the agent until shutdown. Containers keep running unless the host is shutting down or

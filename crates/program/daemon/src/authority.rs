@@ -2,6 +2,7 @@
 //! except revocation, which calls the masters.
 
 use crate::error::{Error, at};
+use crate::grant_options::GrantOptions;
 use barque_identity::{CertificateAuthority as Issuer, Identity, JoinToken, Role, Rotation};
 use clap::{Args, Subcommand};
 use std::fs::{self, OpenOptions};
@@ -39,14 +40,19 @@ pub enum Own {
         /// Issue a token for masters instead of agents; a master that joins with it receives the CA key
         #[arg(long)]
         master: bool,
+        #[command(flatten)]
+        grant: GrantOptions,
         /// Validity period in hours
         #[arg(long, default_value_t = 1, value_name = "HOURS", value_parser = clap::value_parser!(u32).range(1..=8760))]
         hours: u32,
     },
     /// Print credentials for a user or program that calls the native API (BARQUE_IDENTITY)
     Operator {
-        /// Operator name: letters, digits and .-_@
+        /// Name of the user whose policies apply; without any, the operator has no access
         name: String,
+        /// Issue the certificate `root:NAME` instead, which has full access that no policy can limit
+        #[arg(long)]
+        root: bool,
         #[command(flatten)]
         of: File,
         /// Validity period in days
@@ -60,7 +66,7 @@ pub enum Own {
         /// File that receives a join token for agents, valid for one hour (`join_token_file`)
         #[arg(long, value_name = "FILE")]
         token_file: PathBuf,
-        /// File that receives credentials for the operator `admin`, valid for one year (BARQUE_IDENTITY)
+        /// File that receives credentials for the operator `root:admin`, valid for one year (BARQUE_IDENTITY)
         #[arg(long, value_name = "FILE")]
         operator_file: PathBuf,
     },
@@ -105,12 +111,15 @@ pub fn run(command: Own) -> Result<(), Error> {
                 file.display()
             )
         }
-        Own::Token { of, master, hours } => {
-            let new_token = if master { JoinToken::for_masters } else { JoinToken::new };
-            format!("{}\n", new_token(&read(&of.file)?, HOUR * hours))
+        Own::Token { of, master: true, hours, .. } => {
+            format!("{}\n", JoinToken::for_masters(&read(&of.file)?, HOUR * hours))
         }
-        Own::Operator { name, of, days } => {
-            read(&of.file)?.issue(&Identity::new(Role::Operator, &name)?, &[], 24 * HOUR * days)?.to_pem()
+        Own::Token { of, grant, hours, .. } => {
+            format!("{}\n", JoinToken::for_agents(&read(&of.file)?, HOUR * hours, grant.grant()?))
+        }
+        Own::Operator { name, root, of, days } => {
+            let identity = if root { Identity::root(&name)? } else { Identity::new(Role::Operator, &name)? };
+            read(&of.file)?.issue(&identity, &[], 24 * HOUR * days)?.to_pem()
         }
         Own::Provision { of, token_file, operator_file } => provision(&of.file, &token_file, &operator_file)?,
         Own::Certificate { of } => read(&of.file)?.certificate_pem(),
@@ -126,7 +135,7 @@ fn provision(file: &Path, token_file: &Path, operator_file: &Path) -> Result<Str
         write_new(file, &Issuer::generate()?.to_pem())?;
     }
     let authority = read(file)?;
-    let operator = authority.issue(&Identity::new(Role::Operator, "admin")?, &[], 24 * HOUR * 365)?;
+    let operator = authority.issue(&Identity::root("admin")?, &[], 24 * HOUR * 365)?;
     for (path, text) in
         [(token_file, JoinToken::new(&authority, HOUR).to_string()), (operator_file, operator.to_pem())]
     {

@@ -11,6 +11,7 @@ pub mod agent;
 pub mod authority;
 pub mod config;
 pub mod error;
+pub mod grant_options;
 pub mod known_masters;
 pub mod logging;
 pub mod paths;

@@ -15,11 +15,16 @@ use tonic::{Response, Status};
 /// has no leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
 
+/// A master has refused the host, as any other would.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Refused(String);
+
 /// Makes an idempotent call to all `masters` (`host:port`) concurrently and returns the first success.
 ///
 /// # Errors
 ///
-/// Returns the cause for each master if none succeeds.
+/// Returns [`Refused`], or the cause for each master if none succeeds.
 pub async fn call_any<T>(
     masters: &[String],
     security: &Security,
@@ -30,7 +35,14 @@ pub async fn call_any<T>(
         let channel = security.connect(&endpoint).await.map_err(|error| root_cause(&error))?;
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, call(channel)).await;
         let response = response.map_err(|_elapsed| "the request timed out")?;
-        response.map(Response::into_inner).map_err(|status| status.message().into())
+        response.map(Response::into_inner).map_err(|status| {
+            let message = status.message().to_owned();
+            if status.code() == tonic::Code::PermissionDenied {
+                Refused(message).into()
+            } else {
+                message.into()
+            }
+        })
     };
     let call_one = &call_one;
     let mut calls: FuturesUnordered<_> =
@@ -39,6 +51,7 @@ pub async fn call_any<T>(
     while let Some((address, result)) = calls.next().await {
         match result {
             Ok(response) => return Ok(response),
+            Err(cause) if cause.is::<Refused>() => return Err(cause),
             Err(cause) => failures.push(format!("{address}: {cause}")),
         }
     }

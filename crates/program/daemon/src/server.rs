@@ -10,6 +10,7 @@ mod config;
 mod config_file;
 pub mod encryption;
 pub mod functions;
+mod grants;
 mod health_events;
 mod join;
 pub mod kubernetes;
@@ -382,7 +383,11 @@ fn routes(
         .add_service(InterceptedService::new(registrations, clock_check.clone()))
         .add_service(dispatcher.peer_service());
     if let Some(authority) = authority {
-        let issuer = CertificateIssuer::service(authority, background::join_auditor(operations.clone()));
+        let issuer = CertificateIssuer::service(
+            authority,
+            background::join_auditor(operations.clone()),
+            grants::hook(operations.replica().clone()),
+        );
         routes = routes.add_service(InterceptedService::new(issuer, clock_check));
     }
 

@@ -3,7 +3,7 @@
 use super::layout::write_secret;
 use barque_daemon::authority;
 use barque_daemon::error::Error;
-use barque_identity::{CertificateAuthority, Credentials, Identity, JoinToken, Role, Security};
+use barque_identity::{CertificateAuthority, Credentials, Identity, JoinToken, Security};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ impl Tls {
         }
         let issuer = authority::read(&authority)?;
         write_secret(&certificate, &issuer.certificate_pem())?;
-        let credentials: Credentials = issuer.issue(&Identity::new(Role::Operator, "dev")?, &[], VALIDITY)?;
+        let credentials: Credentials = issuer.issue(&Identity::root("dev")?, &[], VALIDITY)?;
         credentials.write(&operator)?;
         let join_token = JoinToken::new(&issuer, VALIDITY).to_string();
         Ok(Self {

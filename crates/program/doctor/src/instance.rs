@@ -74,6 +74,12 @@ async fn check_cluster(config: &AgentFile, masters: &[String], security: &Securi
                 format!("run `barque cluster create {cluster}`, or correct `cluster` or ECS_CLUSTER");
             Finding::failure(check_name, format!("cluster {cluster} does not exist"), advice)
         }
+        Err(error) if error.is::<barque_daemon::registration::Refused>() => {
+            let advice = format!(
+                "correct `cluster` or ECS_CLUSTER, or join with `barque join-token --cluster {cluster}`"
+            );
+            Finding::failure(check_name, error.to_string(), advice)
+        }
         Err(error) => {
             let advice = "check that the masters have a quorum".into();
             Finding::warning(check_name, format!("failed to check cluster {cluster}: {error}"), advice)

@@ -6,8 +6,7 @@ use super::{alarm, disk, file, peer, port};
 use barque_consensus::Timing;
 use barque_daemon::authority;
 use barque_daemon::server::{
-    AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, MachinesConfig, ServerConfig, TimingName,
-    aws_certificate, security_of,
+    AWS_CERTIFICATE_EXPIRY_WARNING, CA_EXPIRY_WARNING, ServerConfig, TimingName, aws_certificate, security_of,
 };
 use barque_gateway::StaticKey;
 use barque_replica::free_bytes_min;
@@ -88,7 +87,9 @@ fn configuration(path: &Path, config: &ServerConfig) -> Finding {
         (None, None) if config.authority.is_some() => {}
         _ => return invalid("no access key for AWS clients".into(), advice),
     }
-    if let Some(Err(reason)) = config.machines.as_ref().map(MachinesConfig::driver) {
+    if let Some(Err(reason)) =
+        config.machines.as_ref().map(|machines| machines.driver(config.authority.clone()))
+    {
         return invalid(reason.to_string(), "correct [machines]");
     }
     if config.masters.is_empty() {

@@ -2,7 +2,7 @@
 
 use barque_daemon::error::Error;
 use barque_daemon::registration::call_any;
-use barque_identity::{CertificateAuthority, Credentials, Identity, Role, Security};
+use barque_identity::{CertificateAuthority, Credentials, Identity, Security};
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse};
 use std::time::Duration;
@@ -14,7 +14,7 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 
 /// Timeout of a call on [`Admin::channel`]. A membership change takes up to a minute.
 const CALL_TIMEOUT: Duration = Duration::from_secs(70);
 
-/// The operator `root@NAME`, which has all permissions.
+/// The operator `root:NAME`, which has all permissions.
 pub(super) struct Admin {
     pub(super) credentials: Credentials,
     pub(super) security: Security,
@@ -23,9 +23,8 @@ pub(super) struct Admin {
 impl Admin {
     /// Issues the certificate for the master `name`.
     pub(super) fn new(ca: &CertificateAuthority, name: &str) -> Result<Self, Error> {
-        let identity = Identity::new(Role::Operator, &format!("root@{name}"));
-        // The prefix can make a long name invalid.
-        let identity = identity.or_else(|_| Identity::new(Role::Operator, "root@master"))?;
+        // A user who can read the CA controls the installation, so no policy can lock this operator out.
+        let identity = Identity::root(name).or_else(|_| Identity::root("master"))?;
         let credentials = ca.issue(&identity, &[], CERTIFICATE_LIFETIME)?;
         Ok(Self { security: Security::from_credentials(&credentials)?, credentials })
     }

@@ -8,7 +8,8 @@ use barque_daemon::agent::{self, AgentFile};
 use barque_daemon::error::Error;
 use barque_daemon::{known_masters, registration};
 use barque_doctor::Preflight;
-use barque_identity::{Credentials, JoinToken, Security, enrol};
+use barque_identity::{Credentials, JoinToken, Security, enrol, rejoin};
+use barque_model::HostRole;
 use barque_proto::agent::v1::GetRegistrationResponse;
 use std::net::IpAddr;
 use std::time::SystemTime;
@@ -73,9 +74,13 @@ impl AgentPlan {
         let stored = Stored::read(Service::Agent)?;
         let mut table = stored.as_ref().map(|stored| stored.table.clone()).unwrap_or_default();
         options.apply(&mut table, Stored::installed(Service::Master)?.as_ref())?;
-        table.entry("cluster").or_insert("default".into());
-        table.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.into())));
-        table.entry("ingress_address").or_insert("auto".into());
+        let grant = token.grant();
+        let granted = grant.cluster.as_str();
+        table.insert("cluster".to_owned(), cluster.unwrap_or(granted).into());
+        table.extend(grant.group.clone().map(|group| ("group".to_owned(), group.into())));
+        if grant.roles.contains(&HostRole::Ingress) {
+            table.entry("ingress_address").or_insert("auto".into());
+        }
         // The task network uses only IPv4.
         let address = options.address.filter(IpAddr::is_ipv4);
         table.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));
@@ -86,11 +91,12 @@ impl AgentPlan {
         {
             config.proxy_masters = table.entry("proxy_masters").or_insert(false.into()).as_bool();
         }
-        barque_model::ClusterName::new(&config.cluster).map_err(|error| error.to_string())?;
-        if let Some(cluster) = cluster.filter(|cluster| *cluster != config.cluster) {
+        if config.cluster != granted {
+            let named = &config.cluster;
+            let source = if cluster == Some(named) { "--cluster" } else { "ECS_CLUSTER in ecs.config" };
             return Err(format!(
-                "ECS_CLUSTER in ecs.config is {}, which overrides --cluster {cluster}",
-                config.cluster
+                "{source} is {named}, but the join token is for the cluster {granted}: run `barque join-token \
+                 --cluster {named}` on a master to get one for it"
             )
             .into());
         }
@@ -172,6 +178,12 @@ impl AgentPlan {
                 &issued
             }
         };
+        // A deregistered instance returns with its data, and a registered one gets the token's roles.
+        let has_new_grant =
+            self.credentials.is_some() && registration.grant != self.token.grant().to_string();
+        if has_new_grant {
+            rejoin(&self.seeds(), credentials, &self.token, &self.config.proxy()).await?;
+        }
         service::create_directories()?;
         if self.credentials.is_none() {
             Service::Agent.stop()?;
@@ -192,7 +204,7 @@ impl AgentPlan {
             table.remove("join_token");
         }
         let is_changed = layout::write_config(Service::Agent, &table, 0)?;
-        Service::Agent.start(is_changed)?;
+        Service::Agent.start(is_changed || has_new_grant)?;
         let security = self.security(Some(credentials))?;
         let seeds = self.seeds();
         let is_connected = async || {

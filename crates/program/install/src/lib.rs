@@ -74,7 +74,7 @@ pub struct JoinOptions {
     /// With --master, also install an agent
     #[arg(long)]
     agent: bool,
-    /// Cluster that the agent registers into [default: default]
+    /// Cluster of the agent on a master's host; any other agent joins the cluster of its token [default: default]
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     #[command(flatten)]
@@ -99,7 +99,7 @@ async fn init(options: InitOptions) -> Result<(), Error> {
     let plan = async {
         let mut checks = Preflight::default();
         let master = MasterPlan::first(&options.host, &mut checks)?;
-        let token = master.agent_token();
+        let token = master.agent_token(None)?;
         agent::check_same_installation(&token)?;
         let mut agent = None;
         if options.agent {
@@ -142,7 +142,7 @@ async fn plan_join(options: &JoinOptions) -> Result<(Option<MasterPlan>, Option<
     let mut agent = None;
     if options.master {
         let plan = MasterPlan::joining(&host, &token, &mut checks).await?;
-        (host, token) = (plan.host(), plan.agent_token());
+        (host, token) = (plan.host(), plan.agent_token(options.cluster.as_deref())?);
         master = Some(plan);
     }
     if has_agent {

@@ -13,6 +13,7 @@ use barque_daemon::server::settings::startup;
 use barque_daemon::{authority, known_masters};
 use barque_doctor::Preflight;
 use barque_identity::{CertificateAuthority, JoinToken, Role, Security, fetch_ca};
+use barque_model::{ClusterName, Grant};
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::control::v1::{CreateClusterRequest, GetStatusResponse, Master, RaiseFeatureLevelRequest};
@@ -239,9 +240,14 @@ impl MasterPlan {
         HostOptions { name, zone, address }
     }
 
-    /// Returns a token for an agent on the same host.
-    pub(super) fn agent_token(&self) -> JoinToken {
-        token::issue(&self.ca, Role::Agent, None, &self.masters)
+    /// Returns a token for an agent on the same host, which is trusted with every role because the host has the CA.
+    pub(super) fn agent_token(&self, cluster: Option<&str>) -> Result<JoinToken, Error> {
+        let stored = Stored::read(Service::Agent)?.map(|stored| stored.table).unwrap_or_default();
+        let installed = super::agent::settings(stored)?;
+
+        let grant = Grant::new(ClusterName::new(cluster.unwrap_or(&installed.cluster))?);
+        let grant = grant.with_all_roles().with_group(installed.group)?;
+        Ok(token::issue(&self.ca, Role::Agent, grant, None, &self.masters))
     }
 
     /// Installs the master and waits until it serves. Returns the gRPC addresses of all masters.

@@ -3,9 +3,11 @@
 use super::admin::Admin;
 use super::{master, report};
 use barque_daemon::error::Error;
+use barque_daemon::grant_options::GrantOptions;
 use barque_daemon::server::OfMaster;
 use barque_daemon::{authority, secret};
 use barque_identity::{CertificateAuthority, JoinToken, Role};
+use barque_model::Grant;
 use clap::Args;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -86,6 +88,8 @@ pub struct JoinTokenOptions {
     /// Print the command for masters instead of agents; its token can be exchanged for the CA key
     #[arg(long)]
     master: bool,
+    #[command(flatten)]
+    grant: GrantOptions,
     /// Validity period in hours [default: 24 for agents, 1 for masters]
     #[arg(long, value_name = "HOURS", value_parser = clap::value_parser!(u32).range(1..=8760))]
     hours: Option<u32>,
@@ -110,7 +114,7 @@ pub(super) async fn print(options: &JoinTokenOptions) -> Result<(), Error> {
     let masters =
         status.map_or(known, |status| status.masters.into_iter().map(|master| master.grpc).collect());
     let role = if options.master { Role::Master } else { Role::Agent };
-    let token = issue(&ca, role, options.hours, &masters);
+    let token = issue(&ca, role, options.grant.grant()?, options.hours, &masters);
     let line = if options.quiet { token.to_string() } else { command(&token) };
     Ok(writeln!(std::io::stdout(), "{line}")?)
 }
@@ -121,7 +125,8 @@ pub(super) fn print_join_commands(ca: &CertificateAuthority, masters: &[String])
         report("Run `barque join-token` for a join command. None is printed, because this output is logged.");
         return Ok(());
     }
-    let [agent, master] = [Role::Agent, Role::Master].map(|role| command(&issue(ca, role, None, masters)));
+    let [agent, master] =
+        [Role::Agent, Role::Master].map(|role| command(&issue(ca, role, Grant::default(), None, masters)));
     Ok(writeln!(
         std::io::stdout(),
         "\nTo add an agent, run this command on its host within {AGENT_TOKEN_HOURS} hours:\n\n{agent}\n\n\
@@ -131,10 +136,11 @@ pub(super) fn print_join_commands(ca: &CertificateAuthority, masters: &[String])
     )?)
 }
 
-/// Issues a token that is valid for `hours`, or for the role's default period.
+/// Issues a token that is valid for `hours`, or for the role's default period. Only agents need `grant`.
 pub(super) fn issue(
     ca: &CertificateAuthority,
     role: Role,
+    grant: Grant,
     hours: Option<u32>,
     masters: &[String],
 ) -> JoinToken {
@@ -142,7 +148,7 @@ pub(super) fn issue(
     let token = if role == Role::Master {
         JoinToken::for_masters(ca, lifetime(MASTER_TOKEN_HOURS))
     } else {
-        JoinToken::new(ca, lifetime(AGENT_TOKEN_HOURS))
+        JoinToken::for_agents(ca, lifetime(AGENT_TOKEN_HOURS), grant)
     };
     token.with_masters(masters.to_vec())
 }
@@ -169,7 +175,8 @@ mod tests {
     fn accepts_only_tokens_of_the_requested_role_with_addresses() {
         let ca = CertificateAuthority::generate().unwrap();
         let masters = ["10.0.1.10:7010".to_owned()];
-        let [agent, master] = [Role::Agent, Role::Master].map(|role| issue(&ca, role, None, &masters));
+        let [agent, master] =
+            [Role::Agent, Role::Master].map(|role| issue(&ca, role, Grant::default(), None, &masters));
         assert_eq!(parse(&format!("{}\n", command(&master)), Role::Master).unwrap(), master);
         assert_eq!(parse(&agent.to_string(), Role::Agent).unwrap().masters(), masters);
         for (text, role, expected) in [

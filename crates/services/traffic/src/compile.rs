@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use barque_model::{ContainerInstance, InstanceId, InstanceStatus, capability};
-use barque_proxy_api::INGRESS_ADDRESS_ATTRIBUTE;
 use barque_routing::Workloads;
 use barque_routing::elb::{LoadBalancer, TargetGroup};
 use barque_routing::service_connect::Proxies;
@@ -153,8 +152,9 @@ fn has_routed_tasks(state: &State) -> bool {
 }
 
 fn ingress(instance: &ContainerInstance) -> Option<(InstanceId, Ingress)> {
+    // The masters remove this attribute from a host that was not granted ingress.
     let ingress = Ingress {
-        address: instance.attribute(INGRESS_ADDRESS_ATTRIBUTE)?.parse().ok()?,
+        address: instance.attribute(barque_model::attribute::INGRESS_ADDRESS)?.parse().ok()?,
         zone: instance.zone().to_owned(),
         is_connected: instance.connected,
         is_active: instance.effective_status() == InstanceStatus::Active,

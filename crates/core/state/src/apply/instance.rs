@@ -1,16 +1,18 @@
 //! Container instances.
 
 use super::change::{Change, active_cluster};
-use super::task;
+use super::{network, store, task};
 use crate::command::{
     DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected, StopTasks,
 };
 use crate::entry::Output;
 use crate::event::Event;
+use crate::grant;
 use crate::rejection::Rejection;
 use crate::state::State;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec;
 use alloc::vec::Vec;
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
@@ -18,6 +20,7 @@ use barque_model::{
     Attribute, ContainerInstance, InstanceStatus, Invalid, Port, StopCode, TaskId, Timestamp, Verbatim,
     attribute,
 };
+use barque_store::{BASE_LEVEL, Commit, Write};
 
 /// Registers an instance; repeating the same registration is a no-op. A host that now has less than its tasks
 /// reserve is recorded as reported: it keeps its tasks, and no more fit.
@@ -38,11 +41,7 @@ pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> R
         None => apply_registration(command, &new_instance(command, now), &command.attributes, now),
     };
     let instance = Arc::new(instance);
-    if change.state.network.subnet_for_zone(instance.zone()).is_none()
-        && Arc::make_mut(&mut change.state.network).add_zone(instance.zone())
-    {
-        change.emit(Event::NetworkChanged);
-    }
+    network::add_zone(change, &instance)?;
     change.state.instances.put(Arc::clone(&instance));
     let usage = change.state.claimed_usage(&instance);
     if usage.is_some_and(|usage| command.registered.checked_sub(usage.reserved).is_none()) {
@@ -192,7 +191,7 @@ pub(super) fn set_connected(change: &mut Change<'_>, command: &SetInstancesConne
     Output::Done
 }
 
-/// Deregisters an instance. Like its STOPPED tasks, it remains describable for a while.
+/// Deregisters an instance and ends its grant. Like its STOPPED tasks, it remains describable for a while.
 pub(super) fn deregister(change: &mut Change<'_>, command: &DeregisterInstance) -> Result<Output, Rejection> {
     let id = command.instance;
     find(change.state, &command.cluster, id)?;
@@ -217,6 +216,9 @@ pub(super) fn deregister(change: &mut Change<'_>, command: &DeregisterInstance) 
     deregistered.version += 1;
     change.state.instances.put(Arc::clone(&instance));
     change.emit(Event::InstanceDeregistered(id));
+
+    let writes = vec![Write::Delete(grant::key(id))];
+    store::commit(change, &Commit { level: BASE_LEVEL, conditions: Vec::new(), writes })?;
     Ok(Output::Instance(instance))
 }
 

@@ -9,13 +9,20 @@ use crate::rejection::{NetworkRejection, Rejection};
 use crate::routes::{self, Claimant};
 use crate::state::State;
 use alloc::collections::BTreeSet;
+use alloc::format;
 use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
     Attribute, ContainerInstance, Network, NetworkConfiguration, NetworkInterface, Subnet, Task, VpcId,
     capability,
 };
+use barque_model::{Invalid, limits};
+use barque_store::{BASE_LEVEL, Commit, Key, Row, Selector, Write};
 use core::net::Ipv4Addr;
+
+const ZONE_CLAIM_KIND: &str = "claim:zone";
 
 pub(super) fn set_range(change: &mut Change<'_>, command: &SetNetworkRange) -> Result<Output, Rejection> {
     let network = &change.state.network;
@@ -29,6 +36,37 @@ pub(super) fn set_range(change: &mut Change<'_>, command: &SetNetworkRange) -> R
     change.state.network = Arc::new(changed);
     change.emit(Event::NetworkChanged);
     Ok(Output::Done)
+}
+
+/// Gives the zone of a registering instance a subnet of the default VPC, if it has none and one is left. All clusters
+/// share these subnets, so each cluster but `default` keeps a claim for every one that it has added.
+pub(super) fn add_zone(change: &mut Change<'_>, instance: &ContainerInstance) -> Result<(), Rejection> {
+    let zone = instance.zone();
+    if change.state.network.subnet_for_zone(zone).is_some() {
+        return Ok(());
+    }
+    let mut network = Network::clone(&change.state.network);
+    if !network.add_zone(zone) {
+        return Ok(());
+    }
+
+    if instance.cluster.as_str() != "default" {
+        let key = |zone| Key::new(ZONE_CLAIM_KIND, format!("{}/{zone}", instance.cluster));
+        let count = change.state.store.select(&Selector::Prefix(key("")), None).count();
+        if count >= limits::ZONES_PER_CLUSTER_MAX {
+            let message =
+                format!("The cluster has already added {count} availability zones. Use an existing zone.");
+            return Err(Invalid::client(message).into());
+        }
+
+        let writes = vec![Write::Put { row: Arc::new(Row::new(key(zone), Vec::new())), quota: u32::MAX }];
+        let claim = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes };
+        change.state.store.commit(change.index, &claim).map_err(Rejection::Store)?;
+    }
+
+    change.state.network = Arc::new(network);
+    change.emit(Event::NetworkChanged);
+    Ok(())
 }
 
 /// Returns the interface for a task on `instance`, with the next free address of a subnet in its zone, or `None`

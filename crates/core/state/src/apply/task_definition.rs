@@ -20,10 +20,7 @@ pub(super) fn register(
     command: &RegisterTaskDefinition,
 ) -> Result<Output, Rejection> {
     let family = &command.spec.family;
-    let existing = change.state.task_definitions.get(family);
-    let last = existing.and_then(|revisions| revisions.last_key_value()).map_or(0, |(revision, _)| *revision);
-    let last = last.max(change.state.last_revisions.get(family).copied().unwrap_or(0));
-    let Some(revision) = last.checked_add(1) else {
+    let Some(revision) = change.state.last_revision(family).checked_add(1) else {
         return Err(Invalid::client("Too many revisions of this family.").into());
     };
     let id = TaskDefinitionId { family: family.clone(), revision };

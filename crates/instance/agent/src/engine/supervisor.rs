@@ -36,6 +36,8 @@ pub(crate) enum Command {
     CleanUp(Vec<TaskId>),
     /// Stop these tasks, with this `stoppedReason`.
     Evict(Vec<TaskId>, &'static str),
+    /// Stop all tasks, with this `stoppedReason`.
+    EvictAll(&'static str),
     /// Reply to a liveness probe.
     Ping(oneshot::Sender<()>),
 }
@@ -128,6 +130,11 @@ impl Supervisor {
                     }
                     Some(Command::Evict(tasks, reason)) => {
                         for task in tasks {
+                            self.send_to_worker(task, Message::Fact(Box::new(Fact::Evicted { reason }))).await;
+                        }
+                    }
+                    Some(Command::EvictAll(reason)) => {
+                        for task in Vec::from_iter(self.workers.keys().copied()) {
                             self.send_to_worker(task, Message::Fact(Box::new(Fact::Evicted { reason }))).await;
                         }
                     }

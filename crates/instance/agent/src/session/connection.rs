@@ -204,7 +204,16 @@ async fn open(session: &mut Session, master: &str) -> Result<Result<Opened, Open
             let connector = MasterConnector { security: session.security.clone(), endpoint };
             Ok(Ok((channel, connector, outbound, inbound, welcome)))
         }
-        Ok(Err(status)) => Ok(Err(OpenError::Rpc(status))),
+        Ok(Err(status)) => {
+            // Only the masters that assigned the tasks can disown them. Others with the same CA never knew them.
+            let refusing_cluster = status.metadata().get(barque_identity::NO_GRANT_KEY);
+            if refusing_cluster.is_some_and(|id| *id == session.identity.cluster_id) {
+                // A supervisor that has exited ends the agent by itself.
+                let _ =
+                    session.commands.send(Command::EvictAll("The container instance was deregistered")).await;
+            }
+            Ok(Err(OpenError::Rpc(status)))
+        }
         Err(_) => Ok(Err(OpenError::Timeout)),
     }
 }

@@ -114,7 +114,9 @@ fn new_definition(state: &State, spec: &TaskDefinitionSpec) -> Checked {
 /// Checks a registration through the AWS API. It must neither attract managed tasks nor redefine their instance.
 fn registration(state: &State, register: &RegisterInstance) -> Checked {
     let mut names = register.attributes.iter().map(|attribute| attribute.name.as_str());
-    if let Some(name) = names.find(|name| [NODE_CAPABILITY, SECRET_FILES].contains(name)) {
+    if let Some(name) =
+        names.find(|name| [managed::KEYS_CAPABILITY, NODE_CAPABILITY, SECRET_FILES].contains(name))
+    {
         return Err(OperationError::invalid(format!("Only Barque's agent can set the attribute '{name}'.")));
     }
     state.tasks_on(register.id).filter(|task| !task.is_stopped()).try_for_each(|task| check_task(state, task))

@@ -4,7 +4,7 @@ use super::AgentFile;
 use crate::error::Error;
 use crate::systemd;
 use barque_agent::FailureLog;
-use barque_identity::{Credentials, IdentityError, JoinToken, Security, enrol, is_loopback, renew};
+use barque_identity::{Credentials, IdentityError, JoinToken, Security, enrol, is_loopback, rejoin, renew};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
@@ -65,6 +65,10 @@ pub(super) async fn prepare(config: &AgentFile) -> Result<Security, Error> {
 /// Renews the certificate whenever it is due, immediately if it expired while the host was down. Never
 /// returns.
 pub(super) async fn run_rotation(config: &AgentFile, security: &Security) {
+    if let Err(error) = rejoin_with_token(config, security).await {
+        tracing::warn!(%error, "failed to present the configured join token");
+    }
+
     let mut failures = FailureLog::default();
     while security.is_tls() {
         let delay = match renew_if_due(config, security).await {
@@ -79,6 +83,22 @@ pub(super) async fn run_rotation(config: &AgentFile, security: &Security) {
         tokio::time::sleep(delay).await;
     }
     std::future::pending().await
+}
+
+/// Presents the configured join token once more, unless it has expired. A deregistered instance returns in this way,
+/// and a registered one gets the token's roles.
+async fn rejoin_with_token(config: &AgentFile, security: &Security) -> Result<(), Error> {
+    let token = config.read_join_token().ok().flatten().and_then(|text| JoinToken::parse(&text).ok());
+    let Some(token) = token.filter(|token| security.is_tls() && token.expires_at() > SystemTime::now())
+    else {
+        return Ok(());
+    };
+
+    let credentials = Credentials::from_pem(&fs::read_to_string(file(config))?)?;
+    let masters = crate::known_masters::read(&config.data_dir, &config.masters);
+    // The current certificate stays in use, because it names the same instance.
+    rejoin(&masters, &credentials, &token, &config.proxy()).await?;
+    Ok(())
 }
 
 async fn renew_if_due(config: &AgentFile, security: &Security) -> Result<(), IdentityError> {

@@ -1,6 +1,6 @@
 //! Background work of a master: revocations, the audit trail and bootstrapping of a new installation.
 
-use super::{administrator, revocations};
+use super::{administrator, grants, revocations};
 use crate::self_update::trial;
 use barque_identity::authorization::AuthorizationLayer;
 use barque_identity::{AuditHook, Caller as Peer, Security};
@@ -28,7 +28,13 @@ pub(super) async fn run(operations: &Operations, security: &Security, has_key: b
         }
     };
     let replica = operations.replica();
-    tokio::join!(revocations::follow(replica, security), operations.run_audit_writer(), bootstrap);
+    let disconnect = grants::disconnect_deregistered(replica, security);
+    tokio::join!(
+        revocations::follow(replica, security),
+        disconnect,
+        operations.run_audit_writer(),
+        bootstrap
+    );
     // These futures end only when the replica stops, and the replica reports the cause.
     std::future::pending().await
 }
@@ -107,15 +113,23 @@ pub(super) fn join_auditor(operations: Operations) -> AuditHook {
 /// Returns the authorization layer of the gRPC port. Mutating calls that it rejects are recorded in the
 /// audit trail.
 pub(super) fn authorization(operations: Operations) -> AuthorizationLayer {
-    AuthorizationLayer::with_denial_hook(Arc::new(move |peer, path, rejection| {
-        let Some(action) = barque_control::mutating_action(path) else { return };
-        let principal = match &peer.caller {
-            Peer::Authenticated(identity) | Peer::Expired(identity) | Peer::Revoked(identity) => {
-                identity.to_string()
-            }
-            Peer::Anonymous | Peer::Unchecked => String::new(),
-        };
-        let source = peer.address.map(|address| address.ip());
-        operations.audit_non_principal_call(&principal, source, action, &format!("{:?}", rejection.code()));
-    }))
+    AuthorizationLayer::new(
+        grants::check(operations.replica().clone()),
+        Arc::new(move |peer, path, rejection| {
+            let Some(action) = barque_control::mutating_action(path) else { return };
+            let principal = match &peer.caller {
+                Peer::Authenticated(identity) | Peer::Expired(identity) | Peer::Revoked(identity) => {
+                    identity.to_string()
+                }
+                Peer::Anonymous | Peer::Unchecked => String::new(),
+            };
+            let source = peer.address.map(|address| address.ip());
+            operations.audit_non_principal_call(
+                &principal,
+                source,
+                action,
+                &format!("{:?}", rejection.code()),
+            );
+        }),
+    )
 }

@@ -139,7 +139,8 @@ pub struct ServerConfig {
     /// Maximum number of archived events (`barque events`), about 300 bytes each.
     #[serde(default = "default_archive_events_max")]
     pub archive_events_max: usize,
-    /// Maximum number of audit trail records (`barque audit`), about 300 bytes each.
+    /// Maximum number of consecutive audit trail records (`barque audit`), about 300 bytes each. As many older ones are
+    /// kept as well, in equal shares for all principals.
     #[serde(default = "default_archive_calls_max")]
     pub archive_calls_max: usize,
     /// Time without heartbeats after which an instance is forcibly deregistered; never if unset. Set it far

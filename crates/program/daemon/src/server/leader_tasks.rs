@@ -61,7 +61,8 @@ impl LeaderTasks {
     }
 
     fn start_configured(&mut self, config: &ServerConfig) {
-        let driver = config.machines.as_ref().map(MachinesConfig::driver).transpose();
+        let driver =
+            config.machines.as_ref().map(|machines| machines.driver(config.authority.clone())).transpose();
         let machines = driver.unwrap_or_else(|error| {
             tracing::error!(%error, "failed to create the machine driver: correct it with `barque config set`");
             None

@@ -49,15 +49,22 @@ pub enum MachinesConfig {
 }
 
 impl MachinesConfig {
-    /// Creates the configured driver.
+    /// Creates the configured driver. With the CA file `authority`, the driver `process` issues its agents' join tokens.
     ///
     /// # Errors
     ///
     /// Returns an error if the configuration is invalid.
-    pub fn driver(&self) -> Result<Arc<dyn MachineProvisioner>, ProviderError> {
+    pub fn driver(&self, authority: Option<PathBuf>) -> Result<Arc<dyn MachineProvisioner>, ProviderError> {
         Ok(match self.clone() {
             Self::Process { agent, dir, zones, run_user_data, user_data_environment } => {
-                Arc::new(process::LocalAgents { agent, dir, zones, run_user_data, user_data_environment })
+                Arc::new(process::LocalAgents {
+                    agent,
+                    dir,
+                    zones,
+                    run_user_data,
+                    user_data_environment,
+                    authority,
+                })
             }
             Self::Command { command } => Arc::new(command::CommandDriver { command }),
             Self::Webhook { url, secret } => Arc::new(webhook::Webhook::new(url, secret)?),

@@ -1,8 +1,8 @@
 //! Serves `RegistrationService`, through which a host checks and ends its own registration.
 
-use barque_dispatcher::is_cluster_available;
+use barque_dispatcher::{is_cluster_available, no_grant};
 use barque_identity::{Caller as PeerCaller, CertificateAuthority, JoinToken, Peer, Role};
-use barque_model::{ClusterName, InstanceId};
+use barque_model::{ClusterName, Grant, InstanceId};
 use barque_operations::{Consistency, Operations};
 use barque_proto::agent::v1::registration_service_server::{RegistrationService, RegistrationServiceServer};
 use barque_proto::agent::v1::{
@@ -59,15 +59,33 @@ impl RegistrationService for Registrations {
         let own = certified_instance(&request).map(|(id, _)| id);
         let source = source(&request);
         let GetRegistrationRequest { join_token, cluster, name } = request.into_inner();
-        if let (None, Some(ca)) = (own, &self.ca)
-            && let Err(error) = JoinToken::parse(&join_token).and_then(|token| token.verify(ca, token.role()))
-        {
-            self.operations.audit_non_principal_call("", source, "barque:GetRegistration", "Unauthenticated");
-            return Err(Status::unauthenticated(error.to_string()));
-        }
         let cluster =
             ClusterName::new(&cluster).map_err(|error| Status::invalid_argument(error.to_string()))?;
-        self.wait_for_current_state().await?;
+        let verify = |ca| {
+            JoinToken::parse(&join_token).and_then(|token| token.verify(ca, token.role()).map(|()| token))
+        };
+        let token = self.ca.as_deref().map(verify).transpose();
+        if own.is_some() || token.is_ok() {
+            self.wait_for_current_state().await?;
+        }
+
+        let grant = own.and_then(|id| self.operations.replica().with_state(|state| state.grant(id)));
+        if let (None, Err(error)) = (&grant, &token) {
+            self.operations.audit_non_principal_call("", source, "barque:GetRegistration", "Unauthenticated");
+            let without_token = own.filter(|_| join_token.is_empty());
+            return Err(without_token.map_or_else(|| Status::unauthenticated(error.to_string()), no_grant));
+        }
+        // A host learns nothing about the clusters of others.
+        let is_granted = |grant: &Grant| grant.cluster == cluster;
+        let admits = |token: &JoinToken| token.role() == Role::Master || is_granted(token.grant());
+        if !grant.as_ref().is_some_and(is_granted)
+            && !token.is_ok_and(|token| token.as_ref().is_none_or(admits))
+        {
+            return Err(Status::permission_denied(format!(
+                "this host's grant is not for the cluster '{cluster}'"
+            )));
+        }
+
         let replica = self.operations.replica();
         let masters =
             replica.consensus().status().members.into_values().map(|node| node.control_addr).collect();
@@ -79,6 +97,7 @@ impl RegistrationService for Registrations {
                 is_cluster_available: is_cluster_available(state, &cluster),
                 conflicting_instance: conflicting.map(|other| other.id.to_string()).unwrap_or_default(),
                 is_connected: own.and_then(|id| state.instance(id)).is_some_and(|own| own.connected),
+                grant: grant.as_ref().map(Grant::to_string).unwrap_or_default(),
             }
         })))
     }

@@ -5,7 +5,8 @@ use crate::authority;
 use crate::error::Error;
 use axum::http::uri::Authority;
 use barque_identity::{
-    Acceptor, Caller, CertificateAuthority, Clients, Peer, Role, Security, ServerCertificate, is_loopback,
+    Acceptor, Caller, CertificateAuthority, Clients, Identity, Peer, Role, Security, ServerCertificate,
+    is_loopback,
 };
 use barque_replica::{AlarmKind, Alarms, Replica};
 use barque_state::clock::SKEW_MS_MAX;
@@ -152,7 +153,11 @@ fn operator_certificate_alarm(peer: &Peer) -> Option<String> {
 
     let name = identity.name();
     let alarm = expiry_alarm("the certificate", expires_at, OPERATOR_CERTIFICATE_EXPIRY_WARNING)?;
-    Some(format!("operator {name} needs a new certificate from `barque authority operator {name}`: {alarm}"))
+    let arguments = Identity::root_holder(name).map_or(name.to_owned(), |holder| format!("{holder} --root"));
+
+    Some(format!(
+        "operator {name} needs a new certificate from `barque authority operator {arguments}`: {alarm}"
+    ))
 }
 
 /// Returns an alarm message if less than `threshold` remains until `expires_at`.

@@ -6,7 +6,7 @@ pub mod startup;
 
 use super::backup::BackupService;
 use super::blobs::BlobStores;
-use super::{MachinesConfig, ServerConfig, logs};
+use super::{ServerConfig, logs};
 use crate::error::Error;
 use barque_operations::{Caller, Consistency, OperationError, Operations};
 use barque_replica::{AlarmKind, BLOB_KIND};
@@ -110,7 +110,7 @@ pub(super) fn read_file(path: &Path) -> Result<Table, Error> {
 fn validate(config: &ServerConfig) -> Result<(), Error> {
     config.blobs.open_bucket()?;
     config.logs.export_endpoint()?;
-    config.machines.as_ref().map(MachinesConfig::driver).transpose()?;
+    config.machines.as_ref().map(|machines| machines.driver(config.authority.clone())).transpose()?;
     config.backup.iter().try_for_each(|backup| backup.secret().map(drop))
 }
 

@@ -22,8 +22,12 @@ use std::time::Duration;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The attributes that an instance needs for the tasks of a control plane.
-const CAPABILITIES: [&str; 3] =
-    ["ecs.capability.task-eni", capability::SECURITY_GROUPS, capability::SECRET_FILES];
+const CAPABILITIES: [&str; 4] = [
+    "ecs.capability.task-eni",
+    capability::SECURITY_GROUPS,
+    capability::SECRET_FILES,
+    barque_model::managed::KEYS_CAPABILITY,
+];
 
 pub(super) async fn observe(context: &ClusterContext, is_endpoint_ready: bool) -> Observation {
     let members =

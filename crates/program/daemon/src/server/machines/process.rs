@@ -7,7 +7,9 @@ use crate::agent::{self, AgentFile};
 use crate::config;
 use crate::self_update::link_into;
 use barque_controller::{FleetOrder, Launch, MachineProvisioner, ProviderError};
+use barque_identity::JoinToken;
 use barque_model::fargate::Machine;
+use barque_model::{ClusterName, Grant, HostRole};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use nix::sys::signal::{Signal, kill};
@@ -30,6 +32,8 @@ enum AgentStartError {
     TooMany,
     #[error("failed to run the user data of {name}: {source}")]
     UserData { name: String, source: std::io::Error },
+    #[error("failed to issue a join token: {0}")]
+    Token(String),
     #[error("the group has no unused agent name")]
     NoFreeName,
     #[error(transparent)]
@@ -44,6 +48,8 @@ enum AgentStartError {
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks for whether the agent has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Lifetime of the join token of one agent, which uses it at once.
+const TOKEN_LIFETIME: Duration = Duration::from_mins(10);
 
 /// Starts and stops local agents. Running agents are discovered from the process table, so any leader sees
 /// them.
@@ -54,6 +60,8 @@ pub(super) struct LocalAgents {
     pub(super) zones: Vec<String>,
     pub(super) run_user_data: bool,
     pub(super) user_data_environment: BTreeMap<String, String>,
+    /// The CA file, if the masters use TLS.
+    pub(super) authority: Option<PathBuf>,
 }
 
 impl MachineProvisioner for LocalAgents {
@@ -109,7 +117,7 @@ impl LocalAgents {
         if let Some(zone) = allowed.unwrap_or(&self.zones).iter().cycle().nth(number - 1) {
             file.zone.clone_from(zone);
         }
-        spawn(group_dir, name, &file.for_machine(order, group_dir, name), None)
+        spawn(group_dir, name, &file.for_machine(order, group_dir, name), None, self.authority.as_deref())
     }
 }
 
@@ -129,8 +137,31 @@ impl AgentFile {
     }
 }
 
-/// Starts an agent whose configuration and log are in `dir`.
-fn spawn(dir: &Path, name: &str, file: &AgentFile, ecs_config: Option<&Path>) -> Result<(), AgentStartError> {
+/// Issues a join token for the cluster and the group of one agent. User data can name the cluster in `ecs_config`.
+fn join_token(
+    authority: &Path,
+    file: &AgentFile,
+    ecs_config: Option<&Path>,
+) -> Result<String, crate::error::Error> {
+    let cluster = ecs_config.and_then(|path| agent::effective_cluster(file, path));
+    let grant = Grant::new(ClusterName::new(cluster.as_ref().unwrap_or(&file.cluster))?);
+    let grant = Grant { roles: [HostRole::Kubernetes].into(), ..grant.with_group(file.group.clone())? };
+
+    Ok(JoinToken::for_agents(&crate::authority::read(authority)?, TOKEN_LIFETIME, grant).to_string())
+}
+
+/// Starts an agent whose configuration and log are in `dir`. `authority` is the CA file, if the masters use TLS.
+fn spawn(
+    dir: &Path,
+    name: &str,
+    file: &AgentFile,
+    ecs_config: Option<&Path>,
+    authority: Option<&Path>,
+) -> Result<(), AgentStartError> {
+    let token = authority.map(|authority| join_token(authority, file, ecs_config)).transpose();
+    let token = token.map_err(|error| AgentStartError::Token(error.to_string()))?;
+    let file = &AgentFile { join_token: token.or_else(|| file.join_token.clone()), ..file.clone() };
+
     let path = dir.join(format!("{name}.toml"));
     let start_error = |source| AgentStartError::Start { name: name.to_owned(), source };
     fs::write(&path, toml::to_string(file)?).map_err(start_error)?;

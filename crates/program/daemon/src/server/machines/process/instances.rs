@@ -75,7 +75,8 @@ impl LocalAgents {
             opened => opened.map_err(start_error)?,
         };
         if self.refusal(launch).is_some() {
-            let started = start(dir, &file, name, &user_data::settings(&launch.user_data));
+            let started =
+                start(dir, &file, name, &user_data::settings(&launch.user_data), self.authority.as_deref());
             // The order is repeated after a failure.
             return started.inspect_err(|_| drop(fs::remove_file(&log_path)));
         }
@@ -84,13 +85,16 @@ impl LocalAgents {
         let dir = dir.to_owned();
         let launch = launch.clone();
         // The order must complete first, because user data may wait for a lifecycle hook to begin.
+        let authority = self.authority.clone();
         tokio::spawn(async move {
             let name = &launch.name;
             let settings = user_data::execute(&launch, &file.data_dir, environment, log).await;
             let settings =
                 settings.map_err(|source| AgentStartError::UserData { name: name.clone(), source });
             let _starting = STARTING.lock().await;
-            if let Some(Err(error)) = log_path.exists().then(|| start(&dir, &file, name, &settings?)) {
+            if let Some(Err(error)) =
+                log_path.exists().then(|| start(&dir, &file, name, &settings?, authority.as_deref()))
+            {
                 tracing::warn!(%error, "failed to launch an instance");
             }
         });
@@ -123,11 +127,17 @@ fn log_path(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.log"))
 }
 
-fn start(dir: &Path, file: &AgentFile, name: &str, settings: &str) -> Result<(), AgentStartError> {
+fn start(
+    dir: &Path,
+    file: &AgentFile,
+    name: &str,
+    settings: &str,
+    authority: Option<&Path>,
+) -> Result<(), AgentStartError> {
     let ecs_config = dir.join(format!("{name}.config"));
     fs::write(&ecs_config, settings)
         .map_err(|source| AgentStartError::Start { name: name.to_owned(), source })?;
-    spawn(dir, name, file, Some(&ecs_config))
+    spawn(dir, name, file, Some(&ecs_config), authority)
 }
 
 /// Stops an instance's processes and removes its files.
