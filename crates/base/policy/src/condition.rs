@@ -1,5 +1,6 @@
 //! Validates the `Condition` element.
 
+use crate::action::Actions;
 use crate::document::{Malformed, mask_asterisks};
 use crate::key::{self, ConditionError};
 use crate::variable::{self, Part, VariableError};
@@ -7,12 +8,14 @@ use iam_rs::IAMOperator;
 use serde_json::{Map, Value};
 
 /// Validates a statement's conditions and rewrites their operators so that `iam-rs` evaluates them as AWS
-/// does.
-pub(crate) fn conditions(value: Value) -> Result<Value, Malformed> {
+/// does. `denied` are the statement's actions, if it is a `Deny`.
+pub(crate) fn conditions(value: Value, denied: Option<&Actions>) -> Result<Value, Malformed> {
     let Value::Object(blocks) = value else { return Err(Malformed::new("Condition must be an object")) };
     let mut conditions: Map<String, Value> = Map::new();
     for (operator, keys) in blocks {
-        let parsed: IAMOperator = operator
+        let supported = without_set_if_exists(&operator);
+        let needs_set = denied.is_some() && supported == operator;
+        let parsed: IAMOperator = supported
             .parse()
             .map_err(|_| Malformed::new(format!("the operator {operator} is not supported")))?;
         let Value::Object(keys) = keys else {
@@ -21,10 +24,9 @@ pub(crate) fn conditions(value: Value) -> Result<Value, Malformed> {
         for (name, value) in keys {
             let invalid =
                 |reason: ConditionError| Malformed::new(format!("condition {operator} on {name}: {reason}"));
-            let key = key::find(&name)
-                .ok_or_else(|| Malformed::new(format!("the condition key {name} is not supported")))?;
-            let normalized = key.operator(&parsed).map_err(invalid)?;
-            let value = condition_value(key, &parsed, value).map_err(invalid)?;
+            let key = key::require(&name, denied).map_err(|error| Malformed::new(error.to_string()))?;
+            let normalized = key.operator(&parsed, needs_set).map_err(invalid)?;
+            let value = condition_value(key, &parsed, value, denied).map_err(invalid)?;
             let block = conditions.entry(normalized.as_str()).or_insert_with(|| Map::new().into());
             let block = block.as_object_mut().ok_or_else(|| invalid(ConditionError::NotAnObject))?;
             if block.insert(name.clone(), value).is_some() {
@@ -35,7 +37,24 @@ pub(crate) fn conditions(value: Value) -> Result<Value, Malformed> {
     Ok(conditions.into())
 }
 
-fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Result<Value, ConditionError> {
+/// Returns an equivalent of a set operator with `IfExists`, which `iam-rs` lacks, or else `operator` itself.
+fn without_set_if_exists(operator: &str) -> &str {
+    let Some(set_operator) = operator.strip_suffix("IfExists") else { return operator };
+    match operator.strip_prefix("ForAnyValue:") {
+        // A plain operator also matches a list if it matches any value, but a negated one combines values differently.
+        Some(plain) if !plain.contains("Not") => plain,
+        // `ForAllValues` already matches an absent key.
+        None if operator.starts_with("ForAllValues:") => set_operator,
+        Some(_) | None => operator,
+    }
+}
+
+fn condition_value(
+    key: key::Key,
+    operator: &IAMOperator,
+    value: Value,
+    denied: Option<&Actions>,
+) -> Result<Value, ConditionError> {
     let text = |value: Value| match value {
         Value::String(text) => Ok(text),
         Value::Bool(flag) => Ok(flag.to_string()),
@@ -50,9 +69,9 @@ fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Resul
                 return Err(ConditionError::NullValue);
             }
         } else if value.contains("${") && key.takes_variables() {
-            check_variables(value)
+            check_variables(value, denied)
                 .map_err(|source| ConditionError::Variable { text: value.clone(), source })?;
-        } else if !key.accepts(value) {
+        } else if !key.accepts(operator, value) {
             return Err(ConditionError::InvalidValue(value.clone()));
         }
     }
@@ -67,13 +86,11 @@ fn condition_value(key: key::Key, operator: &IAMOperator, value: Value) -> Resul
     })
 }
 
-/// Checks that `text` uses only variables whose values are known before a call is made.
-pub(crate) fn check_variables(text: &str) -> Result<(), VariableError> {
+/// Checks that `text` uses only variables that its statement may use as condition keys.
+pub(crate) fn check_variables(text: &str, denied: Option<&Actions>) -> Result<(), VariableError> {
     for part in variable::parts(text)? {
         let Part::Variable { name, default } = part else { continue };
-        if !variable::is_known(name) {
-            return Err(VariableError::Unknown(name.to_owned()));
-        }
+        key::require(name, denied)?;
         if default.is_some_and(|default| default.contains(['*', '?', '$'])) {
             return Err(VariableError::InvalidDefault);
         }

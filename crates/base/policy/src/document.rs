@@ -1,6 +1,8 @@
 //! Parses and validates policy documents, so that evaluation ignores no part of them.
 
+use crate::action::Actions;
 use crate::condition::{check_variables, conditions};
+use crate::cost::Patterns;
 use crate::json::Unique;
 use crate::principal::{Grantee, NamedPrincipal};
 use barque_model::limits::{POLICY_BYTES_MAX, POLICY_LENGTH_MAX};
@@ -68,14 +70,7 @@ pub fn document_length(text: &str) -> usize {
 
 /// A validated policy document. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Document(Arc<Parsed>);
-
-#[derive(Debug)]
-struct Parsed {
-    statements: Vec<Statement>,
-    /// Absent if the statements depend on the principal, through variables or `Principal` elements.
-    compiled: Option<PolicyEvaluator>,
-}
+pub struct Document(Arc<[Statement]>);
 
 #[derive(Debug)]
 pub(crate) struct Statement {
@@ -83,8 +78,14 @@ pub(crate) struct Statement {
     pub(crate) grantees: Vec<Grantee>,
     /// The other elements in the form that `iam-rs` reads, with variables not yet substituted.
     pub(crate) body: Value,
-    /// The text before the first wildcard of each `Action`, or `None` for a statement with `NotAction`.
-    action_prefixes: Option<Vec<String>>,
+    /// The statement as its author wrote it, without white space.
+    pub(crate) text: Arc<str>,
+    pub(crate) actions: Actions,
+    /// Absent if the statement has variables.
+    pub(crate) compiled: Option<PolicyEvaluator>,
+    pub(crate) resource_cost: Patterns,
+    /// The cost of each condition, with its key.
+    pub(crate) condition_costs: Vec<(String, Patterns)>,
 }
 
 impl Document {
@@ -131,8 +132,6 @@ impl Document {
             Some(statement) => vec![statement],
             None => Vec::new(),
         };
-        // JSON escapes can hide a variable in `text`.
-        let has_variables = statements.iter().any(|statement| statement.to_string().contains("${"));
         if version == Some(VERSION_WITHOUT_VARIABLES) && text.contains("${") {
             return Err(Malformed::new(format!("variables require Version {VERSION}")));
         }
@@ -140,9 +139,7 @@ impl Document {
             statements.into_iter().map(|value| Statement::parse(kind, value)).collect::<Result<_, _>>()?;
         let policy = policy(statements.iter().map(|statement| statement.body.clone()).collect())?;
         policy.validate_result().map_err(|error| Malformed::new(error.to_string().trim()))?;
-        let is_fixed = !has_variables && !matches!(kind, PolicyKind::Trust | PolicyKind::Resource);
-        let compiled = is_fixed.then(|| PolicyEvaluator::with_policies(vec![policy]));
-        Ok(Self(Arc::new(Parsed { statements, compiled })))
+        Ok(Self(statements.into()))
     }
 
     /// Returns the users, roles and role sessions that the statements name.
@@ -155,16 +152,13 @@ impl Document {
     }
 
     pub(crate) fn statements(&self) -> &[Statement] {
-        &self.0.statements
-    }
-
-    pub(crate) fn compiled(&self) -> Option<&PolicyEvaluator> {
-        self.0.compiled.as_ref()
+        &self.0
     }
 }
 
 impl Statement {
     fn parse(kind: PolicyKind, value: Value) -> Result<Self, Malformed> {
+        let text = value.to_string();
         let (element, own): (_, &[&str]) = match kind {
             PolicyKind::Trust => ("a trust policy statement", &["Principal"]),
             PolicyKind::Resource => {
@@ -189,29 +183,45 @@ impl Statement {
                 body.entry("Resource").or_insert_with(|| "*".into());
             }
         }
-        for (name, value) in &mut body {
-            match name.as_str() {
-                "Resource" | "NotResource" => normalize_resources(value)?,
-                "Condition" => *value = conditions(value.take())?,
-                _ => {}
+
+        let actions = Actions::of(&body);
+        let denied = Some(&actions).filter(|_| body.get("Effect").is_some_and(|effect| effect == "Deny"));
+        match normalize(body.clone(), denied) {
+            Ok(normalized) => body = normalized,
+            Err(error) if actions.are_served() => return Err(error),
+            // No request can match the statement, so what Barque cannot evaluate makes no difference.
+            Err(_) => {
+                body.retain(|name, _| !["Resource", "NotResource", "Condition"].contains(&name.as_str()));
+                body.insert("NotResource".to_owned(), "*".into());
             }
         }
-        let prefix = |action: &str| action.split(['*', '?']).next().unwrap_or_default().to_owned();
-        let action_prefixes =
-            body.get("Action").map(|actions| strings(actions).into_iter().map(prefix).collect());
-        let statement = Self { grantees, body: body.into(), action_prefixes };
+
+        let body = Value::from(body);
+        let compiled = (!text.contains("${")).then(|| evaluator(body.clone())).transpose()?;
+        let resource_cost =
+            Patterns::of([&body["Resource"], &body["NotResource"]].into_iter().flat_map(strings));
+        let text = text.into();
+        let mut statement =
+            Self { grantees, body, text, actions, compiled, resource_cost, condition_costs: Vec::new() };
+        let costs =
+            statement.conditions().map(|(_, key, values)| (key.to_owned(), Patterns::of(strings(values))));
+        statement.condition_costs = costs.collect();
+
         if kind == PolicyKind::Trust {
             statement.check_shared_issuer()?;
         }
         Ok(statement)
     }
 
-    /// Returns `false` only if the statement does not apply to `action`. This is much cheaper than evaluating it.
-    pub(crate) fn may_apply_to(&self, action: &str) -> bool {
-        let is_prefix = |prefix: &String| {
-            action.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
-        };
-        self.action_prefixes.as_ref().is_none_or(|prefixes| prefixes.iter().any(is_prefix))
+    /// Returns whether the statement applies to every resource under all conditions.
+    pub(crate) fn is_unconditional(&self) -> bool {
+        self.body.get("Condition").is_none() && strings(&self.body["Resource"]).contains(&"*")
+    }
+
+    /// Returns whether the statement lists the resources to which it applies, and none of them matches `arn`.
+    pub(crate) fn lists_resources_other_than(&self, arn: &str) -> bool {
+        let matches = |pattern: &&str| iam_rs::Arn::wildcard_match(arn, pattern);
+        self.body.get("Resource").is_some_and(|resources| !strings(resources).iter().any(matches))
     }
 
     pub(crate) fn is_allow(&self) -> bool {
@@ -234,9 +244,27 @@ fn policy(statements: Vec<Value>) -> Result<IAMPolicy, Malformed> {
     serde_json::from_value(document).map_err(|error| Malformed::new(error.to_string()))
 }
 
-/// Compiles statements whose variables are substituted.
-pub(crate) fn evaluator(statements: Vec<Value>) -> Result<PolicyEvaluator, Malformed> {
-    Ok(PolicyEvaluator::with_policies(vec![policy(statements)?]))
+/// Compiles a statement whose variables are substituted.
+pub(crate) fn evaluator(statement: Value) -> Result<PolicyEvaluator, Malformed> {
+    Ok(PolicyEvaluator::with_policies(vec![policy(vec![statement])?]))
+}
+
+/// Validates and rewrites the resources and conditions of a statement. `denied` are its actions, if it is a `Deny`.
+fn normalize(
+    mut body: Map<String, Value>,
+    denied: Option<&Actions>,
+) -> Result<Map<String, Value>, Malformed> {
+    for (name, value) in &mut body {
+        match name.as_str() {
+            "Resource" | "NotResource" => normalize_resources(value, denied)?,
+            "Condition" => *value = conditions(value.take(), denied)?,
+            _ => {}
+        }
+    }
+
+    let policy = policy(vec![body.clone().into()])?;
+    policy.validate_result().map_err(|error| Malformed::new(error.to_string().trim()))?;
+    Ok(body)
 }
 
 /// Rewrites the account `aws` of AWS managed policies, in a pattern or a resource. `iam-rs` accepts only accounts
@@ -251,12 +279,12 @@ pub(crate) fn mask_asterisks(text: &str) -> String {
     text.replace('*', "\u{fdd0}")
 }
 
-fn normalize_resources(value: &mut Value) -> Result<(), Malformed> {
+fn normalize_resources(value: &mut Value, denied: Option<&Actions>) -> Result<(), Malformed> {
     let resources =
         if let Value::Array(values) = value { values.as_mut_slice() } else { std::slice::from_mut(value) };
     for resource in resources {
         let Value::String(resource) = resource else { continue };
-        check_variables(resource).map_err(|error| Malformed::new(format!("{resource}: {error}")))?;
+        check_variables(resource, denied).map_err(|error| Malformed::new(format!("{resource}: {error}")))?;
         if resource.split(':').nth(2).is_some_and(|service| service.contains(['*', '?'])) {
             return Err(Malformed::new(format!("{resource}: the service of an ARN cannot have wildcards")));
         }

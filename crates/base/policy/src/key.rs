@@ -1,10 +1,10 @@
 //! Supported condition keys: those that requests have a value for, or are known never to have.
 //!
-//! An unlisted key that is global or belongs to a served service is rejected. AWS might supply it where Barque does
-//! not, which would make a `Deny` ineffective. The keys of other services occur only in calls of those services, so
-//! they are accepted and always absent. The keys of an identity provider, `ISSUER:CLAIM`, are accepted because every
-//! claim of a token is supplied.
+//! AWS might supply an unlisted key that is global or belongs to a served service where Barque does not, which would
+//! make a `Deny` ineffective. The keys of other services occur only in calls of those services, so they are always
+//! absent. The keys of an identity provider, `ISSUER:CLAIM`, are supported because every claim of a token is supplied.
 
+use crate::action::{Actions, is_served_prefix};
 use crate::variable::VariableError;
 use iam_rs::{IAMOperator, OperatorType};
 
@@ -53,8 +53,8 @@ pub(crate) struct Key {
     is_list: bool,
 }
 
-/// The prefixes whose keys must be listed.
-const SERVED_PREFIXES: [&str; 8] = ["aws", "barque", "ecr", "ecs", "iam", "secretsmanager", "ssm", "sts"];
+/// A key whose type is not known.
+const UNTYPED: Key = Key { kind: Kind::Any, is_list: false };
 
 /// Keys by lower-case name, with their type and whether they are multivalued. A name that ends in a slash is
 /// followed by a tag key.
@@ -108,8 +108,11 @@ const KEYS: &[(&str, Kind, bool)] = &[
     ("ecs:container-instances", Kind::Arn, false),
     ("ecs:container-name", Kind::Text, false),
     ("ecs:createaction", Kind::Text, false),
+    ("ecs:enable-ebs-volumes", Kind::Flag, false),
     ("ecs:enable-ecs-managed-tags", Kind::Flag, false),
     ("ecs:enable-execute-command", Kind::Flag, false),
+    ("ecs:enable-service-connect", Kind::Flag, false),
+    ("ecs:namespace", Kind::Arn, false),
     ("ecs:privileged", Kind::Flag, false),
     ("ecs:propagate-tags", Kind::Text, false),
     ("ecs:resourcetag/", Kind::Text, false),
@@ -149,12 +152,39 @@ const KEYS: &[(&str, Kind, bool)] = &[
     ("sts:transitivetagkeys", Kind::Text, true),
 ];
 
-/// Looks up a key by name, ignoring case as AWS does.
-pub(crate) fn find(name: &str) -> Option<Key> {
-    let (prefix, rest) = name.split_once(':')?;
-    let is_served = SERVED_PREFIXES.iter().any(|served| served.eq_ignore_ascii_case(prefix.trim()));
-    if !is_served && !prefix.is_empty() && !rest.is_empty() && !name.contains("${") {
-        return Some(Key { kind: Kind::Any, is_list: false });
+/// The supplied keys of the other served services, in lower case. Their types are not checked.
+const UNTYPED_KEYS: &str = "application-autoscaling:scalable-dimension application-autoscaling:service-namespace \
+    autoscaling:imageid autoscaling:instancetype autoscaling:maxsize autoscaling:minsize autoscaling:resourcetag/ \
+    cloudwatch:alarmactions cloudwatch:namespace \
+    ec2:createaction ec2:region ec2:resourcetag/ ec2:securitygroupid ec2:subnetid ec2:vpc ec2:vpcid \
+    eks:accessentrytype eks:accessscope eks:authenticationmode eks:bootstrapclustercreatoradminpermissions \
+    eks:bootstrapselfmanagedaddons eks:clustername eks:deletionprotection eks:endpointprivateaccess \
+    eks:endpointpublicaccess eks:kubernetesgroups eks:kubernetesversion eks:namespaces eks:policyarn \
+    eks:principalarn eks:supporttype eks:username \
+    elasticloadbalancing:createaction elasticloadbalancing:listenerprotocol elasticloadbalancing:resourcetag/ \
+    elasticloadbalancing:scheme elasticloadbalancing:securitygroup elasticloadbalancing:securitypolicy \
+    elasticloadbalancing:subnet \
+    events:creatoraccount events:detail-type events:detail.eventtypecode events:detail.service \
+    events:detail.useridentity.principalid events:eventbusinvocation events:source events:targetarn \
+    lambda:principal \
+    servicediscovery:namespacearn servicediscovery:namespacename servicediscovery:servicearn \
+    servicediscovery:servicename";
+
+/// The actions for which AWS supplies a listed key and Barque does not.
+const GAPS: &[(&str, &str)] = &[
+    ("autoscaling:imageid", "autoscaling:CreateAutoScalingGroup"),
+    ("autoscaling:imageid", "autoscaling:UpdateAutoScalingGroup"),
+    ("eks:endpointprivateaccess", "eks:UpdateClusterConfig"),
+    ("eks:endpointpublicaccess", "eks:UpdateClusterConfig"),
+    ("lambda:principal", "lambda:RemovePermission"),
+];
+
+/// Looks up a key by name, ignoring case as AWS does. Returns `None` if Barque does not supply it.
+fn find(name: &str) -> Option<Key> {
+    let (prefix, _) = name.split_once(':')?;
+    let prefix = prefix.trim();
+    if !prefix.eq_ignore_ascii_case("aws") && !is_served_prefix(prefix) {
+        return Some(UNTYPED);
     }
 
     let name = name.to_ascii_lowercase();
@@ -162,8 +192,49 @@ pub(crate) fn find(name: &str) -> Option<Key> {
         None => name == known,
         Some(_) => name.len() > known.len() && name.starts_with(known),
     };
-    let found = KEYS.iter().find(|(known, ..)| matches_name(known));
-    found.map(|(_, kind, is_list)| Key { kind: *kind, is_list: *is_list })
+    let typed = KEYS.iter().find(|(known, ..)| matches_name(known));
+    let typed = typed.map(|(_, kind, is_list)| Key { kind: *kind, is_list: *is_list });
+    typed.or_else(|| UNTYPED_KEYS.split_whitespace().any(matches_name).then_some(UNTYPED))
+}
+
+/// Returns whether a key describes the input of a call, as opposed to its principal, connection or resource.
+pub(crate) fn describes_request(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    match name.strip_prefix("aws:") {
+        Some(global) => global.starts_with("requesttag/") || global == "tagkeys",
+        None => !name.contains(":resourcetag/") && name.split(':').next().is_some_and(is_served_prefix),
+    }
+}
+
+/// Returns the key `name` for a statement. `denied` are its actions, if it is a `Deny`.
+///
+/// # Errors
+///
+/// Returns an error if the name is malformed, or if the `Deny` would not match where it does on AWS.
+pub(crate) fn require(name: &str, denied: Option<&Actions>) -> Result<Key, KeyError> {
+    let is_well_formed =
+        name.split_once(':').is_some_and(|(prefix, rest)| !prefix.is_empty() && !rest.is_empty());
+    if !is_well_formed || name.contains("${") {
+        return Err(KeyError::Malformed(name.to_owned()));
+    }
+
+    let Some(denied) = denied else { return Ok(find(name).unwrap_or(UNTYPED)) };
+    let gap = GAPS.iter().find(|(key, action)| key.eq_ignore_ascii_case(name) && denied.covers(action));
+    if let Some((_, action)) = gap {
+        return Err(KeyError::NotSuppliedFor { name: name.to_owned(), action });
+    }
+    find(name).ok_or_else(|| KeyError::NotSupplied(name.to_owned()))
+}
+
+/// A statement cannot use a condition key.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum KeyError {
+    #[error("'{0}' is not a condition key")]
+    Malformed(String),
+    #[error("the condition key {0} is not supported, so a Deny that depends on it would not take effect")]
+    NotSupplied(String),
+    #[error("the condition key {name} is not supported for {action}: remove that action from the Deny")]
+    NotSuppliedFor { name: String, action: &'static str },
 }
 
 impl Key {
@@ -171,14 +242,19 @@ impl Key {
     ///
     /// # Errors
     ///
-    /// Returns an error if the operator does not apply to the key's type.
-    pub(crate) fn operator(self, given: &IAMOperator) -> Result<IAMOperator, ConditionError> {
+    /// Returns an error if the operator does not apply to the key's type. With `needs_set`, a multivalued key
+    /// requires a set operator.
+    pub(crate) fn operator(
+        self,
+        given: &IAMOperator,
+        needs_set: bool,
+    ) -> Result<IAMOperator, ConditionError> {
         let category = given.category();
         if category == OperatorType::Null {
             return Ok(given.clone());
         }
         let is_compatible = match self.kind {
-            Kind::Text => category == OperatorType::String,
+            Kind::Text => matches!(category, OperatorType::String | OperatorType::Arn),
             Kind::Flag => matches!(category, OperatorType::String | OperatorType::Boolean),
             Kind::Number => matches!(category, OperatorType::String | OperatorType::Numeric),
             Kind::Time => matches!(category, OperatorType::Date | OperatorType::Numeric),
@@ -190,7 +266,7 @@ impl Key {
         if !is_compatible {
             return Err(ConditionError::OperatorMismatch(name));
         }
-        if self.is_list && !given.is_multivalued_operator() {
+        if needs_set && self.is_list && !given.is_multivalued_operator() {
             return Err(ConditionError::Multivalued(name));
         }
         // AWS treats ArnEquals as ArnLike. Booleans are stored as strings, so that both Bool and StringEquals
@@ -207,9 +283,10 @@ impl Key {
         matches!(self.kind, Kind::Text | Kind::Arn | Kind::Any)
     }
 
-    /// Returns whether `value` is valid for this key in a condition.
-    pub(crate) fn accepts(self, value: &str) -> bool {
+    /// Returns whether `value` is valid for this key in a condition with `operator`.
+    pub(crate) fn accepts(self, operator: &IAMOperator, value: &str) -> bool {
         match self.kind {
+            Kind::Arn if operator.category() == OperatorType::String => true,
             Kind::Flag => matches!(value, "true" | "false"),
             Kind::Address => {
                 value.parse::<ipnet::IpNet>().is_ok() || value.parse::<std::net::IpAddr>().is_ok()

@@ -14,14 +14,19 @@
 //! - The identity-based policies, the permissions boundary and the session policies must each allow a request. An
 //!   `Allow` in the resource's policy replaces only the first, and only if it names the caller or `*`.
 //! - A trust policy must always allow, and trusts a user or role only under the unique ID that it was written for.
-//! - A document with an operator, variable, element or condition key that would not be evaluated is rejected,
-//!   never partially applied.
+//! - A `Deny` that covers a served action is rejected if it depends on a condition key that Barque does not supply.
+//!   In any other statement, such a key is absent from every request.
+//! - A document with an operator or element that would not be evaluated is rejected, unless its statement covers no
+//!   served action.
+//! - The cost of an evaluation is known before it starts ([`Permissions::cost`]).
 //! - An `Allow` with an unset variable allows nothing.
 //!
 //! **Not here**: policy attachments (`barque-iam`); the mapping of calls to actions and resources
 //! (`barque-context` and the API crates).
 
+mod action;
 mod condition;
+mod cost;
 mod document;
 mod exposure;
 mod json;
@@ -30,6 +35,7 @@ mod permissions;
 mod principal;
 mod variable;
 
+pub use action::served_actions;
 pub use document::{Document, Malformed, PolicyKind, document_length};
 pub use permissions::{
     ConditionValue, Decision, Denial, Permissions, Request, RequestContext, ResourcePolicy,

@@ -1,11 +1,14 @@
 //! Combines the policies that apply to a request into a decision.
 
+use crate::cost;
 use crate::document::{Document, Statement, evaluator, mask_asterisks, mask_aws_account};
 use crate::principal::{Grantee, Principal, PrincipalKind};
-use crate::variable;
+use crate::variable::{self, VALUE_BYTES_MAX};
 use iam_rs::{Arn, Context, ContextValue, IAMRequest, PolicyEvaluator, PrincipalId};
 use serde_json::Value;
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Placeholder for actions that have no resource. Only `*` matches it.
 const NO_RESOURCE: &str = "arn:aws:-:::-";
@@ -14,16 +17,30 @@ const UNMATCHABLE: &str = "arn:aws:-:::\u{1}";
 /// `iam-rs` requires a principal, but never sees a `Principal` element.
 const ANY_PRINCIPAL: &str = "arn:aws:iam::000000000000:root";
 
+const IDENTITY_POLICY: &str = "identity-based policy";
+const TRUST_POLICY: &str = "role trust policy";
+
 /// The request context: values by condition key.
 pub type RequestContext = BTreeMap<String, ConditionValue>;
 
 /// The value of a condition key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConditionValue {
     /// A single value.
     One(String),
     /// A list of values.
     Many(Vec<String>),
+}
+
+impl ConditionValue {
+    /// Returns all values.
+    #[must_use]
+    pub fn texts(&self) -> &[String] {
+        match self {
+            Self::One(text) => std::slice::from_ref(text),
+            Self::Many(texts) => texts,
+        }
+    }
 }
 
 /// The result of evaluating policies. Of two results, the greater prevails.
@@ -63,12 +80,12 @@ pub struct ResourcePolicy<'a> {
 }
 
 /// The reason a request is denied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denial {
     /// AWS's name for the type of policy that is responsible, such as `permissions boundary`.
     pub policy_type: &'static str,
-    /// Whether a `Deny` matched, as opposed to no `Allow`.
-    pub is_explicit: bool,
+    /// The JSON text of the `Deny` that matched, or `None` if the request lacks an `Allow`.
+    pub statement: Option<Arc<str>>,
 }
 
 /// A principal and the policies that limit it.
@@ -102,8 +119,8 @@ impl Permissions {
     pub fn decide(&self, action: &str, resource: Option<&str>, context: &RequestContext) -> Decision {
         match self.evaluate(Request { action, resource, alias: None, context, resource_policy: None }) {
             Ok(()) => Decision::Allowed,
-            Err(Denial { is_explicit: true, .. }) => Decision::Denied,
-            Err(Denial { is_explicit: false, .. }) => Decision::NotAllowed,
+            Err(Denial { statement: Some(_), .. }) => Decision::Denied,
+            Err(Denial { statement: None, .. }) => Decision::NotAllowed,
         }
     }
 
@@ -114,36 +131,113 @@ impl Permissions {
     /// Returns the reason if the request is denied.
     pub fn evaluate(&self, request: Request<'_>) -> Result<(), Denial> {
         let evaluation = Evaluation::new(&self.principal, request);
-        let all = |documents: Option<&[Document]>| {
-            let Some(documents) = documents else { return Decision::Allowed };
-            let decisions = documents.iter().map(|document| evaluation.identity_policy(document));
-            decisions.max().unwrap_or(Decision::NotAllowed)
-        };
-        let mut identity = all(self.identity.as_deref());
-        let mut resource = ("resource-based policy", Decision::Allowed);
+        let mut is_granted_directly = false;
+        let mut missing = None;
+
         if let Some(policy) = request.resource_policy {
-            let direct = evaluation.resource_policy(policy, false);
-            if direct == Decision::Allowed {
-                identity = identity.max(direct);
-            } else if policy.trusted_ids.is_some() {
-                resource = ("role trust policy", evaluation.resource_policy(policy, true));
-            } else if direct == Decision::Denied {
-                resource.1 = direct;
+            is_granted_directly = evaluation.resource_policy(policy, false)?;
+            let needs_trust = policy.trusted_ids.is_some() && !is_granted_directly;
+            if needs_trust && !evaluation.resource_policy(policy, true)? {
+                missing = Some(TRUST_POLICY);
             }
         }
-        let decisions = [
-            resource,
-            ("identity-based policy", identity),
-            ("permissions boundary", all(self.boundary.as_ref().map(std::slice::from_ref))),
-            ("session policy", all(self.session.as_deref())),
+
+        for (policy_type, statements) in self.layers() {
+            let is_allowed = evaluation.run(policy_type, statements)?;
+            let is_replaced = is_granted_directly && policy_type == IDENTITY_POLICY;
+            if !is_allowed && !is_replaced {
+                missing = missing.or(Some(policy_type));
+            }
+        }
+        missing.map_or(Ok(()), |policy_type| Err(Denial { policy_type, statement: None }))
+    }
+
+    /// Evaluates the `Deny` statements of the principal's own policies for a resource that a call only refers to or
+    /// lists. A statement does not count if it tests a key that only a real call of the action would have.
+    ///
+    /// `own` is the resource of the call, if `request` has the call's action. A statement then counts only if it lists
+    /// its resources and `own` is not among them, because it has otherwise been evaluated for that one.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first statement that matches.
+    pub fn find_deny(&self, request: Request<'_>, own: Option<&str>) -> Result<(), Denial> {
+        let is_known = |key: &str| {
+            !crate::key::describes_request(key)
+                || request.context.keys().any(|known| known.eq_ignore_ascii_case(key))
+        };
+        let counts = |statement: &&Statement| {
+            !statement.is_allow()
+                && statement.actions.covers(request.action)
+                && statement.conditions().all(|(_, key, _)| is_known(key))
+                && own.is_none_or(|own| statement.lists_resources_other_than(own))
+        };
+
+        let evaluation = Evaluation::new(&self.principal, request);
+        self.layers().try_for_each(|(policy_type, statements)| {
+            evaluation.run(policy_type, statements.filter(counts)).map(drop)
+        })
+    }
+
+    /// Returns an upper estimate of the work of evaluating `request`. One unit takes about a nanosecond.
+    #[must_use]
+    pub fn cost(&self, request: Request<'_>) -> u64 {
+        let own = self.layers().flat_map(|(_, statements)| statements);
+        let of_resource = request.resource_policy.iter().flat_map(|policy| policy.document.statements());
+        let statements = own.chain(of_resource).filter(|statement| statement.actions.covers(request.action));
+        let arns = || std::iter::once(request.resource.unwrap_or(NO_RESOURCE)).chain(request.alias);
+
+        let matching = |statement| arns().map(move |arn| cost::of_statement(statement, arn, request.context));
+        cost::of_context(request.context) + statements.flat_map(matching).sum::<u64>()
+    }
+
+    /// Returns the type of policy that has no `Allow` for `action` on any resource, if there is one.
+    #[must_use]
+    pub fn lacks_allow(&self, action: &str) -> Option<&'static str> {
+        let allows = |statement: &Statement| statement.is_allow() && statement.actions.covers(action);
+        self.layers()
+            .find_map(|(policy_type, mut statements)| (!statements.any(allows)).then_some(policy_type))
+    }
+
+    /// Returns whether the principal's own policies allow `action` whatever the resource and the conditions.
+    #[must_use]
+    pub fn allows_everywhere(&self, action: &str) -> bool {
+        let covers = |statement: &Statement| statement.actions.covers(action);
+        self.has_unconditional_allow(covers) && !self.denials().any(covers)
+    }
+
+    /// Returns whether the principal's own policies allow every request.
+    #[must_use]
+    pub fn allows_everything(&self) -> bool {
+        self.has_unconditional_allow(|statement| statement.actions.are_all()) && !self.has_deny()
+    }
+
+    /// Returns whether any of the principal's own policies has a `Deny`.
+    #[must_use]
+    pub fn has_deny(&self) -> bool {
+        self.denials().next().is_some()
+    }
+
+    fn has_unconditional_allow(&self, covers: impl Fn(&Statement) -> bool) -> bool {
+        let allows =
+            |statement: &Statement| covers(statement) && statement.is_allow() && statement.is_unconditional();
+        self.layers().all(|(_, mut statements)| statements.any(allows))
+    }
+
+    fn denials(&self) -> impl Iterator<Item = &Statement> {
+        self.layers().flat_map(|(_, statements)| statements).filter(|statement| !statement.is_allow())
+    }
+
+    /// Returns the statements of each type of policy that must allow a request.
+    fn layers(&self) -> impl Iterator<Item = (&'static str, impl Iterator<Item = &Statement>)> {
+        let layers = [
+            (IDENTITY_POLICY, self.identity.as_deref()),
+            ("permissions boundary", self.boundary.as_ref().map(std::slice::from_ref)),
+            ("session policy", self.session.as_deref()),
         ];
-        let first = |wanted: Decision| decisions.iter().find(|(_, decision)| *decision == wanted);
-        match first(Decision::Denied).or_else(|| first(Decision::NotAllowed)) {
-            Some((policy_type, decision)) => {
-                Err(Denial { policy_type, is_explicit: *decision == Decision::Denied })
-            }
-            None => Ok(()),
-        }
+        layers
+            .into_iter()
+            .filter_map(|(name, documents)| Some((name, documents?.iter().flat_map(Document::statements))))
     }
 }
 
@@ -151,6 +245,7 @@ impl Permissions {
 struct Evaluation<'a> {
     principal: &'a Principal,
     action: &'a str,
+    context: &'a RequestContext,
     principal_keys: Vec<(String, String)>,
     /// One request for each ARN of the resource, or `None` if an ARN is malformed.
     requests: Option<Vec<IAMRequest>>,
@@ -177,22 +272,12 @@ impl<'a> Evaluation<'a> {
         };
         let arns = std::iter::once(request.resource.unwrap_or(NO_RESOURCE)).chain(request.alias);
         let requests = arns.map(to_request).collect();
-        Self { principal, action: request.action, principal_keys, requests }
-    }
-
-    fn identity_policy(&self, document: &Document) -> Decision {
-        match document.compiled() {
-            _ if !document.statements().iter().any(|statement| statement.may_apply_to(self.action)) => {
-                Decision::NotAllowed
-            }
-            Some(compiled) => self.run(compiled),
-            None => self.run_statements(document.statements().iter()),
-        }
+        Self { principal, action: request.action, context: request.context, principal_keys, requests }
     }
 
     /// Evaluates the statements that apply to the principal. An `Allow` for its whole account counts only if
     /// `includes_account` is set.
-    fn resource_policy(&self, policy: ResourcePolicy<'_>, includes_account: bool) -> Decision {
+    fn resource_policy(&self, policy: ResourcePolicy<'_>, includes_account: bool) -> Result<bool, Denial> {
         let can_allow = |grantee: &Grantee| match grantee {
             Grantee::Account(_) => includes_account,
             Grantee::Arn(arn) => {
@@ -202,45 +287,74 @@ impl<'a> Evaluation<'a> {
             Grantee::Anyone => self.principal.kind != PrincipalKind::Federated,
             Grantee::Service(_) | Grantee::Federated(_) => true,
         };
-        self.run_statements(policy.document.statements().iter().filter(|statement| {
-            let applies = |grantee: &Grantee| !statement.is_allow() || can_allow(grantee);
-            statement.grantees.iter().any(|grantee| grantee.covers(self.principal) && applies(grantee))
-        }))
+        let policy_type = if policy.trusted_ids.is_some() { TRUST_POLICY } else { "resource-based policy" };
+        self.run(
+            policy_type,
+            policy.document.statements().iter().filter(|statement| {
+                let applies = |grantee: &Grantee| !statement.is_allow() || can_allow(grantee);
+                statement.grantees.iter().any(|grantee| grantee.covers(self.principal) && applies(grantee))
+            }),
+        )
     }
 
-    fn run_statements<'s>(&self, statements: impl Iterator<Item = &'s Statement>) -> Decision {
-        let candidates = statements.filter(|statement| statement.may_apply_to(self.action));
-        let resolved = candidates.filter_map(|statement| self.resolve(statement)).collect();
-        evaluator(resolved).map_or(Decision::Denied, |compiled| self.run(&compiled))
+    /// Returns whether one of `statements` allows the request, or the first that denies it.
+    fn run<'s>(
+        &self,
+        policy_type: &'static str,
+        statements: impl Iterator<Item = &'s Statement>,
+    ) -> Result<bool, Denial> {
+        let mut is_allowed = false;
+        for statement in statements.filter(|statement| statement.actions.covers(self.action)) {
+            // If a statement cannot be evaluated, it denies but does not allow.
+            if statement.is_allow() {
+                is_allowed = is_allowed || self.matches(statement) == Some(true);
+            } else if self.matches(statement) != Some(false) {
+                return Err(Denial { policy_type, statement: Some(Arc::clone(&statement.text)) });
+            }
+        }
+        Ok(is_allowed)
     }
 
-    fn run(&self, compiled: &PolicyEvaluator) -> Decision {
-        let decide = |request| match compiled.evaluate(request).map(|result| result.decision) {
-            Ok(iam_rs::Decision::Allow) => Decision::Allowed,
-            Ok(iam_rs::Decision::NotApplicable) => Decision::NotAllowed,
-            // Fail closed if evaluation fails.
-            Ok(iam_rs::Decision::Deny) | Err(_) => Decision::Denied,
+    /// Returns whether a statement applies to the request, or `None` if that cannot be determined.
+    fn matches(&self, statement: &Statement) -> Option<bool> {
+        let applies = |compiled: &PolicyEvaluator| {
+            let mut applies = false;
+            for request in self.requests.as_ref()? {
+                applies |= compiled.evaluate(request).ok()?.decision != iam_rs::Decision::NotApplicable;
+            }
+            Some(applies)
         };
-        self.requests.iter().flatten().map(decide).max().unwrap_or(Decision::Denied)
+        match &statement.compiled {
+            Some(compiled) => applies(compiled),
+            None => applies(&evaluator(self.resolve(statement)?).ok()?),
+        }
     }
 
-    /// Substitutes the variables in a statement. An unset variable takes its default. Without one, an `Allow` is
-    /// dropped, and in a `Deny` the variable matches nothing. A value that would become a pattern counts as unset.
+    /// Substitutes the variables in a statement. An unset variable takes its default. Without one, an `Allow` cannot
+    /// be evaluated, and in a `Deny` the variable matches nothing. A value that would become a pattern counts as
+    /// unset, but if the caller chose it for this request, the statement cannot be evaluated.
     fn resolve(&self, statement: &Statement) -> Option<Value> {
-        let mut body = statement.body.clone();
-        let is_allow = statement.is_allow();
+        let is_literal = |value: &&String| value.len() <= VALUE_BYTES_MAX && !value.contains(['*', '?', '$']);
+        let is_evasive = Cell::new(false);
         let value = |name: &str, default: Option<&str>| {
-            let found = self.principal_keys.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-            let value =
-                found.map(|(_, value)| value.clone()).filter(|value| !value.contains(['*', '?', '$']));
-            value.or_else(|| default.or((!is_allow).then_some(UNMATCHABLE)).map(str::to_owned))
+            let own = self.principal_keys.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
+            let requested = self.context.iter().find_map(|(key, value)| match value {
+                ConditionValue::One(value) if key.eq_ignore_ascii_case(name) => Some(value),
+                ConditionValue::One(_) | ConditionValue::Many(_) => None,
+            });
+            is_evasive.set(is_evasive.get() || requested.is_some_and(|value| !is_literal(&value)));
+
+            let value = own.map(|(_, value)| value).or(requested).filter(is_literal).map(String::as_str);
+            value.or(default).or((!statement.is_allow()).then_some(UNMATCHABLE)).map(str::to_owned)
         };
+
+        let mut body = statement.body.clone();
         let mut is_resolved = true;
         for name in ["Resource", "NotResource", "Condition"] {
             if let Some(part) = body.get_mut(name) {
                 is_resolved &= variable::resolve(part, &value);
             }
         }
-        (is_resolved || !is_allow).then_some(body)
+        (is_resolved && !is_evasive.get()).then_some(body)
     }
 }

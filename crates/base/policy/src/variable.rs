@@ -1,8 +1,12 @@
 //! Policy variables: `${aws:username}`, `${aws:PrincipalTag/team, 'none'}`.
 //!
-//! Only variables that describe the principal are supported.
+//! A variable names a single-valued condition key.
 
+use crate::key::KeyError;
 use serde_json::Value;
+
+/// Maximum length of a variable's value.
+pub(crate) const VALUE_BYTES_MAX: usize = 1024;
 
 /// A policy variable is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -13,18 +17,8 @@ pub(crate) enum VariableError {
     UnquotedDefault(String),
     #[error("a default value cannot contain *, ? or $")]
     InvalidDefault,
-    #[error(
-        "the variable {0} is not supported; use aws:username, aws:userid, aws:PrincipalArn, aws:PrincipalAccount or \
-         aws:PrincipalTag/KEY"
-    )]
-    Unknown(String),
-}
-
-/// Returns whether a variable is supported.
-pub(crate) fn is_known(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    matches!(name.as_str(), "aws:username" | "aws:userid" | "aws:principalarn" | "aws:principalaccount")
-        || name.len() > "aws:principaltag/".len() && name.starts_with("aws:principaltag/")
+    #[error(transparent)]
+    Key(#[from] KeyError),
 }
 
 /// A segment of a string: literal text or a variable.

@@ -202,8 +202,8 @@ impl MasterContext {
         let resource = resource.as_deref();
         let alias = alias.as_deref();
         let request = Request { action, resource, alias, context: facts, resource_policy };
-        let Err(Denial { policy_type, is_explicit }) = permissions.evaluate(request) else { return Ok(()) };
-        let reason = if is_explicit {
+        let Err(Denial { policy_type, statement }) = permissions.evaluate(request) else { return Ok(()) };
+        let reason = if statement.is_some() {
             let article = if policy_type.starts_with('i') { "an" } else { "a" };
             format!("with an explicit deny in {article} {policy_type}")
         } else {

@@ -36,7 +36,7 @@ fn outcome(
     }) {
         Ok(()) => "allowed".to_owned(),
         Err(denial) => {
-            format!("{} {}", if denial.is_explicit { "deny in" } else { "no" }, denial.policy_type)
+            format!("{} {}", if denial.statement.is_some() { "deny in" } else { "no" }, denial.policy_type)
         }
     }
 }

@@ -45,3 +45,22 @@ fn rejects_variable_without_version() {
     let text = text.replace("cluster/a", "cluster/${aws:username}");
     assert!(barque_policy::Document::parse(&text).is_err());
 }
+
+#[test]
+fn variables_resolve_to_keys_of_the_request() {
+    let condition = r#""Condition": {"StringEquals": {"aws:PrincipalAccount": "${aws:ResourceAccount}"}}"#;
+    let allow = format!(r#"{}, {condition}"#, cluster_statement("Allow", "*"));
+    let decide = |account| decide(&[&allow], "ecs:X", "cluster/a", &[("aws:ResourceAccount", account)]);
+
+    assert_eq!(decide("000000000000"), Allowed);
+    assert_eq!(decide("111111111111"), NotAllowed);
+}
+
+#[test]
+fn caller_cannot_evade_a_deny_with_a_wildcard_in_a_variable() {
+    let statements = [cluster_statement("Allow", "*"), cluster_statement("Deny", "${aws:RequestTag/name}")];
+    let statements = statements.each_ref().map(String::as_str);
+    let decide = |name| decide(&statements, "ecs:X", "cluster/a", &[("aws:RequestTag/name", name)]);
+
+    assert_eq!(["a", "b", "?"].map(decide), [Denied, Allowed, Denied]);
+}
