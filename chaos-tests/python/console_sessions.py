@@ -107,6 +107,7 @@ def session_does_not_outlive_its_role_session():
 
 def session_ends_with_its_certificate():
     identity, authority = DEV_FILE.with_name("bob.pem"), next(DEV_FILE.parent.rglob("authority.pem"))
+    user("bob", "*")
     identity.write_text(barque("authority", "operator", "bob", "--authority", authority))
     session = Session(barque("console", identity=identity))
     assert "user/bob" in session.text()

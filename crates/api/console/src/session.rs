@@ -174,13 +174,13 @@ pub(crate) async fn require(State(console): State<Console>, request: Request, ne
         Ok(None) => return sign_in::page(StatusCode::UNAUTHORIZED, ""),
         Err(error) => return sign_in::unavailable(&error),
     };
-    let _permit = match admit(&console.signed_in, session.requester.source) {
+    let permit = match admit(&console.signed_in, session.requester.source) {
         Ok(permit) => permit,
         Err(error) => return (StatusCode::TOO_MANY_REQUESTS, error.message).into_response(),
     };
     let mut form = Parameters::default();
     if !parts.method.is_safe() {
-        form = read_form(body).await.unwrap_or_default();
+        form = permit.run(read_form(body)).await.flatten().unwrap_or_default();
         // The time that a comparison of digests takes reveals nothing about the token.
         if Sha256::digest(form.get(CSRF_FIELD)) != Sha256::digest(digest(CSRF_FIELD, &session.secret)) {
             let message =

@@ -44,11 +44,11 @@ pub(crate) async fn sign_in(
     headers: HeaderMap,
     body: Body,
 ) -> Response {
-    let _permit = match session::admit(&console.anonymous, origin.source) {
+    let permit = match session::admit(&console.anonymous, origin.source) {
         Ok(permit) => permit,
         Err(error) => return page(StatusCode::TOO_MANY_REQUESTS, &error.message),
     };
-    let form = session::read_form(body).await.unwrap_or_default();
+    let form = permit.run(session::read_form(body)).await.flatten().unwrap_or_default();
     let token = form.get("link").trim().rsplit('#').next().unwrap_or_default();
     let (secret, expires_at) = match console::sign_in(&console.operations, token).await {
         Ok(Some(session)) => session,

@@ -1,5 +1,6 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
+use barque_operations::access::Permission;
 use barque_proto::control::v1::audit_server::Audit;
 use barque_proto::control::v1::{ListCallsRequest, ListCallsResponse};
 use tonic::{Request, Response, Status};
@@ -18,6 +19,10 @@ impl Audit for Api {
         let size = usize::try_from(page_size).unwrap_or(max_size);
         let count_max = if size == 0 { default_size } else { size.min(max_size) };
         self.read(stale, async {
+            self.operations
+                .authorize_read(Consistency::Stale, Permission::new("barque:ListCalls"))
+                .await
+                .map_err(status)?;
             let trail = self.operations.audit_trail(after_number, count_max, Consistency::Stale).await;
             let (calls, head) = trail.map_err(status)?;
             Ok(ListCallsResponse { calls: calls.to_proto(), head: Some(head.to_proto()) })

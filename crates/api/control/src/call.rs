@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use barque_model_codec::batch;
-use barque_operations::access::Principal;
-use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged};
+use barque_operations::call::CallHandle;
+use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged, Readable};
 use barque_service_kit::{Catalog, Services};
 use prost::Message;
 use tonic::{Response, Status};
@@ -71,10 +71,23 @@ impl Api {
         }
     }
 
-    /// Returns a copy that acts as `principal`.
-    pub(crate) fn with_principal(&self, principal: &Principal) -> Self {
-        let (arn, _) = self.operations.identify(principal);
-        Self { caller: Arc::new(Caller { principal: arn }), ..self.clone() }
+    /// Returns a copy that acts for the sender of `call`.
+    pub(crate) fn for_call(&self, call: CallHandle) -> Self {
+        let (arn, _) = self.operations.identify(&call.requester().principal);
+        Self {
+            caller: Arc::new(Caller { principal: arn }),
+            operations: self.operations.for_call(call),
+            ..self.clone()
+        }
+    }
+
+    /// Pairs each item of a page with whether the caller may describe it.
+    pub(crate) async fn marked<T: Readable>(
+        &self,
+        page: impl Future<Output = Result<Paged<T>, OperationError>>,
+    ) -> Result<Paged<(T, bool)>, OperationError> {
+        let Paged { items, next } = page.await?;
+        Ok(Paged { items: self.operations.mark_readable(items).await?, next })
     }
 
     /// Returns the caller on whose behalf changes are made.

@@ -12,6 +12,7 @@ use tonic::{Request, Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{non_empty, parse_enum, required, tags, value};
+use crate::listed;
 use crate::view;
 
 #[tonic::async_trait]
@@ -102,11 +103,12 @@ impl Clusters for Api {
         request: Request<ListClustersRequest>,
     ) -> Result<Response<ListClustersResponse>, Status> {
         let ListClustersRequest { page_size, page_token, stale, .. } = request.into_inner();
-        let list = |page| async move { self.operations.list_clusters(&page, Consistency::Stale).await };
+        let list =
+            |page| async move { self.marked(self.operations.list_clusters(&page, Consistency::Stale)).await };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListClustersResponse {
-                clusters: paged.items.iter().map(view::cluster).collect(),
+                clusters: paged.items.iter().map(listed::cluster).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )

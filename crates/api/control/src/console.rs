@@ -4,6 +4,7 @@
 //! one transaction, so it succeeds once, whichever masters receive it. The kind is not in the catalog, so the API
 //! does not show it.
 
+use barque_operations::access::Permission;
 use std::time::{Duration, UNIX_EPOCH};
 
 use barque_identity::Peer;
@@ -74,6 +75,8 @@ impl Console for Api {
         let requester =
             requester.ok_or_else(|| Status::unauthenticated("the caller is not authenticated"))?;
         let operations = &self.operations;
+        operations.authorize(Permission::new("barque:GetSigninToken")).await.map_err(status)?;
+
         let now = self.operations.replica().now();
         let after = |duration: Duration| now.0.saturating_add(duration.as_secs().saturating_mul(1000));
         let certificate = request.extensions().get::<Peer>().and_then(|peer| peer.expires_at);

@@ -1,5 +1,5 @@
-//! Authentication, rate limiting and authorization of every call. The wrapped service then acts as the
-//! caller's principal.
+//! Authentication, rate limiting and auditing of every call. The wrapped service then acts for the caller, and its
+//! operations authorize the call.
 
 mod reauthorize;
 
@@ -9,32 +9,28 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use barque_identity::{Caller, Peer, Role};
 use barque_model::Timestamp;
-use barque_operations::Consistency;
-use barque_operations::access::{Attempt, Effect, Principal, Requester, Rule};
+use barque_operations::access::{Authorizer, EARLY_REFUSAL_BYTES, Principal, Requester};
 use barque_operations::call::Call;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use http::request::Parts;
 use http::{Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use prost_reflect::{DynamicMessage, Kind, SerializeOptions};
-use serde_json::Value;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
+use tonic::{Code, Status};
 use tower::Service;
 
-use crate::access::VOCABULARY;
 use crate::call::{Api, MESSAGE_BYTES_MAX};
 use crate::error::{ERROR_KEY, status};
+use crate::intake::elements;
 use crate::method::{Method, method};
-use crate::read_mask::{self, ReadMask};
-use reauthorize::Grant;
 
 /// Timeout for the first message of a call.
 const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of strings and nested messages in a request. A task definition of the maximum size has fewer.
+const ELEMENTS_MAX: usize = 20_000;
 /// Size of the gRPC message prefix: a compression flag and a 4-byte length.
 pub(crate) const PREFIX_BYTES: usize = 5;
 /// The one RPC that the service kit's pipeline throttles, authorizes and audits, because its action is an input.
@@ -45,7 +41,7 @@ const INVOKE_PATH: &str = "/barque.control.v1.Resources/Invoke";
 #[derive(Debug, Clone)]
 pub struct InProcess(pub Requester);
 
-/// Middleware that authorizes each call and builds the inner service for its caller.
+/// Middleware that begins each call and builds the inner service for its caller.
 pub(crate) struct Guard<S> {
     api: Api,
     make_service: fn(Api) -> S,
@@ -83,36 +79,101 @@ where
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let api = self.api.clone();
         let make_service = self.make_service;
-        Box::pin(async move {
-            let admitted = match authenticate(&request) {
-                Ok(requester) => admit(&api, requester, request).await,
-                Err(rejection) => Err(rejection),
-            };
-            let Admitted { principal, request, call, grant } = match admitted {
-                Ok(admitted) => admitted,
-                Err(rejection) => return Ok(rejection.into_http()),
-            };
-            let mask = request.extensions().get::<ReadMask>().cloned();
-            let serving = make_service(api.with_principal(&principal)).call(request);
-            let serving = async {
-                match &call {
-                    Some(call) => call.execute(serving).await,
-                    None => serving.await,
-                }
-            };
-            let response = match grant {
-                Some(grant) => reauthorize::serve(grant, serving).await?,
-                None => serving.await?,
-            };
-            let response = match mask {
-                Some(mask) => mask.apply(response).await.unwrap_or_else(Status::into_http),
-                None => response,
-            };
-            if let Some(call) = call {
-                call.end(error_type(&response));
-            }
-            Ok(response)
-        })
+        Box::pin(async move { Ok(serve(api, make_service, request).await.unwrap_or_else(Status::into_http)) })
+    }
+}
+
+async fn serve<S>(
+    api: Api,
+    make_service: fn(Api) -> S,
+    request: Request<Body>,
+) -> Result<Response<Body>, Status>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+{
+    let requester = authenticate(&request)?;
+    let (mut parts, body) = request.into_parts();
+    parts.extensions.insert(requester.clone());
+    let method =
+        method(parts.uri.path()).ok_or_else(|| Status::unimplemented("this master has no such method"))?;
+    let (message, body) = first_message(body).await?;
+
+    let operations = &api.operations;
+    let call = match method.mutating_action {
+        Some(action) => operations.begin_action(&requester, action, Vec::new()),
+        None => operations.begin_read(),
+    };
+    let caller_api = api.for_call(call.handle(requester.clone()));
+    if parts.uri.path() == INVOKE_PATH {
+        let Ok(response) = make_service(caller_api).call(Request::from_parts(parts, body)).await;
+        return Ok(response);
+    }
+
+    let served = async {
+        screen(&api, &requester, method, &message).await?;
+        let mask = method.maskable.as_ref().map(|maskable| maskable.parse(&message)).transpose()?.flatten();
+        if let Some(mask) = &mask {
+            parts.extensions.insert(mask.clone());
+        }
+
+        let caller_operations = caller_api.operations.clone();
+        let serving = call.serve(make_service(caller_api).call(Request::from_parts(parts, body)));
+        let Ok(response) = if method.is_stream {
+            reauthorize::serve(caller_operations, serving).await
+        } else {
+            serving.await
+        };
+        check_admission(&api, &requester, method, &call, &response)?;
+
+        match mask {
+            Some(mask) => mask.apply(response).await,
+            None => Ok(response),
+        }
+    };
+    let response = served.await.unwrap_or_else(Status::into_http);
+    call.end(error_type(&response));
+    Ok(response)
+}
+
+/// Applies the rate limit, and refuses a large message before it is decoded if that would be in vain or too costly.
+async fn screen(api: &Api, requester: &Requester, method: &Method, message: &[u8]) -> Result<(), Status> {
+    let action = method.actions.first().copied().unwrap_or(&method.name);
+    api.operations.check_rate_limit(&requester.principal, action).map_err(status)?;
+    if message.len() <= EARLY_REFUSAL_BYTES {
+        return Ok(());
+    }
+
+    let authorizer = Authorizer::load(&api.operations, requester).await.map_err(status)?;
+    require_any_action(&authorizer, method)?;
+    elements::check(Some(method.descriptor.input()), message, ELEMENTS_MAX)
+}
+
+/// Refuses a caller that has no `Allow` for any action of the RPC.
+fn require_any_action(authorizer: &Authorizer<'_>, method: &Method) -> Result<(), Status> {
+    let results = method.actions.iter().map(|action| authorizer.require_any_allow(action));
+    results.reduce(|first, next| next.or(first)).unwrap_or(Ok(())).map_err(status)
+}
+
+/// Replaces the response of a call that no operation has authorized, unless it is an error that reveals nothing.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other codes are errors that reveal nothing")]
+fn check_admission(
+    api: &Api,
+    requester: &Requester,
+    method: &Method,
+    call: &Call,
+    response: &Response<Body>,
+) -> Result<(), Status> {
+    let Err(defect) = call.require_admission() else { return Ok(()) };
+    match Status::from_header_map(response.headers()).map_or(Code::Ok, |status| status.code()) {
+        Code::Ok => Err(status(defect)),
+        Code::InvalidArgument => {
+            require_any_action(&Authorizer::local(&api.operations, requester).map_err(status)?, method)
+        }
+        // tonic reports a malformed message as an error of the server.
+        Code::Internal if !response.headers().contains_key(ERROR_KEY) => {
+            Err(Status::invalid_argument("failed to decode the request message"))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -147,88 +208,6 @@ fn authenticate(request: &Request<Body>) -> Result<Requester, Status> {
     Ok(Requester { principal, access_key_id: None, source, is_tls })
 }
 
-/// An authorized call.
-struct Admitted {
-    /// The principal that the call acts as.
-    principal: Principal,
-    request: Request<Body>,
-    /// `None` for a unary read by an unrestricted caller, which needs neither authorization nor an audit
-    /// record.
-    call: Option<Call>,
-    /// Set for streams, which are reauthorized periodically because policies can change while they are open.
-    grant: Option<Grant>,
-}
-
-/// Applies the rate limit and authorizes the call. The first message is always awaited here, under a timeout,
-/// but is decoded only if authorization or the audit trail needs it.
-async fn admit(api: &Api, requester: Requester, request: Request<Body>) -> Result<Admitted, Status> {
-    let (mut parts, body) = request.into_parts();
-    parts.extensions.insert(requester.clone());
-    if parts.uri.path() == INVOKE_PATH {
-        let (_, body) = first_message(body).await?;
-        let principal = requester.principal;
-        return Ok(Admitted {
-            principal,
-            request: Request::from_parts(parts, body),
-            call: None,
-            grant: None,
-        });
-    }
-    let path = parts.uri.path();
-    let is_limited = api.operations.is_limited(&requester.principal);
-    let method = method(path);
-    let rules = method.and_then(|method| method.rules);
-    if rules.is_none() && is_limited {
-        return Err(Status::permission_denied(format!("{path} is for administrators only")));
-    }
-    let action = rules.and_then(<[Rule]>::first).map_or(path, |rule| rule.action);
-    let rate_check = api.operations.check_rate_limit(&requester.principal, action).map_err(status);
-    let (message, body) = first_message(body).await?;
-    let mutates = |rules: &[Rule]| rules.iter().any(|rule| rule.effect == Effect::Changes);
-    let is_streaming = method.is_some_and(|method| method.is_stream);
-    let into_request = |mut parts: Parts| {
-        let maskable = method.and_then(|method| method.maskable.as_ref());
-        if let Some(mask) = maskable.map(|maskable| maskable.parse(&message)).transpose()?.flatten() {
-            parts.extensions.insert(mask);
-        }
-        Ok::<_, Status>(Request::from_parts(parts, body))
-    };
-    let Some(rules) = rules.filter(|rules| is_limited || is_streaming || mutates(rules)) else {
-        rate_check?;
-        let principal = requester.principal;
-        let request = into_request(parts)?;
-        return Ok(Admitted { principal, request, call: None, grant: None });
-    };
-    let input = method
-        .and_then(|method| decode_to_json(method, &message))
-        .ok_or_else(|| Status::invalid_argument("failed to decode the request message"))?;
-    let rules: Vec<&'static Rule> = Rule::applicable(rules, &input).collect();
-    let attempt = |rule: &&'static Rule| Attempt {
-        requester: &requester,
-        rule,
-        vocabulary: &VOCABULARY,
-        input: &input,
-    };
-    let attempts: Vec<Attempt<'_>> = rules.iter().map(attempt).collect();
-    let call = api.operations.begin(&attempts);
-    // A stale read is authorized against the same stale state, so it returns nothing newer than the
-    // permission that allowed it.
-    let is_stale = input["stale"] == true && rules.iter().all(|rule| rule.effect == Effect::Reads);
-    let consistency = if is_stale { Consistency::Stale } else { Consistency::Linearizable };
-    let admitted = match rate_check {
-        Ok(()) => call.admit(&attempts, consistency).await.map_err(status),
-        Err(rejection) => Err(rejection),
-    };
-    if let Err(rejection) = admitted {
-        call.end(rejection.metadata().get(ERROR_KEY).and_then(|kind| kind.to_str().ok()));
-        return Err(rejection);
-    }
-    let principal = requester.principal.clone();
-    let operations = api.operations.clone();
-    let grant = is_streaming.then(|| Grant { operations, requester, rules, input });
-    Ok(Admitted { principal, request: into_request(parts)?, call: Some(call), grant })
-}
-
 async fn first_message(body: Body) -> Result<(Bytes, Body), Status> {
     let first = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, peek(body)).await;
     first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))?
@@ -255,17 +234,4 @@ async fn peek(mut body: Body) -> Result<(Bytes, Body), Status> {
     };
     let replay = futures::stream::iter([Ok(Frame::data(buffer.freeze()))]);
     Ok((message, Body::new(StreamBody::new(replay.chain(BodyStream::new(body))))))
-}
-
-/// Decodes a request to JSON, omitting its `bytes` fields, and its read mask, whose paths may have no JSON form.
-fn decode_to_json(method: &Method, message: &[u8]) -> Option<Value> {
-    let input = method.descriptor.input();
-    let mut message = DynamicMessage::decode(input.clone(), message).ok()?;
-    for field in
-        input.fields().filter(|field| field.kind() == Kind::Bytes || field.name() == read_mask::FIELD_NAME)
-    {
-        message.clear_field(&field);
-    }
-    let options = SerializeOptions::new().use_proto_field_name(true).stringify_64_bit_integers(false);
-    message.serialize_with_options(serde_json::value::Serializer, &options).ok()
 }

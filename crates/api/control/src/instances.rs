@@ -1,5 +1,4 @@
 use barque_model::{Attribute, InstanceStatus};
-use barque_operations::attribute::AttributeChange;
 use barque_operations::instance::InstanceFilter;
 use barque_operations::{Consistency, ErrorKind};
 use barque_proto::control::v1::instances_server::Instances;
@@ -15,6 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{non_empty, non_empty_owned, parse_enum, value};
+use crate::listed;
 use crate::stream::pull::Pulls;
 use crate::{stream, view};
 
@@ -46,12 +46,12 @@ impl Instances for Api {
         let cluster = non_empty(&cluster);
         let filter = &filter;
         let list = |page| async move {
-            self.operations.list_instances(cluster, filter, &page, Consistency::Stale).await
+            self.marked(self.operations.list_instances(cluster, filter, &page, Consistency::Stale)).await
         };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListInstancesResponse {
-                instances: paged.items.iter().map(view::instance).collect(),
+                instances: paged.items.iter().map(listed::instance).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )
@@ -100,20 +100,9 @@ impl Instances for Api {
     ) -> Result<Response<ChangeAttributesResponse>, Status> {
         let ChangeAttributesRequest { cluster, instance, set, remove } = request.into_inner();
         self.change(async {
-            let caller = self.caller();
-            let cluster = non_empty(&cluster);
-            let to_change = |attribute| AttributeChange { target: instance.clone(), attribute };
-            let removed = remove.into_iter().map(|name| to_change(Attribute { name, value: None }));
-            let removed: Vec<AttributeChange> = removed.collect();
-            let set: Vec<AttributeChange> =
-                value::<Vec<Attribute>>(set)?.into_iter().map(to_change).collect();
-            if !removed.is_empty() {
-                self.operations.delete_attributes(caller, cluster, &removed).await.map_err(status)?;
-            }
-            if !set.is_empty() {
-                self.operations.put_attributes(caller, cluster, &set).await.map_err(status)?;
-            }
-            let updated = self.operations.get_instance(cluster, &instance, Consistency::Stale);
+            let set = value::<Vec<Attribute>>(set)?;
+            let updated =
+                self.operations.change_attributes(self.caller(), non_empty(&cluster), &instance, set, remove);
             Ok(ChangeAttributesResponse { instance: Some(view::instance(&updated.await.map_err(status)?)) })
         })
         .await
@@ -127,6 +116,8 @@ impl Instances for Api {
         self.change(async {
             let cluster = non_empty(&cluster);
             let profile = non_empty(&instance_profile);
+            // `iam:PassRole` is checked when the change is proposed.
+            self.instance("barque:SetInstanceProfile", cluster, &instance, None).await?;
             self.operations
                 .set_instance_profile(self.caller(), cluster, &instance, profile)
                 .await
@@ -142,6 +133,10 @@ impl Instances for Api {
     ) -> Result<Response<GetInstanceProfileResponse>, Status> {
         let GetInstanceProfileRequest { cluster, instance, stale } = request.into_inner();
         self.read(stale, async {
+            self.operations
+                .get_instance(non_empty(&cluster), &instance, Consistency::Stale)
+                .await
+                .map_err(status)?;
             let found = self.operations.instance_profile(non_empty(&cluster), &instance, Consistency::Stale);
             let profile = found.await.map_err(status)?.unwrap_or_default();
             Ok(GetInstanceProfileResponse { instance_profile: profile.name, role_arn: profile.role_arn })

@@ -14,8 +14,9 @@
 //!   in shorter pages than requested.
 //! - A response reflects everything up to the log index in its `barque-index` metadata, so a watch from that
 //!   index misses nothing. A read waits for that index once and then reads the applied state.
-//! - A caller acts as its own principal and is limited by its policies. A call without rules is available
-//!   only to administrators.
+//! - A caller acts as its own principal and is limited by its policies. The result of a call that no operation has
+//!   authorized is withheld.
+//! - A list or a watch reveals only the name of an object that the caller may not describe.
 //! - This crate spawns no tasks, so a call's work is cancelled when its caller disconnects.
 //!
 //! **Not here**: authorization decisions and the operations themselves (`barque-operations`), agent sessions
@@ -29,10 +30,10 @@
 //!   and `resources`.
 //! - `console` issues and verifies the sessions of the web console, and `summaries` has its compact lists.
 //! - `agents` serves agents on behalf of their tasks: credentials, secrets, registry logins and protection.
-//! - `guard` authorizes calls with the rules in `access`, and applies the `read_mask` of lists. `method`
+//! - `guard` begins calls under the action names in `access`, and applies the `read_mask` of lists. `method`
 //!   describes each RPC to it.
 //! - `stream/` implements logs, exec, files, ports, images and host commands.
-//! - `input` parses requests, `view` builds responses, `error` builds statuses, and `call` holds the shared
+//! - `input` parses requests, `view` and `listed` build responses, `error` builds statuses, and `call` holds the shared
 //!   call handling.
 //! - `telemetry` assigns request IDs and records metrics and spans.
 //! - `health` and `reflection` are the standard gRPC services.
@@ -55,6 +56,8 @@ mod health;
 mod identities;
 mod input;
 mod instances;
+mod intake;
+mod listed;
 mod machines;
 mod masters;
 mod method;
@@ -80,7 +83,7 @@ mod users;
 mod view;
 mod watches;
 
-pub use access::mutating_action;
+pub use access::{actions, mutating_action};
 pub use agents::SecretReference;
 pub use call::{CALL_TIMEOUT, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
 pub use error::{ERROR_KEY, INDEX_KEY};

@@ -1,4 +1,3 @@
-use barque_operations::Consistency;
 use barque_proto::control::v1::machines_server::Machines;
 use barque_proto::control::v1::{
     CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse, ListVolumesRequest,
@@ -24,11 +23,10 @@ impl Machines for Api {
         request: Request<ListVolumesRequest>,
     ) -> Result<Response<ListVolumesResponse>, Status> {
         let ListVolumesRequest { cluster, instance } = request.into_inner();
-        // `get_instance` performs the linearizable read.
+        // The lookup of the instance performs the linearizable read.
         self.read(true, async {
-            let view =
-                self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
-            let volumes = self.operations.list_volumes(view.await.map_err(status)?.instance.id).await;
+            let view = self.instance("barque:ListVolumes", non_empty(&cluster), &instance, None);
+            let volumes = self.operations.list_volumes(view.await?.instance.id).await;
             Ok(ListVolumesResponse { volumes: volumes.map_err(status)? })
         })
         .await
@@ -40,9 +38,8 @@ impl Machines for Api {
     ) -> Result<Response<CreateVolumeResponse>, Status> {
         let CreateVolumeRequest { cluster, instance, name } = request.into_inner();
         self.change(async {
-            let view =
-                self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
-            let instance = view.await.map_err(status)?.instance.id;
+            let view = self.instance("barque:CreateVolume", non_empty(&cluster), &instance, Some(&name));
+            let instance = view.await?.instance.id;
             self.operations.create_volume(self.caller(), instance, &name).await.map_err(status)?;
             Ok(CreateVolumeResponse {})
         })
@@ -55,9 +52,8 @@ impl Machines for Api {
     ) -> Result<Response<DeleteVolumeResponse>, Status> {
         let DeleteVolumeRequest { cluster, instance, name } = request.into_inner();
         self.change(async {
-            let view =
-                self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
-            let instance = view.await.map_err(status)?.instance.id;
+            let view = self.instance("barque:DeleteVolume", non_empty(&cluster), &instance, Some(&name));
+            let instance = view.await?.instance.id;
             self.operations.delete_volume(self.caller(), instance, &name).await.map_err(status)?;
             Ok(DeleteVolumeResponse {})
         })

@@ -1,4 +1,5 @@
 use barque_operations::Consistency;
+use barque_operations::access::Permission;
 use barque_operations::master::{Overview, node_id_for};
 use barque_proto::control::v1::masters_server::Masters;
 use barque_proto::control::v1::{
@@ -96,6 +97,10 @@ impl Masters for Api {
         _request: Request<ListReleasesRequest>,
     ) -> Result<Response<ListReleasesResponse>, Status> {
         self.read(true, async {
+            self.operations
+                .authorize_read(Consistency::Stale, Permission::new("barque:ListReleases"))
+                .await
+                .map_err(status)?;
             let releases = self.operations.releases(true).await;
             Ok(ListReleasesResponse { releases: releases.into_iter().map(release).collect() })
         })

@@ -3,10 +3,9 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use barque_operations::access::Rule;
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 
-use crate::access::rules;
+use crate::access::{actions, mutating_action};
 use crate::read_mask::Maskable;
 
 pub(crate) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
@@ -20,7 +19,8 @@ static METHODS: LazyLock<HashMap<String, Method>> = LazyLock::new(|| {
         let path = format!("/{}/{}", service.full_name(), descriptor.name());
         let method = Method {
             name: format!("{}/{}", service.name(), descriptor.name()),
-            rules: rules(&path),
+            actions: actions(&path),
+            mutating_action: mutating_action(&path),
             is_stream: descriptor.is_client_streaming() || descriptor.is_server_streaming(),
             maskable: Maskable::of(&descriptor),
             descriptor,
@@ -35,8 +35,10 @@ pub(crate) struct Method {
     /// The name in metrics and spans, such as `Tasks/RunTask`.
     pub(crate) name: String,
     pub(crate) descriptor: MethodDescriptor,
-    /// `None` if the RPC is for administrators only.
-    pub(crate) rules: Option<&'static [Rule]>,
+    /// The actions of which a call has at least one.
+    pub(crate) actions: &'static [&'static str],
+    /// Set if calls are recorded in the audit trail.
+    pub(crate) mutating_action: Option<&'static str>,
     /// Whether the RPC streams in either direction.
     pub(crate) is_stream: bool,
     /// Set if the request has a `read_mask`.

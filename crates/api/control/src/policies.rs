@@ -9,6 +9,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
+use crate::listed;
 
 #[tonic::async_trait]
 impl Policies for Api {
@@ -57,11 +58,12 @@ impl Policies for Api {
         request: Request<ListPoliciesRequest>,
     ) -> Result<Response<ListPoliciesResponse>, Status> {
         let ListPoliciesRequest { page_size, page_token, stale, .. } = request.into_inner();
-        let list = |page| async move { self.operations.list_policies(&page, Consistency::Stale).await };
+        let list =
+            |page| async move { self.marked(self.operations.list_policies(&page, Consistency::Stale)).await };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListPoliciesResponse {
-                policies: paged.items.iter().map(|policy| policy.to_proto()).collect(),
+                policies: paged.items.iter().map(listed::policy).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )

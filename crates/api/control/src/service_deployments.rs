@@ -14,6 +14,7 @@ use tonic::{Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{invalid, non_empty, parse_enum};
+use crate::listed::only;
 use crate::view;
 
 pub(crate) async fn list(
@@ -27,14 +28,24 @@ pub(crate) async fn list(
     let list = |page| async move {
         let listed =
             api.operations.list_service_deployments(cluster, service, filter, &page, Consistency::Stale);
-        listed.await
+        api.marked(listed).await
     };
-    let to_response =
-        |paged: barque_operations::Paged<ServiceDeploymentView>| ListServiceDeploymentsResponse {
-            revisions: paged.items.first().map(|view| view.service.revisions.to_proto()).unwrap_or_default(),
-            deployments: paged.items.iter().map(|view| view.deployment.to_proto()).collect(),
-            next_page_token: paged.next.unwrap_or_default(),
+    let to_response = |paged: barque_operations::Paged<(ServiceDeploymentView, bool)>| {
+        let deployment = |(view, is_readable): &(ServiceDeploymentView, bool)| {
+            let full = view.deployment.to_proto();
+            if *is_readable {
+                full
+            } else {
+                only!(barque_proto::types::v1::ServiceDeployment, full, id, status)
+            }
         };
+        let first = paged.items.first().filter(|_| paged.items.iter().all(|(_, is_readable)| *is_readable));
+        ListServiceDeploymentsResponse {
+            revisions: first.map(|(view, _)| view.service.revisions.to_proto()).unwrap_or_default(),
+            deployments: paged.items.iter().map(deployment).collect(),
+            next_page_token: paged.next.unwrap_or_default(),
+        }
+    };
     api.read(stale, page(page_size, page_token, list, to_response)).await
 }
 

@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{capacity, network, non_empty, parse_enum, tags, value};
+use crate::listed;
 use crate::{service_deployments, view};
 
 #[tonic::async_trait]
@@ -51,6 +52,7 @@ impl Services for Api {
                 placement_constraints: value(request.placement_constraints.map(|list| list.items))?,
                 placement_strategy: value(request.placement_strategy.map(|list| list.items))?,
                 force_new_deployment: request.force_new_deployment,
+                controller: None,
                 revision: None,
                 routing: value(request.routing)?,
                 verbatim: Verbatim::default(),
@@ -123,12 +125,12 @@ impl Services for Api {
             )?,
         };
         let list = |page| async move {
-            self.operations.list_services(cluster, filter, &page, Consistency::Stale).await
+            self.marked(self.operations.list_services(cluster, filter, &page, Consistency::Stale)).await
         };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListServicesResponse {
-                services: paged.items.iter().map(view::service).collect(),
+                services: paged.items.iter().map(listed::service).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )
@@ -187,6 +189,7 @@ fn service(request: CreateServiceRequest) -> Result<ServiceRequest, Status> {
         settings: value(request.settings.unwrap_or_default())?,
         tags: tags(request.tags)?,
         routing: value(request.routing)?,
+        role: None,
         verbatim: Verbatim::default(),
     })
 }

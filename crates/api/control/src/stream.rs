@@ -11,11 +11,12 @@ pub(crate) mod port;
 pub(crate) mod pull;
 mod upload;
 
+use barque_operations::instance::InstanceView;
 use std::sync::Arc;
 use std::time::Duration;
 
 use barque_model::{InstanceId, Task};
-use barque_operations::{Consistency, ErrorKind, OperationError};
+use barque_operations::{ErrorKind, OperationError};
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{StreamEnd, StreamFrame};
@@ -49,13 +50,25 @@ const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 const AGENT_TIMEOUT_MESSAGE: &str = "the agent did not respond in time";
 
 impl Api {
-    /// Resolves the task that a stream targets.
-    async fn task(&self, cluster: &str, task: &str) -> Result<Arc<Task>, Status> {
-        let found = async {
-            let found = self.operations.get_task(non_empty(cluster), task, Consistency::Linearizable);
-            Ok(found.await.map_err(status)?.task)
-        };
+    /// Authorizes `action` on the task that a stream targets, and returns the task.
+    async fn task(&self, action: &'static str, cluster: &str, task: &str) -> Result<Arc<Task>, Status> {
+        let found =
+            async { self.operations.authorize_task(action, non_empty(cluster), task).await.map_err(status) };
         with_timeout(found, "timed out looking up the task").await
+    }
+
+    /// Authorizes `action` on an instance, and returns the instance. `name` is added to the audit record.
+    pub(crate) async fn instance(
+        &self,
+        action: &'static str,
+        cluster: Option<&str>,
+        instance: &str,
+        name: Option<&str>,
+    ) -> Result<InstanceView, Status> {
+        let found = async {
+            self.operations.authorize_instance(action, cluster, instance, name).await.map_err(status)
+        };
+        with_timeout(found, "timed out looking up the instance").await
     }
 
     /// Opens a stream to the agent of a task's instance.

@@ -1,11 +1,13 @@
 //! Compact lists for dashboards.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use barque_model::id::{ClusterName, InstanceId, ServiceKey};
 use barque_model::{ContainerInstance, Service, ServiceName, ServiceStatus, Task, TaskStatus};
 use barque_model_codec::ToProto;
-use barque_operations::{ErrorKind, OperationError};
+use barque_operations::access::{Permission, ResourceType};
+use barque_operations::{Consistency, ErrorKind, OperationError, Readable};
 use barque_proto::control::v1::summaries_server::Summaries;
 use barque_proto::control::v1::{
     InstanceSummary, ListInstanceSummariesRequest, ListInstanceSummariesResponse,
@@ -19,6 +21,7 @@ use tonic::{Request, Response, Status};
 use crate::call::Api;
 use crate::error::status;
 use crate::input::{invalid, non_empty};
+use crate::listed::only;
 
 // With names of the maximum length, each of these pages fits into one message.
 const INSTANCES_MAX: usize = 5000;
@@ -38,7 +41,12 @@ impl Summaries for Api {
         let after = non_empty(&page_token).map(|token| instance_id(token, "page_token")).transpose()?;
         let service = non_empty(&service).map(ServiceName::new).transpose();
         let service = service.map_err(|error| status(error.into()))?;
-        self.read_cluster(stale, &cluster, |state, cluster| {
+        let in_cluster = non_empty(&cluster);
+        let list_tasks = service.as_ref().map(|_| list_tasks(in_cluster));
+        let required = [Permission::new("ecs:ListContainerInstances").on_cluster(in_cluster)]
+            .into_iter()
+            .chain(list_tasks);
+        let query = |state: &State, cluster: &ClusterName| {
             let hosts: Option<BTreeSet<InstanceId>> = service.map(|name| {
                 let key = ServiceKey { cluster: cluster.clone(), name };
                 let live =
@@ -49,9 +57,14 @@ impl Summaries for Api {
                 .instances_of(cluster)
                 .filter(|instance| after.is_none_or(|after| instance.id > after))
                 .filter(|instance| hosts.as_ref().is_none_or(|hosts| hosts.contains(&instance.id)))
-                .map(|instance| instance_summary(state, instance));
-            let (instances, next_page_token) = take_page(rest, INSTANCES_MAX, |instance| &instance.id);
-            ListInstanceSummariesResponse { instances, next_page_token }
+                .map(|instance| (Arc::clone(instance), instance_summary(state, instance)));
+            take_page(rest, INSTANCES_MAX, |(_, instance)| &instance.id)
+        };
+
+        self.read(stale, async {
+            let (found, next_page_token) = self.read_cluster(&cluster, required.collect(), query).await?;
+            let instances = self.redact(found, |full| only!(InstanceSummary, full, id)).await?;
+            Ok(ListInstanceSummariesResponse { instances, next_page_token })
         })
         .await
     }
@@ -66,13 +79,21 @@ impl Summaries for Api {
         }
         let ids: Vec<_> =
             instances.iter().map(|id| instance_id(id, "instances")).collect::<Result<_, _>>()?;
-        self.read_cluster(stale, &cluster, |state, cluster| {
+        let query = |state: &State, cluster: &ClusterName| {
             let mut live = ids
                 .into_iter()
                 .flat_map(|id| state.tasks_on(id))
                 .filter(|task| task.cluster == *cluster && task.last_status != TaskStatus::Stopped);
-            let tasks = live.by_ref().take(TASKS_MAX).map(|task| task_summary(task)).collect();
-            ListTaskSummariesResponse { tasks, truncated: live.next().is_some() }
+            let tasks =
+                live.by_ref().take(TASKS_MAX).map(|task| (Arc::clone(task), task_summary(task))).collect();
+            (tasks, live.next().is_some())
+        };
+
+        self.read(stale, async {
+            let required = vec![list_tasks(non_empty(&cluster))];
+            let (found, truncated) = self.read_cluster(&cluster, required, query).await?;
+            let tasks = self.redact(found, |full| only!(TaskSummary, full, id, instance)).await?;
+            Ok(ListTaskSummariesResponse { tasks, truncated })
         })
         .await
     }
@@ -82,14 +103,20 @@ impl Summaries for Api {
         request: Request<ListServiceSummariesRequest>,
     ) -> Result<Response<ListServiceSummariesResponse>, Status> {
         let ListServiceSummariesRequest { cluster, page_token, stale } = request.into_inner();
-        self.read_cluster(stale, &cluster, |state, cluster| {
+        let query = |state: &State, cluster: &ClusterName| {
             let rest = state
                 .services_of(cluster)
                 .filter(|service| service.status != ServiceStatus::Inactive)
                 .filter(|service| service.key.name.as_str() > page_token.as_str())
-                .map(|service| service_summary(state, service));
-            let (services, next_page_token) = take_page(rest, SERVICES_MAX, |service| &service.name);
-            ListServiceSummariesResponse { services, next_page_token }
+                .map(|service| (Arc::clone(service), service_summary(state, service)));
+            take_page(rest, SERVICES_MAX, |(_, service)| &service.name)
+        };
+
+        self.read(stale, async {
+            let required = vec![Permission::new("ecs:ListServices").in_cluster(non_empty(&cluster))];
+            let (found, next_page_token) = self.read_cluster(&cluster, required, query).await?;
+            let services = self.redact(found, |full| only!(ServiceSummary, full, name)).await?;
+            Ok(ListServiceSummariesResponse { services, next_page_token })
         })
         .await
     }
@@ -98,21 +125,31 @@ impl Summaries for Api {
 impl Api {
     async fn read_cluster<T>(
         &self,
-        stale: bool,
         cluster: &str,
+        required: Vec<Permission>,
         query: impl FnOnce(&State, &ClusterName) -> T,
-    ) -> Result<Response<T>, Status> {
+    ) -> Result<T, Status> {
         let name = self.operations.scope().parse_cluster(non_empty(cluster));
         let name = name.map_err(|error| status(error.into()))?;
-        self.read(stale, async {
-            let found = self
-                .operations
-                .replica()
-                .with_state(|state| state.cluster(&name).map(|_| query(state, &name)));
-            found.ok_or_else(|| status(OperationError::new(ErrorKind::ClusterNotFound, "Cluster not found.")))
-        })
-        .await
+        self.operations.authorize_all(Consistency::Stale, |_| required).await.map_err(status)?;
+
+        let found =
+            self.operations.replica().with_state(|state| state.cluster(&name).map(|_| query(state, &name)));
+        found.ok_or_else(|| status(OperationError::new(ErrorKind::ClusterNotFound, "Cluster not found.")))
     }
+
+    /// Reduces the summary of each object that the caller may not describe to its name.
+    async fn redact<T: Readable, S>(&self, found: Vec<(T, S)>, name: fn(S) -> S) -> Result<Vec<S>, Status> {
+        let (objects, summaries): (Vec<T>, Vec<S>) = found.into_iter().unzip();
+        let marked = self.operations.mark_readable(objects).await.map_err(status)?;
+
+        let redact = |(summary, (_, is_readable))| if is_readable { summary } else { name(summary) };
+        Ok(summaries.into_iter().zip(marked).map(redact).collect())
+    }
+}
+
+fn list_tasks(cluster: Option<&str>) -> Permission {
+    Permission::new("ecs:ListTasks").in_cluster(cluster).on(ResourceType::Instance, [""])
 }
 
 fn instance_id(text: &str, field: &str) -> Result<InstanceId, Status> {

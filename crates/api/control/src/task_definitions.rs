@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use barque_model::{TaskDefinition, TaskDefinitionStatus};
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
@@ -16,6 +14,7 @@ use tonic::{Request, Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{self, non_empty_owned, parse_enum};
+use crate::listed;
 use crate::view;
 
 impl Api {
@@ -121,12 +120,12 @@ impl TaskDefinitions for Api {
             descending,
         };
         let list = |page| async move {
-            self.operations.list_task_definitions(filter, &page, Consistency::Stale).await
+            self.marked(self.operations.list_task_definitions(filter, &page, Consistency::Stale)).await
         };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListTaskDefinitionsResponse {
-                task_definitions: paged.items.iter().map(Arc::as_ref).map(TaskDefinition::to_proto).collect(),
+                task_definitions: paged.items.iter().map(listed::task_definition).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )

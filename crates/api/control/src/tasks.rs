@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{self, non_empty, non_empty_owned, parse_enum, value};
+use crate::listed;
 use crate::read_mask::ReadMask;
 use crate::{stream, view};
 
@@ -122,12 +123,12 @@ impl Tasks for Api {
         let cluster = non_empty(&cluster);
         let filter = &task_filter(request)?;
         let list = |page| async move {
-            self.operations.list_tasks(cluster, filter, &page, Consistency::Stale).await
+            self.marked(self.operations.list_tasks(cluster, filter, &page, Consistency::Stale)).await
         };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListTasksResponse {
-                tasks: paged.items.iter().map(|item| view::partial_task(item, selection)).collect(),
+                tasks: paged.items.iter().map(|item| listed::task(item, selection)).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )
@@ -150,12 +151,12 @@ impl Tasks for Api {
         };
         let cluster = non_empty(&cluster);
         let list = |page| async move {
-            self.operations.list_stopped_tasks(cluster, filter, &page, Consistency::Stale).await
+            self.marked(self.operations.list_stopped_tasks(cluster, filter, &page, Consistency::Stale)).await
         };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListStoppedTasksResponse {
-                tasks: paged.items.iter().map(|item| view::partial_task(item, selection)).collect(),
+                tasks: paged.items.iter().map(|item| listed::task(item, selection)).collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )

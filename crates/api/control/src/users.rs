@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::tags;
+use crate::listed;
 
 #[tonic::async_trait]
 impl Users for Api {
@@ -54,11 +55,16 @@ impl Users for Api {
         request: Request<ListUsersRequest>,
     ) -> Result<Response<ListUsersResponse>, Status> {
         let ListUsersRequest { page_size, page_token, stale, .. } = request.into_inner();
-        let list = |page| async move { self.operations.list_users(&page, Consistency::Stale).await };
+        let list =
+            |page| async move { self.marked(self.operations.list_users(&page, Consistency::Stale)).await };
         self.read(
             stale,
             page(page_size, page_token, list, |paged| ListUsersResponse {
-                users: paged.items.into_iter().map(user_view).collect(),
+                users: paged
+                    .items
+                    .into_iter()
+                    .map(|(user, is_readable)| listed::user(user_view(user), is_readable))
+                    .collect(),
                 next_page_token: paged.next.unwrap_or_default(),
             }),
         )

@@ -19,6 +19,7 @@ use futures::stream::BoxStream;
 use tonic::{Request, Response, Status};
 
 use crate::call::Api;
+use crate::error::status;
 use crate::input::{invalid, non_empty};
 use crate::past_events;
 use crate::quota::Permit;
@@ -51,7 +52,10 @@ impl Watches for Api {
                 Some(name.map_err(|error| invalid(error.message()))?)
             }
         };
-        let watch = self.operations.watch((after_index != 0).then_some(after_index));
+        let watch = self
+            .operations
+            .watch(cluster.as_ref().map(ClusterName::as_str), (after_index != 0).then_some(after_index));
+        let watch = watch.await.map_err(status)?;
         let initial = WatchResponse { index: watch.cursor(), ..WatchResponse::default() };
         let watcher = Watcher {
             last_index: initial.index,
@@ -138,13 +142,15 @@ impl Watcher {
             Ok(Ok(Some(changes))) => changes,
         };
         for entry in changes {
-            let found: Vec<PendingChange> = self.operations.replica().with_state(|state| {
-                entry
-                    .events
-                    .iter()
-                    .filter_map(|event| pending_change(state, event, self.cluster.as_ref()))
-                    .collect()
+            let cluster = self.cluster.as_ref();
+            let found = self.operations.replica().with_state(|state| {
+                let with_value = |event| Some((event, subject(state, event, cluster)?));
+                entry.events.iter().filter_map(with_value).collect()
             });
+            let visible = self.operations.visible_changes(found).await.map_err(status)?;
+            let pending =
+                |(event, value): (&Event, _)| PendingChange { kind: event.kind(), id: event.id(), value };
+            let found: Vec<PendingChange> = visible.into_iter().map(pending).collect();
             if !found.is_empty() {
                 let changes: Box<dyn Iterator<Item = Change> + Send> =
                     Box::new(found.into_iter().map(PendingChange::into_change));
@@ -216,23 +222,15 @@ impl PendingChange {
     }
 }
 
-/// Returns the change for an event if it passes the cluster filter. Events without a cluster do not pass it,
+/// Returns the object of an event if it passes the cluster filter. Events without a cluster do not pass it,
 /// except for deregistered instances, whose cluster is no longer known.
-fn pending_change(
-    state: &State,
-    event: &Event,
-    cluster_filter: Option<&ClusterName>,
-) -> Option<PendingChange> {
+fn subject(state: &State, event: &Event, cluster_filter: Option<&ClusterName>) -> Option<Subject> {
     let value = Subject::of(event, state);
     let matches_cluster = |cluster_filter: &ClusterName| match event.cluster().or(value.cluster()) {
         Some(cluster) => cluster == cluster_filter,
         None => matches!(event, Event::InstanceDeregistered(_)),
     };
-    cluster_filter.is_none_or(matches_cluster).then(|| PendingChange {
-        kind: event.kind(),
-        id: event.id(),
-        value,
-    })
+    cluster_filter.is_none_or(matches_cluster).then_some(value)
 }
 
 #[cfg(test)]

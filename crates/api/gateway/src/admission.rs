@@ -2,9 +2,9 @@
 //!
 //! Until its signature is verified, a body counts against the pending bodies of its source address: once while
 //! it is incomplete, and once more for each `body_bytes_max` by which it exceeds that limit. Operations with large
-//! inputs therefore do not raise the memory that unauthenticated clients can occupy.
+//! inputs therefore do not raise the memory that unauthenticated clients can occupy. Afterwards, a request
+//! counts against its principal. Each pool, when it is full, evicts from its largest user.
 
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -14,7 +14,6 @@ use barque_identity::{CallerLimiter, CallerPermit, Peer};
 use barque_service_kit::OperationLimits;
 use bytes::Bytes;
 use http::request::Parts;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use crate::body;
 use crate::limits::Limits;
@@ -24,21 +23,22 @@ const TIME_PER_MIB: Duration = Duration::from_secs(2);
 
 pub(crate) struct Admission {
     limits: Limits,
-    requests: Semaphore,
-    long_requests: Arc<Semaphore>,
+    requests: CallerLimiter,
+    long_requests: CallerLimiter,
     pending_bodies: CallerLimiter,
-    /// One permit for each byte.
-    large_bodies: Semaphore,
+    /// One unit for each byte.
+    large_bodies: CallerLimiter,
 }
 
 impl Admission {
     pub(crate) fn new(limits: Limits) -> Self {
+        let pool = |size| CallerLimiter::new(size, size);
         Self {
             limits,
-            requests: Semaphore::new(limits.concurrent_requests_max),
-            long_requests: Arc::new(Semaphore::new(limits.long_requests_max)),
+            requests: pool(limits.concurrent_requests_max),
+            long_requests: pool(limits.long_requests_max),
             pending_bodies: CallerLimiter::new(limits.pending_bodies_max.0, limits.pending_bodies_max.1),
-            large_bodies: Semaphore::new(limits.large_bodies_bytes_max),
+            large_bodies: pool(limits.large_bodies_bytes_max),
         }
     }
 
@@ -59,6 +59,9 @@ impl Admission {
         let unit = self.limits.body_bytes_max.max(1);
         let mut permits = Vec::new();
         let reserve = |size: usize| {
+            if permits.iter().any(CallerPermit::is_evicted) {
+                return Err(overloaded());
+            }
             while permits.len() + 1 < size.div_ceil(unit) {
                 permits.push(acquire()?);
             }
@@ -69,31 +72,27 @@ impl Admission {
         let body = if let Poll::Ready(body) = futures::poll!(&mut reading) {
             body
         } else {
-            let _permit = acquire()?;
+            let permit = acquire()?;
             let timed_out =
                 |_| Err(Error::new(Code::Serialization, "Timed out waiting for the request body."));
             let timeout = self.limits.body_timeout + self.upload_time(own);
-            tokio::time::timeout(timeout, &mut reading).await.unwrap_or_else(timed_out)
+            let body = permit.run(tokio::time::timeout(timeout, &mut reading)).await;
+            body.ok_or_else(overloaded)?.unwrap_or_else(timed_out)
         };
         drop(reading);
         Ok((body?, permits))
     }
 
-    /// Admits a request for processing.
-    pub(crate) fn request(&self) -> Result<SemaphorePermit<'_>, Error> {
-        self.requests.try_acquire().map_err(|_| overloaded())
-    }
-
-    /// Admits an event stream, or a call with a timeout of its own.
-    pub(crate) fn long_request(&self) -> Result<OwnedSemaphorePermit, Error> {
-        Arc::clone(&self.long_requests).try_acquire_owned().map_err(|_| overloaded())
+    /// Admits a request of `payer` for processing. A long one is an event stream, or has a timeout of its own.
+    pub(crate) fn request(&self, payer: &str, is_long: bool) -> Result<CallerPermit, Error> {
+        let pool = if is_long { &self.long_requests } else { &self.requests };
+        pool.acquire(payer, 1).ok_or_else(overloaded)
     }
 
     /// Admits an authenticated body of `size` bytes for processing.
-    pub(crate) fn body(&self, size: usize) -> Result<SemaphorePermit<'_>, Error> {
-        let charged =
-            if size > self.limits.body_bytes_max { u32::try_from(size).unwrap_or(u32::MAX) } else { 0 };
-        self.large_bodies.try_acquire_many(charged).map_err(|_| overloaded())
+    pub(crate) fn body(&self, payer: &str, size: usize) -> Result<Option<CallerPermit>, Error> {
+        let is_large = size > self.limits.body_bytes_max;
+        is_large.then(|| self.large_bodies.acquire(payer, size).ok_or_else(overloaded)).transpose()
     }
 
     fn upload_time(&self, own: OperationLimits) -> Duration {
@@ -101,6 +100,21 @@ impl Admission {
             own.body_bytes_max.unwrap_or_default().saturating_sub(self.limits.body_bytes_max) >> 20;
         TIME_PER_MIB.saturating_mul(u32::try_from(extra_mib).unwrap_or(u32::MAX))
     }
+}
+
+/// Runs `call` unless one of its permits is evicted first.
+pub(crate) async fn run<T>(
+    (request, body): (CallerPermit, Option<CallerPermit>),
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let call = request.run(call);
+    let result = match &body {
+        Some(body) => body.run(call).await.flatten(),
+        None => call.await,
+    };
+
+    let message = "The caller has too many concurrent requests. This one may or may not have taken effect.";
+    result.unwrap_or_else(|| Err(Error::new(Code::TimedOut, message)))
 }
 
 fn overloaded() -> Error {
@@ -133,7 +147,7 @@ mod tests {
         drop(unverified);
         assert!(receive(40, large).await.is_ok());
 
-        let _processed = admission.body(40).unwrap();
-        assert!(admission.body(11).is_err() && admission.body(10).is_ok());
+        let _processed = admission.body("ann", 40).unwrap();
+        assert!(admission.body("ann", 11).is_err() && admission.body("ann", 10).is_ok());
     }
 }

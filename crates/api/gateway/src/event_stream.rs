@@ -5,26 +5,24 @@ use std::convert::Infallible;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use barque_aws_protocol::Code;
+use barque_identity::CallerPermit;
 use barque_service_kit::Events;
 use futures::{StreamExt as _, stream};
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
 use crate::protocol::event_stream;
 
-/// Returns a response that holds `permit` until the events end, the client leaves or `closing` is cancelled.
-pub(crate) fn response(
-    events: Events<Value>,
-    permit: OwnedSemaphorePermit,
-    closing: CancellationToken,
-) -> Response {
+/// Returns a response that holds `permit` until the events end, the client leaves, the permit is evicted or
+/// `closing` is cancelled.
+pub(crate) fn response(events: Events<Value>, permit: CallerPermit, closing: CancellationToken) -> Response {
     let frames = stream::unfold(Some((events, permit, closing)), |open| async move {
         let (mut events, permit, closing) = open?;
-        let shutdown =
-            || Some(Err(barque_aws_protocol::Error::new(Code::Overloaded, "The server is shutting down.")));
-        Some(match closing.run_until_cancelled(events.next()).await.unwrap_or_else(shutdown)? {
+        let overloaded = |message| Some(Err(barque_aws_protocol::Error::new(Code::Overloaded, message)));
+        let next = permit.run(closing.run_until_cancelled(events.next())).await;
+        let next = next.unwrap_or_else(|| Some(overloaded("The caller has too many open streams.")));
+        Some(match next.unwrap_or_else(|| overloaded("The server is shutting down."))? {
             Ok(event) => (event_stream::event(&event), Some((events, permit, closing))),
             Err(error) => (event_stream::exception(&error), None),
         })

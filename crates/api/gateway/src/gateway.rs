@@ -21,7 +21,7 @@ use http::HeaderValue;
 use http::request::Parts;
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::Admission;
+use crate::admission::{self, Admission};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::connection::{add_origin, origin};
@@ -137,7 +137,6 @@ impl Gateway {
             return Err(missing_signature());
         }
         let (body, unverified) = admission.receive(parts, body, head.limits).await?;
-        let slot = admission.request()?;
         let mut input = query_string::input(protocol, parts, body.clone());
         let (name, signer) = if let Some(scope) = &scope {
             services.check_served(&scope.service, parts, &input)?;
@@ -154,7 +153,9 @@ impl Gateway {
             let name = services.accepting_unsigned(&input).ok_or_else(missing_signature)?;
             (name, Signer::anonymous(origin(&parts.extensions)))
         };
-        let _memory = admission.body(body.len())?;
+        let payer = signer.caller.principal.payer();
+        let permits =
+            (admission.request(&payer, head.limits.timeout.is_some())?, admission.body(&payer, body.len())?);
         let (service, protocol, call) = services.route(name, protocol, parts, &input)?;
         drop((body, input, unverified));
         let operation = call.operation;
@@ -163,9 +164,7 @@ impl Gateway {
         }
         let input = call.input.into_document(service.schema(), &operation)?;
         request.set_operation(format!("{name}:{operation}"));
-        let long_slot = head.limits.timeout.map(|_| admission.long_request()).transpose()?;
-        let _slot = long_slot.is_none().then_some(slot);
-        let output = request.scope(service.call(&operation, input, signer)).await;
+        let output = admission::run(permits, request.scope(service.call(&operation, input, signer))).await;
         // The client chose the name, so it must not remain as a label value.
         if output.as_ref().is_err_and(|error| error.code == Code::UnknownOperation) {
             request.set_operation(UNKNOWN_OPERATION);
@@ -176,7 +175,7 @@ impl Gateway {
                 .success(service.schema(), &operation, &output, &request.id().to_string())
                 .map(Body::from),
             Reply::Output(Output::Events(events)) => {
-                event_stream::response(events, admission.long_request()?, closing.clone())
+                event_stream::response(events, admission.request(&payer, true)?, closing.clone())
             }
         })
     }

@@ -15,10 +15,12 @@ pub struct Limits {
     /// Timeout from a request's headers to the end of its body.
     pub body_timeout: Duration,
     /// Maximum requests whose body is still being received, per address and in total. They are counted
-    /// separately from requests being processed, so slow clients cannot block others. The same limits apply
+    /// separately from requests being processed, and a new one evicts one of the address that has the most, so slow
+    /// clients cannot block others. The same limits apply
     /// to terminals that have not presented a ticket. A large body counts once for each `body_bytes_max`.
     pub pending_bodies_max: (usize, usize),
-    /// Maximum requests being processed. Excess requests are rejected immediately with a retryable error.
+    /// Maximum requests being processed. An excess request is rejected immediately with a retryable error, unless
+    /// another principal has more requests, of which it then evicts one.
     /// Together with the body limits, this bounds the memory used by requests.
     pub concurrent_requests_max: usize,
     /// Maximum open event streams and calls of operations with a timeout of their own, such as Lambda's `Invoke`.

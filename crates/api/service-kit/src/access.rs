@@ -1,11 +1,9 @@
 //! The permissions that a call requires.
 
 use barque_aws_protocol::Error;
-use barque_context::access::{Authorizer, ConditionValue};
+use barque_context::access::{AccessRequest, Authorizer, ConditionValue};
 use barque_model::Tag;
 use std::collections::BTreeMap;
-
-use crate::code::from_operation;
 
 /// One permission: an action on a resource, with the condition keys that policies may test.
 ///
@@ -110,36 +108,35 @@ impl Access {
     pub fn tag_keys(self, keys: Vec<String>) -> Self {
         self.key_values("aws:TagKeys", keys)
     }
-}
 
-/// Checks every permission. A call that names none requires `action` on `*`, so nothing is allowed by
-/// omission.
-pub(crate) fn authorize(
-    authorizer: &Authorizer<'_>,
-    action: &str,
-    required: Result<Vec<Access>, Error>,
-) -> Result<(), Error> {
-    // For an unrestricted caller, the operation itself reports invalid input.
-    let mut required = if authorizer.is_restricted() { required? } else { required.unwrap_or_default() };
-    if required.is_empty() {
-        required.push(Access::default());
-    }
-    for Access { action: other, resource, alias, mut keys, resource_tags, resource_policy, shown_as } in
-        required
-    {
+    /// Returns the question to the policies. `action` is that of the operation.
+    #[must_use]
+    pub fn into_request(self, action: &str) -> AccessRequest {
+        let Self { action: other, resource, alias, mut keys, resource_tags, resource_policy, shown_as } =
+            self;
         let action = other.unwrap_or(action);
+
         for prefix in ["aws", action.split(':').next().unwrap_or_default()] {
             let key = |tag: &Tag| {
                 (format!("{prefix}:ResourceTag/{}", tag.key), ConditionValue::One(tag.value.clone()))
             };
             keys.extend(resource_tags.iter().map(key));
         }
-        authorizer.check(action, resource.clone(), alias, keys, resource_policy).map_err(|mut error| {
-            if let Some((real, shown)) = resource.zip(shown_as) {
-                error.message = error.message.replace(&real, &shown);
-            }
-            from_operation(error)
-        })?;
+        AccessRequest { alias, shown_as, keys, resource_policy, ..AccessRequest::new(action, resource) }
     }
-    Ok(())
+}
+
+/// Returns the questions for a call's permissions. A call that names none requires `action` on `*`, so nothing is
+/// allowed by omission.
+pub(crate) fn requests(
+    authorizer: &Authorizer<'_>,
+    action: &str,
+    required: Result<Vec<Access>, Error>,
+) -> Result<Vec<AccessRequest>, Error> {
+    // For an unrestricted caller, the operation itself reports invalid input.
+    let mut required = if authorizer.is_restricted() { required? } else { required.unwrap_or_default() };
+    if required.is_empty() {
+        required.push(Access::default());
+    }
+    Ok(required.into_iter().map(|access| access.into_request(action)).collect())
 }

@@ -1,8 +1,12 @@
 //! The resource kinds that a binary serves.
 
 use crate::resource::{Resource, Stored};
+use crate::runner::snapshot;
 use crate::store_error::StoreError;
 use crate::transaction::Transaction;
+use crate::{Access, View};
+use barque_context::access::{Authorizer, Decision, served_actions};
+use barque_context::{MasterContext, OperationError};
 use barque_store::limits::KIND_BYTES_MAX;
 use barque_store::{Key, Row, StoreRejection};
 use parking_lot::Mutex;
@@ -18,6 +22,7 @@ pub struct Kind {
     message: fn() -> String,
     descriptors: &'static [u8],
     is_decodable: fn(&Row) -> bool,
+    read_access: fn(&View<'_>, &Row) -> Result<Vec<Access>, crate::Error>,
 }
 
 impl Kind {
@@ -30,6 +35,7 @@ impl Kind {
             message: R::full_name,
             descriptors,
             is_decodable: |row| Stored::<R>::decode(row).is_ok(),
+            read_access: |view, row| Stored::<R>::decode(row)?.read_access(view),
         }
     }
 }
@@ -53,7 +59,45 @@ pub struct Catalog {
     pools: Arc<Mutex<BTreeMap<usize, Option<DescriptorPool>>>>,
 }
 
+/// Returns whether the caller may read all resources of the service that `kind` belongs to.
+fn reads_whole_service(authorizer: &Authorizer<'_>, kind: &str) -> bool {
+    let service = kind.split(':').next().unwrap_or_default();
+    let service = if service == "elb" { "elasticloadbalancing" } else { service };
+    let is_read = |action: &&str| {
+        let operation = action.strip_prefix(service).and_then(|rest| rest.strip_prefix(':'));
+        operation.is_some_and(|name| ["Describe", "Get", "List"].iter().any(|verb| name.starts_with(verb)))
+    };
+
+    let mut reads = served_actions().filter(is_read).peekable();
+    reads.peek().is_some() && reads.all(|action| authorizer.allows_everywhere(action))
+}
+
 impl Catalog {
+    /// Returns whether the caller has the read permission of a row's kind.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the policies are too costly to evaluate.
+    pub async fn is_readable(
+        &self,
+        master: &MasterContext,
+        authorizer: &Authorizer<'_>,
+        row: &Row,
+    ) -> Result<bool, OperationError> {
+        if !authorizer.is_restricted() {
+            return Ok(true);
+        }
+
+        let kind = self.kinds.get(row.key.kind.as_str());
+        let required =
+            kind.and_then(|kind| (kind.read_access)(&snapshot(master), row).ok()).unwrap_or_default();
+        if required.is_empty() {
+            return Ok(reads_whole_service(authorizer, &row.key.kind));
+        }
+        let requests = required.into_iter().map(|access| access.into_request("")).collect();
+        Ok(authorizer.decide(requests).await? == Decision::Allowed)
+    }
+
     /// Creates a catalog.
     ///
     /// # Errors

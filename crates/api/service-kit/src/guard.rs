@@ -1,7 +1,7 @@
 //! Throttling, authorization and auditing for requests in a protocol other than AWS's, such as those of the
 //! image registry.
 
-use crate::access::{Access, authorize};
+use crate::access::{Access, requests};
 use crate::code::from_operation;
 use crate::runner::read;
 use crate::view::View;
@@ -59,13 +59,15 @@ impl Guard<'_> {
             let arns = required.into_iter().filter_map(|access| access.resource).collect();
             master.begin_action(requester, action, arns)
         } else {
-            master.begin(&[])
+            master.begin_read()
         };
         let result = async {
             throttled?;
             // Loading the authorizer includes a read barrier.
             let authorizer = call.authorizer(requester).await.map_err(from_operation)?;
-            read(master, Consistency::Stale, |view| authorize(&authorizer, action, access(view))).await?;
+            let requests =
+                read(master, Consistency::Stale, |view| requests(&authorizer, action, access(view))).await?;
+            authorizer.check(requests).await.map_err(from_operation)?;
             call.execute(work).await
         }
         .await;

@@ -1,29 +1,32 @@
 //! The request pipeline that every operation of every service passes through.
 //!
 //! ```text
-//! throttling > validation > audit record > authorization > query, transaction or action > response check
+//! throttling > validation > early refusal > audit record > authorization > query, transaction or action > response check
 //! ```
 //!
 //! Validation precedes authorization, as on AWS, because resources are derived from the typed input. It
 //! depends only on the model, so it reveals nothing to an unauthorized caller.
 
-use crate::access::{Access, authorize};
+use crate::access::{Access, requests};
 use crate::code::{DRY_RUN, from_operation};
 use crate::handler::{Bound, Handler, Run};
 use crate::operation::{Caller, Context, Events};
-use crate::runner::{read, transact};
+use crate::references::{self, REFERENCES_MAX};
+use crate::runner::{read, snapshot, transact};
 use crate::service::Service;
 use crate::services::Services;
 use crate::view::View;
+use crate::{input_size, listed};
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::schema::OperationSchema;
 use barque_aws_protocol::validate::{self, supported};
 use barque_aws_protocol::{Code, Error};
-use barque_context::access::Requester;
+use barque_context::access::{Authorizer, EARLY_REFUSAL_BYTES, Requester};
 use barque_context::call::Call;
 use barque_context::{Consistency, MasterContext};
 use futures::StreamExt as _;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// An authenticated request.
 #[derive(Debug, Clone, Copy)]
@@ -94,20 +97,35 @@ impl Service {
         let throttled =
             master.check_rate_limit(&request.requester.principal, &action).map_err(from_operation);
         let is_dry_run = input.get("DryRun") == Some(&Value::Bool(true));
-        let bound = throttled
+        let size_bytes = throttled
             .and_then(|()| self.validate(schema, handler, &input))
             .and_then(|()| (self.complete_input)(name, request.caller, &mut input))
+            .and_then(|()| input_size::check(&input));
+        let screened = match size_bytes {
+            Ok(size_bytes) => self.screen(master, request.requester, (&action, handler), size_bytes).await,
+            Err(error) => Err(error),
+        };
+
+        let has_references = handler.is_audited && master.is_limited(&request.requester.principal);
+        let references =
+            if has_references { references::find(master.scope(), &input) } else { BTreeSet::new() };
+        let bound = screened
             .and_then(|()| (handler.bind)(input))
             .map(|bound| if is_dry_run { without_effect(bound) } else { bound });
         let call = if handler.is_audited {
-            master.begin_action(request.requester, &action, resources(master, bound.as_ref().ok()).await)
+            master.begin_action(request.requester, &action, resources(master, bound.as_ref().ok()))
         } else {
-            master.begin(&[])
+            master.begin_read()
         };
         let result = match bound {
-            Ok(bound) => execute(master, &call, request, (&action, handler), &bound).await,
+            Ok(bound) => execute(master, &call, request, (&action, handler), (&bound, references)).await,
             Err(error) => Err(error),
         };
+
+        // Anyone can call an operation that requires no permission, so its failures are charged as rejections.
+        if result.is_err() && !handler.requires_permission {
+            call.reject();
+        }
         let result = result.map_err(|error| {
             let own = self.codes.iter().find(|(generic, _)| *generic == error.code);
             Error { code: own.map_or(error.code, |(_, own)| *own), ..error }
@@ -118,6 +136,21 @@ impl Service {
             validate::output(&self.schema, schema, |_, _| false, document)?;
         }
         Ok(output)
+    }
+
+    /// Refuses a large input before its resources are derived, if no policy could allow the action.
+    async fn screen(
+        &self,
+        master: &MasterContext,
+        requester: &Requester,
+        (action, handler): (&str, &Handler),
+        size_bytes: usize,
+    ) -> Result<(), Error> {
+        if size_bytes <= EARLY_REFUSAL_BYTES || !handler.requires_permission || self.has_resource_policies {
+            return Ok(());
+        }
+        let authorizer = Authorizer::load(master, requester).await;
+        authorizer.and_then(|authorizer| authorizer.require_any_allow(action)).map_err(from_operation)
     }
 
     fn not_implemented(&self, operation: &str) -> Error {
@@ -154,12 +187,38 @@ fn without_effect(bound: Bound) -> Bound {
 }
 
 /// Returns the ARNs for the audit record. No other part of the input reaches the audit trail.
-async fn resources(master: &MasterContext, bound: Option<&Bound>) -> Vec<String> {
+fn resources(master: &MasterContext, bound: Option<&Bound>) -> Vec<String> {
     let Some(bound) = bound else { return Vec::new() };
-    let required = read(master, Consistency::Stale, |view| (bound.access)(view)).await.unwrap_or_default();
+    let required = (bound.access)(&snapshot(master)).unwrap_or_default();
     let mut arns: Vec<String> = required.iter().filter_map(Access::shown).collect();
     arns.dedup();
     arns
+}
+
+/// Authorizes a call against the local state. Only this check can wait for a costly evaluation.
+async fn admit(
+    master: &MasterContext,
+    authorizer: &Authorizer<'_>,
+    action: &str,
+    (bound, mut references): (&Bound, BTreeSet<String>),
+) -> Result<(), Error> {
+    let own = requests(authorizer, action, (bound.access)(&snapshot(master)))?;
+    for arn in own.iter().filter_map(|request| request.resource.as_ref()) {
+        references.remove(arn);
+    }
+    let first = own.first().filter(|_| authorizer.has_deny()).cloned();
+    authorizer.check(own).await.map_err(from_operation)?;
+
+    if !authorizer.has_deny() {
+        return Ok(());
+    }
+    if references.len() > REFERENCES_MAX {
+        return Err(Error::invalid(format!(
+            "A request cannot refer to more than {REFERENCES_MAX} resources."
+        )));
+    }
+    let referred = authorizer.reference_requests(action, first.as_ref(), &references);
+    authorizer.check(referred).await.map_err(from_operation)
 }
 
 async fn execute(
@@ -167,7 +226,7 @@ async fn execute(
     call: &Call,
     request: Request<'_>,
     (action, handler): (&str, &Handler),
-    bound: &Bound,
+    (bound, references): (&Bound, BTreeSet<String>),
 ) -> Result<Output, Error> {
     let authorizer = if handler.requires_permission {
         Some(call.authorizer(request.requester).await.map_err(from_operation)?)
@@ -175,31 +234,46 @@ async fn execute(
         None
     };
     let check = |view: &View<'_>| match &authorizer {
-        Some(authorizer) => authorize(authorizer, action, (bound.access)(view)),
+        Some(authorizer) => authorizer
+            .check_again(requests(authorizer, action, (bound.access)(view))?)
+            .map_err(from_operation),
         None => Ok(()),
     };
     // A call is denied before it is admitted, so that denials count against the caller's audit budget. Loading
-    // a restricted caller's authorizer included a read barrier.
-    if authorizer.is_some() && !matches!(bound.run, Run::Query(_)) {
-        read(master, Consistency::Stale, check).await?;
+    // a restricted caller's authorizer included a read barrier. Only a resource's own policy can refuse the
+    // query of any other caller, and the check on its snapshot covers that.
+    if let Some(authorizer) = &authorizer
+        && (authorizer.is_restricted() || !matches!(bound.run, Run::Query(_)))
+    {
+        admit(master, authorizer, action, (bound, references)).await?;
     }
     let caller = barque_context::Caller { principal: request.caller.arn.clone() };
-    call.execute(async {
-        match &bound.run {
-            Run::Query(run) => {
-                read(master, Consistency::Linearizable, |view| check(view).and_then(|()| run(view))).await
+    let mut output = call
+        .execute(async {
+            match &bound.run {
+                Run::Query(run) => {
+                    read(master, Consistency::Linearizable, |view| check(view).and_then(|()| run(view))).await
+                }
+                // The check is repeated in the transaction, so that the tags it read cannot change before the commit.
+                Run::Mutation(run) => {
+                    transact(master, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
+                }
+                Run::Action(run) => {
+                    let caller = request.caller.clone();
+                    let requester = request.requester.clone();
+                    let services = request.services.clone();
+                    run(Context { master: master.clone(), services, caller, requester }).await
+                }
             }
-            // The check is repeated in the transaction, so that the tags it read cannot change before the commit.
-            Run::Mutation(run) => {
-                transact(master, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
-            }
-            Run::Action(run) => {
-                let caller = request.caller.clone();
-                let requester = request.requester.clone();
-                let services = request.services.clone();
-                run(Context { master: master.clone(), services, caller, requester }).await
-            }
-        }
-    })
-    .await
+        })
+        .await?;
+
+    if let (Some(authorizer), Output::Document(document)) = (&authorizer, &mut output)
+        && authorizer.has_deny()
+        && !handler.is_audited
+        && listed::is_list(&requests(authorizer, action, (bound.access)(&snapshot(master)))?)
+    {
+        listed::remove_denied(authorizer, master.scope(), action, document).await?;
+    }
+    Ok(output)
 }

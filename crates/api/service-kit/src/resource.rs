@@ -1,6 +1,7 @@
 //! Resource kinds and their stored form.
 
 use crate::store_error::StoreError;
+use crate::{Access, Error, View};
 use barque_model::Tag;
 use barque_store::{BASE_LEVEL, IndexEntry, Key, Reference, Row};
 use std::fmt;
@@ -38,6 +39,16 @@ pub trait Resource: prost::Message + Default + 'static {
     /// this value uses. Below that level it cannot be put, because some master may not understand it.
     fn feature_level(&self) -> u32 {
         BASE_LEVEL
+    }
+
+    /// Returns the permissions, each with its action, that the service requires to read this resource. `barque get`
+    /// shows a resource without any only to a caller that may read everything in the service.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a resource on which the permissions depend cannot be decoded.
+    fn read_access(&self, _view: &View<'_>) -> Result<Vec<Access>, Error> {
+        Ok(Vec::new())
     }
 
     /// Returns the key of the resource of this kind with the given ID.

@@ -42,6 +42,7 @@ pub async fn transact<T, E: From<StoreError>>(
     mut mutation: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
 ) -> Result<T, E> {
     read_barrier(master, Consistency::Linearizable).await?;
+    let owner = master.current_owner();
     // A retry needs no barrier: this master has applied the rejected commit and everything before it.
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
@@ -49,6 +50,7 @@ pub async fn transact<T, E: From<StoreError>>(
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
         let mut transaction = Transaction::new(snapshot(master), rand::random());
+        transaction.owner.clone_from(&owner);
         let output = mutation(&mut transaction)?;
         let Some(command) = transaction.into_command() else { return Ok(output) };
         let Err(error) = master.commit_transaction(caller, command).await else { return Ok(output) };
@@ -77,7 +79,7 @@ async fn read_barrier(master: &MasterContext, consistency: Consistency) -> Resul
     Ok(())
 }
 
-fn snapshot(master: &MasterContext) -> View<'_> {
+pub(crate) fn snapshot(master: &MasterContext) -> View<'_> {
     let now = master.replica().now();
     let sealer = master.sealer().ok();
     let mut view = master.replica().with_state(|state| View::new(state, now, master.scope(), sealer));

@@ -38,6 +38,7 @@ pub struct Service {
     kinds: Vec<Kind>,
     workers: Vec<Worker>,
     pub(crate) complete_input: CompleteInput,
+    pub(crate) has_resource_policies: bool,
 }
 
 impl std::fmt::Debug for Service {
@@ -62,7 +63,14 @@ impl Service {
             kinds: Vec::new(),
             workers: Vec::new(),
             complete_input: |_, _, _| Ok(()),
+            has_resource_policies: false,
         }
+    }
+
+    /// Declares that the service's resources have policies, which can allow a caller whose own policies do not.
+    #[must_use]
+    pub fn with_resource_policies(self) -> Self {
+        Self { has_resource_policies: true, ..self }
     }
 
     /// Adds a resource kind that the service stores.

@@ -32,6 +32,8 @@ pub struct Transaction<'a> {
     /// The highest feature level that a write requires.
     level: u32,
     rng: StdRng,
+    /// The caller that is charged for the rows which the transaction creates or enlarges.
+    pub(crate) owner: Option<String>,
 }
 
 impl std::fmt::Debug for Transaction<'_> {
@@ -57,7 +59,7 @@ impl<'a> Transaction<'a> {
         let writes = Vec::new();
         let network_changes = Vec::new();
         let rng = StdRng::from_seed(seed);
-        Self { view, base, writes, network_changes, command: None, level: BASE_LEVEL, rng }
+        Self { view, base, writes, network_changes, command: None, level: BASE_LEVEL, rng, owner: None }
     }
 
     /// Creates a resource, or replaces its message and keeps its tags and secret.
@@ -225,7 +227,15 @@ impl<'a> Transaction<'a> {
         self.row(&key).cloned().ok_or(StoreError::NotFound(key))
     }
 
-    fn put_row(&mut self, row: Row, quota: u32) -> Result<(), StoreError> {
+    fn put_row(&mut self, mut row: Row, quota: u32) -> Result<(), StoreError> {
+        let old = self.row(&row.key);
+        row.owner = old.map(|old| old.owner.clone()).unwrap_or_default();
+        if let Some(owner) = &self.owner
+            && old.is_none_or(|old| old.size_bytes() < row.size_bytes())
+        {
+            row.owner.clone_from(owner);
+        }
+
         if self.row(&row.key) != Some(&row) {
             self.write(Write::Put { row: Arc::new(row), quota })?;
         }

@@ -1,14 +1,19 @@
-//! Limits concurrency per source address and in total, so that one caller cannot use all capacity.
+//! Shares a pool of capacity among callers, so that none can lock the others out.
 
 use parking_lot::Mutex;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
 
-/// A concurrency limiter keyed by source address. Clones share their state.
+/// A pool with a limit per caller and a total limit. Clones share their state.
+///
+/// A full pool evicts the oldest permit of the caller that holds the most, if that is more than the new caller
+/// holds. The holder of a permit therefore does its work in [`CallerPermit::run`].
 #[derive(Debug, Clone)]
 pub struct CallerLimiter {
-    per_address_max: usize,
+    per_caller_max: usize,
     total_max: usize,
     usage: Arc<Mutex<Usage>>,
 }
@@ -16,29 +21,85 @@ pub struct CallerLimiter {
 #[derive(Debug, Default)]
 struct Usage {
     total: usize,
-    by_address: BTreeMap<IpAddr, usize>,
+    last_id: u64,
+    by_caller: BTreeMap<String, Share>,
+}
+
+#[derive(Debug, Default)]
+struct Share {
+    total: usize,
+    /// The amount and the eviction signal of each permit, oldest first.
+    permits: BTreeMap<u64, (usize, CancellationToken)>,
 }
 
 impl CallerLimiter {
-    /// Creates a limiter with a per-address limit and a total limit.
+    /// Creates a pool with a limit per caller and a total limit.
     #[must_use]
-    pub fn new(per_address_max: usize, total_max: usize) -> Self {
-        Self { per_address_max, total_max, usage: Arc::default() }
+    pub fn new(per_caller_max: usize, total_max: usize) -> Self {
+        Self { per_caller_max, total_max, usage: Arc::default() }
     }
 
-    /// Acquires a permit for `address`. Returns `None` if the per-address or total limit has been reached.
+    /// Acquires one unit for the client at `address`. See [`Self::acquire`].
     #[must_use]
     pub fn try_acquire(&self, address: Option<IpAddr>) -> Option<CallerPermit> {
-        let address = address.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), client_key);
+        self.acquire(&Self::caller_at(address), 1)
+    }
+
+    /// Returns the name of the caller for a client that is known only by its address.
+    #[must_use]
+    pub fn caller_at(address: Option<IpAddr>) -> String {
+        address.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), client_key).to_string()
+    }
+
+    /// Acquires `amount` units for `caller`. Returns `None` if that exceeds the caller's limit, or if the pool is
+    /// full and no other caller holds more.
+    #[must_use]
+    pub fn acquire(&self, caller: &str, amount: usize) -> Option<CallerPermit> {
         let mut usage = self.usage.lock();
-        let count = usage.by_address.get(&address).copied().unwrap_or_default();
-        if count >= self.per_address_max || usage.total >= self.total_max {
+        let held = usage.by_caller.get(caller).map_or(0, |share| share.total);
+        if held.saturating_add(amount) > self.per_caller_max.min(self.total_max) {
             return None;
         }
-        usage.by_address.insert(address, count + 1);
-        usage.total += 1;
+
+        while usage.total + amount > self.total_max {
+            let (victim, id) = usage.eviction_candidate(held)?;
+            usage.release(&victim, id)?.cancel();
+        }
+
+        let evicted = CancellationToken::new();
+        usage.total += amount;
+        usage.last_id += 1;
+        let id = usage.last_id;
+        let share = usage.by_caller.entry(caller.to_owned()).or_default();
+        share.total += amount;
+        share.permits.insert(id, (amount, evicted.clone()));
         drop(usage);
-        Some(CallerPermit { usage: Arc::clone(&self.usage), address })
+
+        Some(CallerPermit { usage: Arc::clone(&self.usage), caller: caller.to_owned(), id, evicted })
+    }
+}
+
+impl Usage {
+    /// Returns the oldest permit of the largest caller, if that caller holds more than `held`.
+    fn eviction_candidate(&self, held: usize) -> Option<(String, u64)> {
+        let larger = self.by_caller.iter().filter(|(_, share)| share.total > held);
+        let candidates = larger.filter_map(|(caller, share)| {
+            Some((share.total, Reverse(*share.permits.keys().next()?), caller))
+        });
+        let (_, Reverse(id), caller) = candidates.max()?;
+        Some((caller.clone(), id))
+    }
+
+    /// Removes a permit and returns its eviction signal, or `None` if it was already evicted.
+    fn release(&mut self, caller: &str, id: u64) -> Option<CancellationToken> {
+        let share = self.by_caller.get_mut(caller)?;
+        let (amount, evicted) = share.permits.remove(&id)?;
+        share.total -= amount;
+        self.total -= amount;
+        if share.permits.is_empty() {
+            self.by_caller.remove(caller);
+        }
+        Some(evicted)
     }
 }
 
@@ -55,21 +116,27 @@ pub(crate) fn client_key(address: IpAddr) -> IpAddr {
 #[derive(Debug)]
 pub struct CallerPermit {
     usage: Arc<Mutex<Usage>>,
-    address: IpAddr,
+    caller: String,
+    id: u64,
+    evicted: CancellationToken,
+}
+
+impl CallerPermit {
+    /// Runs `work`. Drops it and returns `None` if the permit is evicted first.
+    pub fn run<F: Future>(&self, work: F) -> impl Future<Output = Option<F::Output>> + use<F> {
+        self.evicted.clone().run_until_cancelled_owned(work)
+    }
+
+    /// Returns whether the permit has been evicted.
+    #[must_use]
+    pub fn is_evicted(&self) -> bool {
+        self.evicted.is_cancelled()
+    }
 }
 
 impl Drop for CallerPermit {
     fn drop(&mut self) {
-        let mut usage = self.usage.lock();
-        usage.total -= 1;
-        let count = usage.by_address.get_mut(&self.address);
-        let is_last = count.is_none_or(|count| {
-            *count -= 1;
-            *count == 0
-        });
-        if is_last {
-            usage.by_address.remove(&self.address);
-        }
+        self.usage.lock().release(&self.caller, self.id);
     }
 }
 
@@ -85,13 +152,34 @@ mod tests {
         let second = take("::ffff:10.0.0.1");
         assert!(first.is_some() && second.is_some());
         assert!(take("10.0.0.1").is_none(), "the per-address limit should be reached");
-        let other = take("fd00::1");
-        assert!(other.is_some());
-        assert!(take("10.0.0.2").is_none(), "the total limit should be reached");
+
         drop(first);
-        assert!(take("fd00::2").is_some(), "a permit should have been released");
-        drop((second, other));
-        assert!(limiter.usage.lock().by_address.is_empty());
+        assert!(take("10.0.0.1").is_some(), "a permit should have been released");
+        drop(second);
+        assert!(limiter.usage.lock().by_caller.is_empty());
+    }
+
+    #[test]
+    fn full_pool_evicts_the_oldest_permit_of_its_largest_user() {
+        let limiter = CallerLimiter::new(4, 4);
+        let take = |caller| limiter.acquire(caller, 1);
+        let held = ["small", "large", "large", "large"].map(|caller| take(caller).unwrap());
+        assert!(take("large").is_none());
+
+        let _newcomer = take("new").unwrap();
+
+        assert_eq!(held.each_ref().map(|permit| permit.evicted.is_cancelled()), [false, true, false, false]);
+        drop(held);
+        assert_eq!(limiter.usage.lock().total, 1);
+    }
+
+    #[test]
+    fn many_callers_with_one_permit_each_do_not_lock_out_another() {
+        let limiter = CallerLimiter::new(9, 2);
+        let held = ["a", "b"].map(|caller| limiter.acquire(caller, 1).unwrap());
+
+        assert!(limiter.acquire("c", 1).is_some());
+        assert!(held[0].evicted.is_cancelled());
     }
 
     #[test]

@@ -11,7 +11,7 @@
 //!   containers.
 //! - Rejected calls cannot evict other records. Each caller has a budget (`budget`); beyond it, one record
 //!   per minute counts the suppressed calls. An admitted call is always recorded, because it may have had an
-//!   effect whatever its outcome.
+//!   effect whatever its outcome. The archive keeps each principal's share of those.
 
 mod budget;
 

@@ -2,6 +2,7 @@
 //! every request that presents it is authorized again. It ends with the access key, session or certificate with
 //! which it was requested.
 
+use crate::access::SourceKey;
 use crate::access::{Principal, Requester};
 use crate::role_session::RoleSession;
 use crate::{ErrorKind, MasterContext, OperationError};
@@ -14,6 +15,7 @@ use std::sync::Arc;
 struct Claims {
     subject: Subject,
     access_key_id: Option<String>,
+    source_key: Option<SourceKey>,
     expires_at_ms: u64,
 }
 
@@ -52,7 +54,11 @@ impl MasterContext {
             }
         };
         let expires_at_ms = requester.principal.expires_at().map_or(expires_at, |own| own.min(expires_at)).0;
-        let claims = Claims { subject, access_key_id: requester.access_key_id.clone(), expires_at_ms };
+        let access_key_id = requester.access_key_id.clone();
+        let source_key = self.replica().with_state(|state| self.source_key(state, requester));
+        // A session has its own copy.
+        let source_key = source_key.filter(|_| requester.principal.session().is_none());
+        let claims = Claims { subject, access_key_id, source_key, expires_at_ms };
         let claims = serde_json::to_vec(&claims)
             .map_err(|error| OperationError::new(ErrorKind::Server, error.to_string()))?;
         let sealed = self.sealer()?.seal(&format!("bearer/{audience}"), &claims);
@@ -73,9 +79,13 @@ impl MasterContext {
     fn requester_of(
         &self,
         state: &State,
-        Claims { subject, access_key_id, .. }: Claims,
+        Claims { subject, access_key_id, source_key, .. }: Claims,
     ) -> Option<Requester> {
         let requester = |principal| Requester { principal, access_key_id, source: None, is_tls: false };
+        if source_key.is_some_and(|key| self.is_key_revoked(state, &key)) {
+            return None;
+        }
+
         match subject {
             Subject::Root => Some(requester(Principal::Root)),
             Subject::User(name) => Some(requester(Principal::User(UserName::new(&name).ok()?)))

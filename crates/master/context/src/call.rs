@@ -1,25 +1,32 @@
 //! The lifecycle of a call, from authorization to its audit record.
 //!
 //! ```text
-//! surface: MasterContext::begin --> Call::admit    authorizes against the current state
-//!                            --> Call::execute  runs the operation; its first change and the audit record share a log entry
-//!                            --> Call::end      queues any remaining audit records
+//! surface: MasterContext::begin_* > Call::serve   the operation calls CallHandle::authorize with its typed input; its
+//!                                                 first change and the audit record share a log entry
+//!                                 > Call::end     queues any remaining audit records
 //! ```
 //!
+//! A service that derives its own access requests checks them with [`Call::authorizer`], and runs in [`Call::execute`].
+//!
 //! **Invariants**
+//! - A call that has not been authorized cannot propose a change.
 //! - A change made for a caller is never in the log without the audit record of the call.
 //! - A permission, key or host that was revoked before the call arrived is not honored, whichever master
-//!   received the revocation: restricted callers are authorized against a state at least as recent as their
-//!   call. Administrators do not wait for a read index.
+//!   received the revocation: callers are authorized against a state at least as recent as their call, unless they
+//!   ask for a stale read. The root user does not wait for a read index.
 //! - Tasks never get a role that the caller may not pass, even if the names in the call resolve differently
 //!   after authorization.
 //!
 //! The call is passed to operations through a task-local variable. Work spawned on another task is not
 //! associated with any call.
 
-use crate::access::{Attempt, Authorizer, Effect, Requester};
+mod handle;
+
+pub use handle::CallHandle;
+
+use crate::access::{Authorizer, Permission, Requester};
 use crate::audit::{ABANDONED, OK};
-use crate::error::OperationError;
+use crate::error::{ErrorKind, OperationError};
 use crate::{Caller, Consistency, MasterContext};
 use barque_model::{AuditRecord, Timestamp};
 use barque_policy::RequestContext;
@@ -46,11 +53,13 @@ pub struct Call {
 /// The part of a call that operations can access.
 struct CallContext {
     /// One record per mutating action.
-    records: Vec<AuditRecord>,
+    records: Mutex<Vec<AuditRecord>>,
+    /// What [`CallHandle::authorize`] has allowed. A long-running call needs it for as long as it lasts.
+    permissions: Mutex<Vec<Permission>>,
     recorded: Mutex<Recorded>,
     /// Whether the call was admitted and may have had an effect.
     is_admitted: AtomicBool,
-    /// Set when a restricted caller is admitted.
+    /// Set when a caller that needs policies has been authorized after a read barrier.
     restricted: OnceLock<RestrictedCaller>,
 }
 
@@ -65,7 +74,7 @@ enum Recorded {
 /// A restricted caller and the condition keys for its `iam:PassRole` checks.
 struct RestrictedCaller {
     requester: Requester,
-    facts: RequestContext,
+    keys: RequestContext,
 }
 
 impl std::fmt::Debug for Call {
@@ -75,31 +84,32 @@ impl std::fmt::Debug for Call {
 }
 
 impl Call {
-    /// Authorizes the call, whose actions are `attempts`. For a restricted caller, first waits until the
-    /// local state satisfies `consistency`.
+    /// Returns the handle with which operations authorize this call for `requester`.
+    #[must_use]
+    pub fn handle(&self, requester: Requester) -> CallHandle {
+        CallHandle::new(Arc::clone(&self.context), requester)
+    }
+
+    /// Runs `work` in the context of this call. The work must authorize the call through its [`CallHandle`].
+    pub async fn serve<F: Future>(&self, work: F) -> F::Output {
+        CURRENT_CALL.scope(Arc::clone(&self.context), work).await
+    }
+
+    /// Checks that the call has been authorized. A surface does so before it sends a result.
     ///
     /// # Errors
     ///
-    /// Returns `AccessDeniedException` with AWS's message, or an unavailable error if no leader provides a
-    /// read index.
-    pub async fn admit(
-        &self,
-        attempts: &[Attempt<'_>],
-        consistency: Consistency,
-    ) -> Result<(), OperationError> {
-        let is_restricted = self.master.authorize(attempts, consistency).await?;
-        let first = attempts.first().filter(|_| is_restricted && consistency == Consistency::Linearizable);
-        if let Some(attempt) = first {
-            let requester = attempt.requester.clone();
-            let facts = self.master.pass_role_facts(attempt)?;
-            // A second admission would store the same value.
-            let _ = self.context.restricted.set(RestrictedCaller { requester, facts });
-        }
-        Ok(())
+    /// Returns a server error, because only a defect lets an operation succeed without authorization.
+    pub fn require_admission(&self) -> Result<(), OperationError> {
+        self.context.require_admission()
     }
 
-    /// Returns the authorizer of the call. This replaces [`Call::admit`] for a surface that derives its own access
-    /// requests.
+    /// Charges the call's audit record to the budget for rejected calls, although the call was executed.
+    pub fn reject(&self) {
+        self.context.is_admitted.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns the authorizer of the call, for a service that derives its own access requests.
     ///
     /// # Errors
     ///
@@ -110,20 +120,17 @@ impl Call {
         requester: &'a Requester,
     ) -> Result<Authorizer<'a>, OperationError> {
         let authorizer = Authorizer::load(&self.master, requester).await?;
-        if let Some((_, facts)) = &authorizer.restriction {
-            // A second admission would store the same value.
-            let _ = self
-                .context
-                .restricted
-                .set(RestrictedCaller { requester: requester.clone(), facts: facts.clone() });
+        if authorizer.is_limited() {
+            let keys = RequestContext::new();
+            self.context.restricted.get_or_init(|| RestrictedCaller { requester: requester.clone(), keys });
         }
         Ok(authorizer)
     }
 
-    /// Runs `work` in the context of this call.
+    /// Admits a call that its service has authorized, and runs `work` in its context.
     pub async fn execute<F: Future>(&self, work: F) -> F::Output {
         self.context.is_admitted.store(true, Ordering::Relaxed);
-        CURRENT_CALL.scope(Arc::clone(&self.context), work).await
+        self.serve(work).await
     }
 
     /// Ends the call with the given error type, or successfully for `None`.
@@ -137,7 +144,7 @@ impl Call {
     fn log(&self) {
         let request_id = self.request_id.map(tracing::field::display);
         let outcome = &self.outcome;
-        for AuditRecord { action, principal, source, resources, .. } in &self.context.records {
+        for AuditRecord { action, principal, source, resources, .. } in &*self.context.records.lock() {
             // Rejected calls are not rate limited, so they must not be able to fill the log.
             if self.context.is_admitted.load(Ordering::Relaxed) {
                 tracing::info!(request_id, %action, principal, %source, resources, %outcome, "served a call");
@@ -150,10 +157,6 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        // Anyone can send unsigned calls, so their failures are subject to the budget for rejected calls.
-        if self.outcome != OK && self.context.records.iter().any(|record| record.principal.is_empty()) {
-            self.context.is_admitted.store(false, Ordering::Relaxed);
-        }
         self.log();
         // A call that failed after changing the state gets two records: one with the change and one for the
         // failure.
@@ -161,14 +164,21 @@ impl Drop for Call {
             return;
         }
         let was_admitted = self.context.is_admitted.load(Ordering::Relaxed);
-        for record in &self.context.records {
-            let record = AuditRecord { outcome: self.outcome.clone(), ..record.clone() };
+        for record in std::mem::take(&mut *self.context.records.lock()) {
+            let record = AuditRecord { outcome: self.outcome.clone(), ..record };
             self.master.enqueue_audit_record(record, was_admitted);
         }
     }
 }
 
 impl CallContext {
+    fn require_admission(&self) -> Result<(), OperationError> {
+        if self.is_admitted.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        Err(OperationError::new(ErrorKind::Server, "The operation did not authorize the call."))
+    }
+
     /// Returns the audit records to attach to the call's first change. Returns none if they are already
     /// attached.
     fn claim_records(&self, at: Timestamp) -> Vec<AuditRecord> {
@@ -178,7 +188,7 @@ impl CallContext {
         }
         *recorded = Recorded::InFlight;
         let mark_ok = |record: &AuditRecord| AuditRecord { at, outcome: OK.to_owned(), ..record.clone() };
-        self.records.iter().map(mark_ok).collect()
+        self.records.lock().iter().map(mark_ok).collect()
     }
 
     /// Records whether the change that carried the audit records was applied.
@@ -188,17 +198,14 @@ impl CallContext {
 }
 
 impl MasterContext {
-    /// Begins a call that performs the actions in `attempts`.
+    /// Begins a call that has no audit record.
     #[must_use]
-    pub fn begin(&self, attempts: &[Attempt<'_>]) -> Call {
-        let changes = attempts.iter().filter(|attempt| attempt.rule.effect == Effect::Changes);
-        let record = |attempt: &Attempt<'_>| {
-            self.audit_record(attempt.requester, attempt.rule.action, self.target_arns(attempt))
-        };
-        self.begin_with(changes.map(record).collect())
+    pub fn begin_read(&self) -> Call {
+        self.begin_with(Vec::new())
     }
 
-    /// Begins a call that performs one mutating action on the resources `arns`.
+    /// Begins a call that performs one mutating action on the resources `arns`. [`CallHandle::authorize`] replaces
+    /// both with those of the permissions.
     #[must_use]
     pub fn begin_action(&self, requester: &Requester, action: &str, arns: Vec<String>) -> Call {
         self.begin_with(vec![self.audit_record(requester, action, arns)])
@@ -206,7 +213,8 @@ impl MasterContext {
 
     fn begin_with(&self, records: Vec<AuditRecord>) -> Call {
         let context = CallContext {
-            records,
+            records: Mutex::new(records),
+            permissions: Mutex::default(),
             recorded: Mutex::new(Recorded::No),
             is_admitted: AtomicBool::new(false),
             restricted: OnceLock::new(),
@@ -238,20 +246,41 @@ impl MasterContext {
         context.set_recorded(true);
     }
 
+    /// Returns the [owner](barque_state::store::Row::owner) of the rows that the current call creates.
+    #[must_use]
+    pub fn current_owner(&self) -> Option<String> {
+        let caller =
+            CURRENT_CALL.try_with(|context| Some(context.restricted.get()?.requester.principal.clone()));
+        caller.ok()?.filter(|principal| !self.is_administrator(principal)).map(|principal| principal.payer())
+    }
+
+    /// Checks that the caller may pass the roles that `command` assigns to tasks.
+    async fn authorize_pass_roles(
+        &self,
+        context: &CallContext,
+        command: &Command,
+    ) -> Result<(), OperationError> {
+        let Some(RestrictedCaller { requester, keys }) = context.restricted.get() else { return Ok(()) };
+        let requests = self.replica().with_state(|state| self.pass_role_requests(state, command, keys));
+
+        // A command that passes no role must commit even if the call has revoked the caller's own credentials.
+        if requests.is_empty() { Ok(()) } else { Authorizer::local(self, requester)?.check(requests).await }
+    }
+
     /// Proposes a command on behalf of a caller.
     ///
     /// # Errors
     ///
-    /// Returns `AccessDeniedException` for a managed resource or a role that the caller may not pass, the
-    /// rejection of the state machine, or the reason why the proposal failed.
+    /// Returns `AccessDeniedException` for a managed resource or a role that the caller may not pass,
+    /// `LimitExceededException` beyond the caller's share of a limit, the rejection of the state machine, or the reason why the proposal failed.
     pub async fn propose(&self, caller: &Caller, command: Command) -> Result<Output, OperationError> {
         self.check_ownership(caller, &command)?;
         let context = CURRENT_CALL.try_with(Arc::clone).ok();
-        if let Some(RestrictedCaller { requester, facts }) =
-            context.as_ref().and_then(|context| context.restricted.get())
-        {
-            self.authorize_pass_roles(requester, facts, &command)?;
+        if let Some(context) = &context {
+            context.require_admission()?;
+            self.authorize_pass_roles(context, &command).await?;
         }
+
         let command = self.attach_pending_commit(command);
         let records = context
             .as_ref()

@@ -2,7 +2,7 @@
 //! authorization, role sessions, the audit trail and rate limits. [`MasterContext`] provides them.
 //!
 //! **Invariants**
-//! - Surfaces check authorization ([`access`]) and rate limits ([`rate`]) before they run an operation.
+//! - A caller's call changes nothing before it has been authorized ([`access`]). Surfaces check rate limits ([`rate`]).
 //! - A caller's state change and the audit record of the call are written in the same log entry ([`call`]).
 //! - Only EKS can change, use or access the services and tasks that it manages ([`managed`]).
 //! - Rejections are mapped to error types in one place: [`error`].
@@ -120,7 +120,7 @@ impl MasterContext {
     /// Sets the sealer that encrypts secret access keys. Access keys cannot be created without one.
     #[must_use]
     pub fn with_sealer(self, sealer: Sealer) -> Self {
-        Self { access: Arc::new(self.access.with_sealer(sealer)), ..self }
+        self.with_access(|access| access.sealer = Some(Arc::new(sealer)))
     }
 
     /// Returns the region and account used in ARNs.

@@ -6,6 +6,7 @@
 
 mod guard;
 
+use crate::access::AccessRequest;
 use crate::access::{Principal, Requester};
 use crate::{Caller, ErrorKind, MasterContext, OperationError};
 use barque_model::managed::{self, NAME_PREFIX, PRINCIPAL};
@@ -80,6 +81,19 @@ pub fn denied(kind: &str, name: &dyn std::fmt::Display) -> OperationError {
          delete its Kubernetes cluster."
     );
     OperationError::new(ErrorKind::AccessDenied, message)
+}
+
+/// The permission to change the images from which EKS starts control planes and nodes. They run with the keys of
+/// every Kubernetes cluster.
+pub const IMAGES_ACTION: &str = "barque:ManageKubernetesImages";
+
+/// Returns the request for [`IMAGES_ACTION`] if `request` changes one of the repositories `eks/*`.
+pub(crate) fn image_permission(request: &AccessRequest) -> Option<AccessRequest> {
+    let operation = request.action.strip_prefix("ecr:")?;
+    let is_read =
+        ["BatchCheck", "BatchGet", "Describe", "Get", "List"].iter().any(|verb| operation.starts_with(verb));
+    let is_reserved = request.resource.as_ref()?.contains(":repository/eks/");
+    (is_reserved && !is_read).then(|| AccessRequest::new(IMAGES_ACTION, request.resource.clone()))
 }
 
 impl MasterContext {

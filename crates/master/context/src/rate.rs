@@ -7,10 +7,8 @@
 use crate::MasterContext;
 use crate::access::Principal;
 use crate::error::{ErrorKind, OperationError};
-use barque_model::Timestamp;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
 /// Rate limits as multiples of ECS's rates. 0 means unlimited.
@@ -105,8 +103,8 @@ const fn bucket(burst: u32, per_second: u32, actions: &'static [&'static str]) -
     Bucket { burst, per_second, actions }
 }
 
-/// The principal, whether this is the additional administrator bucket, the service, and the index in `BUCKETS`.
-type Key = (Principal, bool, String, usize);
+/// The [payer](Principal::payer), whether this is the additional administrator bucket, the service, and the index in `BUCKETS`.
+type Key = (String, bool, String, usize);
 
 /// The fill state of all buckets.
 #[derive(Debug, Default)]
@@ -136,8 +134,7 @@ impl RateLimiter {
         let params = index.map_or(DEFAULT_BUCKET, |index| BUCKETS[index]);
         let refill = Duration::from_secs(1) / params.per_second.saturating_mul(multiple);
         let burst_window = refill.saturating_mul(params.burst.saturating_mul(multiple));
-        let key =
-            (bucket_owner(principal), is_administrator, service.to_owned(), index.unwrap_or(BUCKETS.len()));
+        let key = (principal.payer(), is_administrator, service.to_owned(), index.unwrap_or(BUCKETS.len()));
         let mut full_at = self.full_at.lock();
         if full_at.len() >= TRACKED_BUCKETS_MAX {
             full_at.retain(|_, at| *at > now);
@@ -148,22 +145,6 @@ impl RateLimiter {
             full_at.insert(key, new_full_at);
         }
         has_token
-    }
-}
-
-/// Returns the principal that owns the buckets. Sessions share their role's buckets, so running more tasks
-/// does not raise the limit. Neither does using more addresses of one IPv6 /64 network.
-fn bucket_owner(principal: &Principal) -> Principal {
-    match principal {
-        Principal::Role(session) => Principal::Role(session.role_only().into()),
-        Principal::Anonymous(source) => {
-            Principal::Anonymous(source.map(|source| match source.to_canonical() {
-                IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-                address @ IpAddr::V4(_) => address,
-            }))
-        }
-        Principal::Operator(name, _) => Principal::Operator(name.clone(), Timestamp::default()),
-        Principal::Root | Principal::User(_) | Principal::Service { .. } => principal.clone(),
     }
 }
 

@@ -6,7 +6,8 @@
 //!   name is created.
 //! - A task's session ends when the task stops.
 //! - A session ends when the certificate from which it derives is revoked: that of the operator who assumed the
-//!   role, or of the task's agent. Role chaining preserves this.
+//!   role, or of the task's agent. It also ends with the access key that assumed the role. Role chaining preserves
+//!   both.
 
 mod assume;
 mod instance;
@@ -19,6 +20,7 @@ pub use service::ServiceRole;
 pub use token::SessionCredentials;
 
 use crate::MasterContext;
+use crate::access::SourceKey;
 use crate::access::directory::{Directory, Lookup, Role, Snapshot};
 use crate::access::role::role_name;
 use barque_model::{Scope, Task, Timestamp};
@@ -52,6 +54,8 @@ pub struct RoleSession {
     is_detached: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     certificate: Option<Certificate>,
+    #[serde(rename = "key", skip_serializing_if = "Option::is_none")]
+    pub(crate) source_key: Option<SourceKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) policy: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -114,11 +118,6 @@ impl RoleSession {
             role_id: role.identity.id.clone(),
             ..Self::default()
         }
-    }
-
-    /// Returns the value that all sessions of this session's role have in common.
-    pub(crate) fn role_only(&self) -> Self {
-        Self { role_arn: self.role_name().to_owned(), ..Self::default() }
     }
 
     /// Returns `arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION`.
@@ -209,6 +208,9 @@ impl MasterContext {
     pub(crate) fn role_of(&self, state: &State, session: &RoleSession) -> Option<Role> {
         let is_live = session.is_detached || session.task(state).is_some_and(|task| !task.is_stopped());
         if !is_live || session.certificate(state).is_some_and(|certificate| certificate.is_revoked(state)) {
+            return None;
+        }
+        if session.source_key.as_ref().is_some_and(|key| self.is_key_revoked(state, key)) {
             return None;
         }
         if !session.managed_repositories.is_empty() {

@@ -1,6 +1,7 @@
 //! Operations on account settings.
 
 use crate::{Caller, Consistency, OperationError, Operations, Page, Paged};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::{AccountSetting, AccountSettingName, Invalid, limits};
 use barque_state::Command;
 use barque_state::command::SetAccountSetting;
@@ -32,6 +33,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<AccountSetting>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ecs:ListAccountSettings")).await?;
+
         if filter.value.is_some() && filter.name.is_none() {
             return Err(OperationError::invalid(
                 "You must also specify a setting name to filter by its value.",
@@ -71,6 +74,17 @@ impl Operations {
         name: AccountSettingName,
         value: Option<String>,
     ) -> Result<AccountSetting, OperationError> {
+        let action = match (&value, principal) {
+            (None, _) => "ecs:DeleteAccountSetting",
+            (Some(_), Some(principal)) if principal == self.root_principal() => {
+                "ecs:PutAccountSettingDefault"
+            }
+            (Some(_), _) => "ecs:PutAccountSetting",
+        };
+        let permission = Permission::new(action).key("ecs:account-setting", Some(name.as_str()));
+        self.authorize(permission.affects(ResourceType::Named, [name.as_str()].into_iter().chain(principal)))
+            .await?;
+
         if let Some(value) = &value {
             name.check(value)?;
         }

@@ -1,6 +1,7 @@
 //! Operations on the table of alarm states that deployments read.
 
 use crate::{Caller, Consistency, OperationError, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::{Alarm, AlarmState};
 use barque_state::Command;
 use barque_state::command::SetAlarmState;
@@ -18,6 +19,9 @@ impl Operations {
         name: &str,
         delete: bool,
     ) -> Result<Option<Arc<Alarm>>, OperationError> {
+        let permission = Permission::new("barque:WriteDrillProbe").affects(ResourceType::Named, [name]);
+        self.authorize(permission).await?;
+
         // Any other entry may decide whether a deployment rolls back.
         if !name.starts_with(Alarm::DRILL_PREFIX) {
             return Err(OperationError::invalid(format!(
@@ -38,6 +42,8 @@ impl Operations {
     ///
     /// Returns an unavailable error if `consistency` cannot be satisfied.
     pub async fn list_alarms(&self, consistency: Consistency) -> Result<Vec<Arc<Alarm>>, OperationError> {
+        self.authorize_read(consistency, Permission::new("barque:ListAlarms")).await?;
+
         self.read(consistency, |state| Ok(state.alarms().cloned().collect())).await
     }
 }

@@ -1,12 +1,16 @@
 //! Operations on container instance attributes.
 
+use crate::authorization::applicable;
 use crate::error::{ErrorKind, OperationError};
+use crate::instance::InstanceView;
 use crate::page::{Page, Paged};
 use crate::{Caller, Consistency, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{Attribute, ContainerInstance, limits};
 use barque_state::command::{DeleteAttributes, PutAttributes};
 use barque_state::{Command, Rejection, State};
+use std::collections::BTreeSet;
 
 /// An attribute with its instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +42,44 @@ pub struct AttributeFilter {
 /// Pairs of instance and attribute.
 type Targets = Vec<(InstanceId, Attribute)>;
 
+fn permission(action: &'static str, cluster: Option<&str>, changes: &[AttributeChange]) -> Permission {
+    let targets: BTreeSet<&String> = changes.iter().map(|change| &change.target).collect();
+    Permission::new(action).in_cluster(cluster).on(ResourceType::Instance, targets)
+}
+
 impl Operations {
+    /// Deletes and sets attributes of one instance, and returns the instance.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Operations::put_attributes`] and [`Operations::delete_attributes`].
+    pub async fn change_attributes(
+        &self,
+        caller: &Caller,
+        cluster: Option<&str>,
+        instance: &str,
+        set: Vec<Attribute>,
+        removed: Vec<String>,
+    ) -> Result<InstanceView, OperationError> {
+        let actions = [("ecs:PutAttributes", !set.is_empty()), ("ecs:DeleteAttributes", !removed.is_empty())];
+        let target =
+            |permission: Permission| permission.in_cluster(cluster).on(ResourceType::Instance, [instance]);
+        let authorized =
+            self.authorize_all(Consistency::Linearizable, |_| applicable(actions, target)).await?;
+
+        let change = |attribute| AttributeChange { target: instance.to_owned(), attribute };
+        let removed: Vec<_> =
+            removed.into_iter().map(|name| change(Attribute { name, value: None })).collect();
+        let set: Vec<_> = set.into_iter().map(change).collect();
+        if !removed.is_empty() {
+            authorized.delete_attributes(caller, cluster, &removed).await?;
+        }
+        if !set.is_empty() {
+            authorized.put_attributes(caller, cluster, &set).await?;
+        }
+        authorized.get_instance(cluster, instance, Consistency::Stale).await
+    }
+
     /// Atomically sets up to 10 custom attributes.
     ///
     /// # Errors
@@ -52,6 +93,8 @@ impl Operations {
         cluster: Option<&str>,
         changes: &[AttributeChange],
     ) -> Result<Vec<AttributeView>, OperationError> {
+        self.authorize(permission("ecs:PutAttributes", cluster, changes)).await?;
+
         let (cluster, attributes) = self.attribute_targets(cluster, changes).await?;
         let views = self.attribute_views(&cluster, &attributes);
         self.propose(caller, Command::PutAttributes(PutAttributes { cluster, attributes })).await?;
@@ -69,6 +112,8 @@ impl Operations {
         cluster: Option<&str>,
         changes: &[AttributeChange],
     ) -> Result<Vec<AttributeView>, OperationError> {
+        self.authorize(permission("ecs:DeleteAttributes", cluster, changes)).await?;
+
         let (cluster, attributes) = self.attribute_targets(cluster, changes).await?;
         let views = self.attribute_views(&cluster, &attributes);
         let attributes = attributes.into_iter().map(|(id, attribute)| (id, attribute.name)).collect();
@@ -89,6 +134,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<AttributeView>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ecs:ListAttributes").on_cluster(cluster)).await?;
+
         if filter.value.is_some() && filter.name.is_none() {
             return Err(OperationError::invalid("attributeValue can only be used with attributeName."));
         }

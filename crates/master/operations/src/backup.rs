@@ -1,8 +1,10 @@
 //! Operations that create and list backups of the replicated state.
 
+use crate::Consistency;
 use crate::Operations;
 use crate::error::{ErrorKind, OperationError};
 use barque_backup::{Backups, StoredBackup};
+use barque_context::access::Permission;
 
 impl Operations {
     /// Creates a backup immediately.
@@ -11,6 +13,8 @@ impl Operations {
     ///
     /// Returns an error if backups are not configured on this master or the backup fails.
     pub async fn create_backup(&self) -> Result<StoredBackup, OperationError> {
+        self.authorize(Permission::new("barque:CreateBackup")).await?;
+
         Ok(self.backups()?.create().await?)
     }
 
@@ -20,6 +24,9 @@ impl Operations {
     ///
     /// Returns an error if backups are not configured on this master or the store is unreachable.
     pub async fn list_backups(&self) -> Result<(String, Vec<StoredBackup>), OperationError> {
+        // An operator needs the list most when the masters have no quorum.
+        self.authorize_read(Consistency::Stale, Permission::new("barque:ListBackups")).await?;
+
         let backups = self.backups()?;
         Ok((backups.location().to_owned(), backups.list().await?))
     }

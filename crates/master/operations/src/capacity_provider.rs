@@ -3,6 +3,7 @@
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Consistency, Described, Failure, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::capacity_provider::{Fleet, ProviderSettings, StrategyItem, group_name, validate_strategy};
 use barque_model::{
     CapacityProvider, CapacityProviderName, Cluster, ClusterCapacity, ClusterName, ContainerInstance, Tag,
@@ -86,6 +87,12 @@ impl Operations {
         settings: ProviderSettings,
         tags: Vec<Tag>,
     ) -> Result<CapacityProviderView, OperationError> {
+        let permission = Permission::new("ecs:CreateCapacityProvider")
+            .on(ResourceType::CapacityProvider, [name])
+            .tags(&tags)
+            .refers_to([group.to_owned()]);
+        self.authorize(permission).await?;
+
         let name = CapacityProviderName::new(name)?;
         let lower = name.as_str().to_ascii_lowercase();
         if ["aws", "ecs", "fargate"].iter().any(|prefix| lower.starts_with(prefix)) {
@@ -116,6 +123,10 @@ impl Operations {
         text: &str,
         change: impl FnOnce(ProviderSettings) -> Result<ProviderSettings, OperationError>,
     ) -> Result<CapacityProviderView, OperationError> {
+        let permission =
+            Permission::new("ecs:UpdateCapacityProvider").on(ResourceType::CapacityProvider, [text]);
+        self.authorize(permission).await?;
+
         let name = self.custom_provider_name(text)?;
         let read = self.read(Consistency::Linearizable, |state| {
             let provider = state.capacity_provider(&name);
@@ -138,6 +149,10 @@ impl Operations {
         caller: &Caller,
         text: &str,
     ) -> Result<CapacityProviderView, OperationError> {
+        let permission =
+            Permission::new("ecs:DeleteCapacityProvider").on(ResourceType::CapacityProvider, [text]);
+        self.authorize(permission).await?;
+
         let name = self.custom_provider_name(text)?;
         self.read(Consistency::Linearizable, |_| Ok(())).await?;
         let view = self.provider_view(&name)?;
@@ -158,6 +173,10 @@ impl Operations {
         providers: &[String],
         consistency: Consistency,
     ) -> Result<Described<CapacityProviderView>, OperationError> {
+        let permission =
+            Permission::new("ecs:DescribeCapacityProviders").on(ResourceType::CapacityProvider, providers);
+        self.authorize_read(consistency, permission).await?;
+
         if providers.len() > limits::DESCRIBE_MAX {
             return Err(OperationError::invalid("Capacity providers cannot have more than 100 elements."));
         }
@@ -196,21 +215,28 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<CapacityProviderView>, OperationError> {
+        let permission =
+            Permission::new("ecs:DescribeCapacityProviders").on(ResourceType::CapacityProvider, [""]);
+        self.authorize_read(consistency, permission).await?;
+
         let after = page.after(|name| CapacityProviderName::new(name).ok())?;
-        self.read(consistency, |state| {
-            let cluster = match cluster {
-                None => None,
-                Some(text) => Some(resolve::cluster(state, self.scope(), Some(text))?),
-            };
-            let matching = all_providers(state).into_iter().filter(|provider| {
-                after.as_ref().is_none_or(|after| provider.name > *after)
-                    && cluster
-                        .is_none_or(|cluster| cluster.settings.capacity.providers.contains(&provider.name))
-            });
-            let paged = Paged::take_page(matching, page, |provider| provider.name.to_string());
-            Ok(paged.map(|provider| self.view_of_provider(state, &provider)))
-        })
-        .await
+        let Paged { items, next } = self
+            .read(consistency, |state| {
+                let cluster = match cluster {
+                    None => None,
+                    Some(text) => Some(resolve::cluster(state, self.scope(), Some(text))?),
+                };
+                let matching = all_providers(state).into_iter().filter(|provider| {
+                    after.as_ref().is_none_or(|after| provider.name > *after)
+                        && cluster.is_none_or(|cluster| {
+                            cluster.settings.capacity.providers.contains(&provider.name)
+                        })
+                });
+                let paged = Paged::take_page(matching, page, |provider| provider.name.to_string());
+                Ok(paged.map(|provider| self.view_of_provider(state, &provider)))
+            })
+            .await?;
+        Ok(Paged { items: self.only_readable(items).await?, next })
     }
 
     /// Parses a provider's name or ARN.

@@ -1,9 +1,12 @@
 //! Operations on clusters.
 
+use crate::authorization::applicable;
 use crate::capacity_provider::check_associated;
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Described, Failure, Operations};
+use barque_context::access::{Permission, ResourceType};
+use barque_model::Scope;
 use barque_model::capacity_provider::validate_strategy;
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::status::ExecuteCommandLogging;
@@ -73,6 +76,13 @@ pub struct ClusterUpdate {
 }
 
 impl ClusterUpdate {
+    /// Adds the capacity providers that the update associates with the cluster.
+    fn with_providers(&self, scope: &Scope, permission: Permission) -> Permission {
+        let providers = self.capacity.iter().flat_map(|capacity| &capacity.providers);
+        let arns: Vec<String> = providers.map(|name| scope.capacity_provider(name)).collect();
+        permission.key_values("ecs:capacity-provider", &arns).refers_to(arns)
+    }
+
     fn validate(&self) -> Result<(), OperationError> {
         if let Some(capacity) = &self.capacity {
             validate_strategy(&capacity.default_strategy)?;
@@ -99,6 +109,9 @@ impl Operations {
         name: Option<&str>,
         tags: Vec<Tag>,
     ) -> Result<ClusterView, OperationError> {
+        let permission = Permission::new("ecs:CreateCluster").on_cluster(name).tags(&tags);
+        self.authorize(permission).await?;
+
         let name = ClusterName::new(name.unwrap_or("default"))?;
         tag::validate(&tags)?;
         self.propose(caller, Command::CreateCluster(CreateCluster { name: name.clone(), tags })).await?;
@@ -118,6 +131,9 @@ impl Operations {
         tags: Vec<Tag>,
         mut update: ClusterUpdate,
     ) -> Result<ClusterView, OperationError> {
+        let permission = Permission::new("ecs:CreateCluster").on_cluster(name).tags(&tags);
+        let authorized = self.authorize(update.with_providers(self.scope(), permission)).await?;
+
         let key = ClusterName::new(name.unwrap_or("default"))?;
         update.validate()?;
         let exists = self.read(Consistency::Linearizable, |state| {
@@ -131,11 +147,11 @@ impl Operations {
         });
         let exists = exists.await?;
         update.container_insights = update.container_insights.or_else(|| self.default_insights(caller));
-        let created = self.create_cluster(caller, name, tags).await?;
+        let created = authorized.create_cluster(caller, name, tags).await?;
         if exists || update == ClusterUpdate::default() {
             return Ok(created);
         }
-        self.update_cluster(caller, Some(key.as_str()), update).await
+        authorized.update_cluster(caller, Some(key.as_str()), update).await
     }
 
     /// Updates a cluster's settings.
@@ -151,12 +167,40 @@ impl Operations {
         cluster: Option<&str>,
         update: ClusterUpdate,
     ) -> Result<ClusterView, OperationError> {
+        let has_settings = update.container_insights.is_some() || update.execute_command.is_some();
+        let actions = [
+            ("ecs:UpdateCluster", has_settings),
+            ("ecs:PutClusterCapacityProviders", update.capacity.is_some()),
+        ];
+        let describe =
+            |permission: Permission| update.with_providers(self.scope(), permission.on_cluster(cluster));
+        self.authorize_all(Consistency::Linearizable, |_| applicable(actions, describe)).await?;
+
         let name = self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?;
         update.validate()?;
         let ClusterUpdate { container_insights, execute_command, capacity, verbatim } = update;
         let command =
             UpdateCluster { name: name.clone(), container_insights, execute_command, capacity, verbatim };
         self.change_cluster(caller, &name, Command::UpdateCluster(command)).await
+    }
+
+    /// Changes only the Container Insights setting of a cluster, for which AWS has an action of its own.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Operations::update_cluster`].
+    pub async fn update_cluster_settings(
+        &self,
+        caller: &Caller,
+        cluster: Option<&str>,
+        container_insights: Option<ContainerInsights>,
+    ) -> Result<ClusterView, OperationError> {
+        let authorized =
+            self.authorize(Permission::new("ecs:UpdateClusterSettings").on_cluster(cluster)).await?;
+
+        authorized
+            .update_cluster(caller, cluster, ClusterUpdate { container_insights, ..ClusterUpdate::default() })
+            .await
     }
 
     /// Marks an empty cluster INACTIVE.
@@ -169,6 +213,9 @@ impl Operations {
         caller: &Caller,
         cluster: &str,
     ) -> Result<ClusterView, OperationError> {
+        let permission = Permission::new("ecs:DeleteCluster").on_cluster(Some(cluster));
+        self.authorize(permission).await?;
+
         let name = self.scope().parse_cluster(Some(cluster))?;
         self.change_cluster(caller, &name, Command::DeleteCluster(DeleteCluster { name: name.clone() })).await
     }
@@ -183,6 +230,9 @@ impl Operations {
         clusters: &[String],
         consistency: Consistency,
     ) -> Result<Described<ClusterView>, OperationError> {
+        let permission = Permission::new("ecs:DescribeClusters").on(ResourceType::Cluster, clusters);
+        self.authorize_read(consistency, permission).await?;
+
         if clusters.len() > limits::DESCRIBE_MAX {
             return Err(OperationError::invalid("Clusters cannot have more than 100 elements."));
         }
@@ -217,6 +267,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<ClusterView>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ecs:ListClusters")).await?;
+
         let after = page.after(|name| ClusterName::new(name).ok())?;
         self.read(consistency, |state| {
             let rest =

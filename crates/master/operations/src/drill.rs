@@ -4,6 +4,7 @@ use crate::error::{ErrorKind, OperationError};
 use crate::instance::InstanceView;
 use crate::{Caller, Consistency, Operations};
 use barque_consensus::Status;
+use barque_context::access::{Permission, ResourceType};
 use barque_identity::FAULT_DURATION_MAX;
 use barque_model::attribute::AVAILABILITY_ZONE;
 use barque_model::{ContainerInstance, InstanceStatus};
@@ -63,6 +64,8 @@ impl Operations {
     /// Returns `InvalidParameterException` for an invalid duration or target, and `ClientException` if the
     /// drill would break quorum or another drill is in progress.
     pub async fn plan_drill(&self, drill: &Drill) -> Result<DrillPlan, OperationError> {
+        let authorized = self.authorize(Permission::new("barque:RunDrill")).await?;
+
         if drill.duration.is_zero() || drill.duration > FAULT_DURATION_MAX {
             let max = FAULT_DURATION_MAX.as_secs();
             return Err(OperationError::invalid(format!("A drill must last 1 to {max} seconds.")));
@@ -76,7 +79,7 @@ impl Operations {
             }
             DrillKind::ZoneLoss => self.select_zone(&status, drill.target.as_deref())?,
             DrillKind::AgentLoss => {
-                let view = self.select_instance(drill).await?;
+                let view = authorized.select_instance(drill).await?;
                 (view.instance.id.to_string(), BTreeMap::new(), vec![view])
             }
         };
@@ -95,7 +98,11 @@ impl Operations {
         caller: &Caller,
         drill: &Drill,
     ) -> Result<(DrillPlan, RunningDrill), OperationError> {
-        let plan = self.plan_drill(drill).await?;
+        let permission = Permission::new("barque:RunDrill")
+            .affects(ResourceType::Named, [format!("{:?}", drill.kind)].iter().chain(&drill.target));
+        let authorized = self.authorize(permission).await?;
+
+        let plan = authorized.plan_drill(drill).await?;
         let target = &plan.target;
         let seconds = drill.duration.as_secs();
         let effect = match drill.kind {

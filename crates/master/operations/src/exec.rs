@@ -3,9 +3,12 @@
 use crate::error::{ErrorKind, OperationError};
 use crate::task::TaskView;
 use crate::{Consistency, Operations, managed, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::status::ExecuteCommandLogging;
 use barque_model::{ContainerState, DesiredStatus, Task, TaskStatus};
+use barque_state::State;
+use std::sync::Arc;
 
 /// ECS's message.
 const NOT_ENABLED: &str = "The execute command failed because execute command was not enabled when the task was run \
@@ -37,6 +40,11 @@ impl Operations {
         task: &str,
         container: Option<&str>,
     ) -> Result<ExecTarget, OperationError> {
+        self.authorize_all(Consistency::Linearizable, |state| {
+            self.exec_permissions(state, cluster, task, container, false)
+        })
+        .await?;
+
         let found = self.read(Consistency::Linearizable, |state| {
             let cluster = resolve::cluster(state, self.scope(), cluster)?;
             cluster.settings.execute_command.as_ref().map_or(Ok(()), check_supported)?;
@@ -58,6 +66,57 @@ impl Operations {
         }
         let container = container.name.clone();
         Ok(ExecTarget { task: view, index, container })
+    }
+
+    /// Authorizes a command of the native API, and returns its task. Unlike `ExecuteCommand`, it can run in a task for
+    /// which commands are not enabled, if the caller may force that and could have enabled them.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException`, or the error of [`Operations::get_task`].
+    pub async fn authorize_exec(
+        &self,
+        cluster: Option<&str>,
+        task: &str,
+        container: Option<&str>,
+    ) -> Result<Arc<Task>, OperationError> {
+        let required = |state: &State| self.exec_permissions(state, cluster, task, container, true);
+        let authorized = self.authorize_all(Consistency::Linearizable, required).await?;
+
+        Ok(authorized.get_task(cluster, task, Consistency::Linearizable).await?.task)
+    }
+
+    fn exec_permissions(
+        &self,
+        state: &State,
+        cluster: Option<&str>,
+        text: &str,
+        container: Option<&str>,
+        may_force: bool,
+    ) -> Vec<Permission> {
+        let scope = self.scope();
+        let found = resolve::cluster(state, scope, cluster).ok();
+        let task = found.and_then(|cluster| resolve::task(state, scope, &cluster.name, text).ok());
+        let container = container.filter(|name| !name.is_empty());
+        let only =
+            task.and_then(|task| select_container(task, None).ok()).map(|(_, only)| only.name.as_str());
+
+        let on_task = |permission: Permission| permission.in_cluster(cluster).on(ResourceType::Task, [text]);
+        let execute = on_task(Permission::new("ecs:ExecuteCommand").on_cluster(cluster))
+            .key("ecs:container-name", container.or(only))
+            .key("ecs:task", task.map(|task| scope.task(&task.cluster, task.id)));
+
+        let settings = found.and_then(|cluster| cluster.settings.execute_command.as_ref());
+        let is_refused = |task: &&Arc<Task>| {
+            !task.enable_execute_command || settings.is_some_and(|it| check_supported(it).is_err())
+        };
+        let Some(task) = task.filter(|task| may_force && is_refused(task)) else { return vec![execute] };
+
+        let enable = Permission::new("ecs:RunTask")
+            .in_cluster(cluster)
+            .on(ResourceType::TaskDefinition, [scope.task_definition(&task.definition)])
+            .key("ecs:enable-execute-command", Some(true));
+        vec![execute, on_task(Permission::new("barque:ForceExecuteCommand")), enable.unless_denied()]
     }
 }
 

@@ -6,6 +6,8 @@
 
 use crate::instance::InstanceView;
 use crate::{Caller, Consistency, OperationError, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
+use barque_model::attribute;
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::task::NetworkBinding;
@@ -14,6 +16,7 @@ use barque_model::{
     Verbatim, limits, tag,
 };
 use barque_state::Command;
+use barque_state::State;
 use barque_state::command::{RegisterInstance, ReportTasks};
 
 /// Maximum attributes per instance, the same as for agent sessions.
@@ -97,6 +100,24 @@ impl Operations {
         cluster: Option<&str>,
         machine: Machine,
     ) -> Result<InstanceView, OperationError> {
+        // A host that joins with a token has these attributes only if the token grants them.
+        let of_roles = barque_model::HostRole::ALL.iter().flat_map(|role| role.attributes());
+        let granted =
+            of_roles.chain(&[attribute::ADDRESS, attribute::INSTANCE_GROUP, attribute::MACHINE_TEMPLATE]);
+        let granted: Vec<&str> = granted.copied().collect();
+        let claims_role =
+            machine.attributes.iter().any(|attribute| granted.contains(&attribute.name.as_str()));
+        let required = |_: &State| {
+            let register =
+                Permission::new("ecs:RegisterContainerInstance").on_cluster(cluster).tags(&machine.tags);
+            let grant = Permission::new("barque:GrantHostRoles").on_cluster(cluster);
+            [register.affects(ResourceType::Instance, &machine.instance)]
+                .into_iter()
+                .chain(claims_role.then_some(grant))
+                .collect()
+        };
+        let authorized = self.authorize_all(Consistency::Linearizable, required).await?;
+
         if machine.attributes.len() > ATTRIBUTES_MAX
             || machine.reserved_ports.len() > PORTS_MAX
             || machine.devices.len() > DEVICES_MAX
@@ -132,12 +153,12 @@ impl Operations {
         self.propose(caller, Command::RegisterInstance(command)).await?;
         if !machine.tags.is_empty() {
             let arn = self.scope().instance(&cluster, id);
-            self.change_tags(caller, &arn, machine.tags, Vec::new()).await?;
+            authorized.change_tags(caller, &arn, machine.tags, Vec::new()).await?;
         }
-        self.get_instance(Some(cluster.as_str()), &id.to_string(), Consistency::Stale).await
+        authorized.get_instance(Some(cluster.as_str()), &id.to_string(), Consistency::Stale).await
     }
 
-    /// Applies a task state change reported by an agent.
+    /// Applies a task state change reported by an agent. `action` is the `ecs:Submit*` action of the report.
     ///
     /// # Errors
     ///
@@ -145,11 +166,16 @@ impl Operations {
     pub async fn report_task(
         &self,
         caller: &Caller,
+        action: &'static str,
         cluster: Option<&str>,
         task: &str,
         change: TaskChange,
     ) -> Result<(), OperationError> {
-        let task = self.get_task(cluster, task, Consistency::Linearizable).await?.task;
+        let authorized = self
+            .authorize(Permission::new(action).on_cluster(cluster).affects(ResourceType::Task, [task]))
+            .await?;
+
+        let task = authorized.get_task(cluster, task, Consistency::Linearizable).await?.task;
         let container = |reported: ContainerChange| {
             let current = task.containers.iter().find(|current| current.name == reported.name)?;
             Some(container_report(current, reported))

@@ -1,9 +1,11 @@
 //! Queries for stopped tasks, including those that have moved from the state to this master's archive.
 
+use crate::Readable;
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
 use crate::task::TaskView;
 use crate::{Consistency, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::id::{ClusterName, Family, TaskId};
 use barque_model::{Task, Timestamp};
 use barque_replica::ArchiveSearch;
@@ -37,6 +39,10 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<TaskView>, OperationError> {
+        let permission =
+            Permission::new("ecs:ListTasks").in_cluster(cluster).on(ResourceType::Instance, [""]);
+        self.authorize_read(consistency, permission).await?;
+
         let cluster = self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?;
         let service = filter.service.as_deref().map(|text| self.scope().parse_service(&cluster, text));
         let service = service.transpose()?;
@@ -82,6 +88,22 @@ impl Operations {
     ///
     /// Same as [`Operations::get_task`], or an unavailable error if the archive is needed and cannot be read.
     pub async fn find_task(
+        &self,
+        cluster: Option<&str>,
+        text: &str,
+        consistency: Consistency,
+    ) -> Result<TaskView, OperationError> {
+        let permission =
+            Permission::new("ecs:DescribeTasks").in_cluster(cluster).on(ResourceType::Task, [text]);
+        let authorized = self.authorize_read(consistency, permission).await?;
+
+        // The ID and the tags of an archived task are known only now.
+        let view = authorized.find_current_or_archived_task(cluster, text, consistency).await?;
+        self.authorize_all(Consistency::Stale, |_| view.read_permissions(self.scope())).await?;
+        Ok(view)
+    }
+
+    async fn find_current_or_archived_task(
         &self,
         cluster: Option<&str>,
         text: &str,

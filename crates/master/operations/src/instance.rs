@@ -3,6 +3,7 @@
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Consistency, Described, Failure, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::{CapacityProviderName, ContainerInstance, InstanceStatus, Port, Resources, limits};
@@ -46,6 +47,24 @@ pub struct InstanceFilter {
 }
 
 impl Operations {
+    /// Authorizes `action` on an instance, and returns the instance. `name` is added to the audit record.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException`, or the error of [`Operations::get_instance`].
+    pub async fn authorize_instance(
+        &self,
+        action: &'static str,
+        cluster: Option<&str>,
+        text: &str,
+        name: Option<&str>,
+    ) -> Result<InstanceView, OperationError> {
+        let permission = Permission::new(action).in_cluster(cluster).on(ResourceType::Instance, [text]);
+        let authorized = self.authorize(permission.affects(ResourceType::Named, name)).await?;
+
+        authorized.get_instance(cluster, text, Consistency::Linearizable).await
+    }
+
     /// Describes instances by ID or ARN. Recently deregistered instances are returned as INACTIVE.
     ///
     /// # Errors
@@ -58,6 +77,11 @@ impl Operations {
         instances: &[String],
         consistency: Consistency,
     ) -> Result<Described<InstanceView>, OperationError> {
+        let permission = Permission::new("ecs:DescribeContainerInstances")
+            .in_cluster(cluster)
+            .on(ResourceType::Instance, instances);
+        self.authorize_read(consistency, permission).await?;
+
         if instances.is_empty() {
             return Err(OperationError::invalid("Container instance cannot be empty."));
         }
@@ -92,6 +116,11 @@ impl Operations {
         text: &str,
         consistency: Consistency,
     ) -> Result<InstanceView, OperationError> {
+        let permission = Permission::new("ecs:DescribeContainerInstances")
+            .in_cluster(cluster)
+            .on(ResourceType::Instance, [text]);
+        self.authorize_read(consistency, permission).await?;
+
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let instance = resolve::instance(state, self.scope(), cluster, text)?;
@@ -112,6 +141,9 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<InstanceView>, OperationError> {
+        let permission = Permission::new("ecs:ListContainerInstances").on_cluster(cluster);
+        self.authorize_read(consistency, permission).await?;
+
         let expression = match filter.filter.as_deref().filter(|text| !text.is_empty()) {
             None => None,
             Some(text) => Some(barque_query::parse(text).map_err(|error| {
@@ -154,6 +186,11 @@ impl Operations {
         instances: &[String],
         status: &str,
     ) -> Result<Described<InstanceView>, OperationError> {
+        let permission = Permission::new("ecs:UpdateContainerInstancesState")
+            .in_cluster(cluster)
+            .on(ResourceType::Instance, instances);
+        self.authorize(permission).await?;
+
         let status = match InstanceStatus::parse(status) {
             Some(status @ (InstanceStatus::Active | InstanceStatus::Draining)) => status,
             _ => {
@@ -204,7 +241,12 @@ impl Operations {
         text: &str,
         force: bool,
     ) -> Result<InstanceView, OperationError> {
-        let view = self.get_instance(cluster, text, Consistency::Linearizable).await?;
+        let permission = Permission::new("ecs:DeregisterContainerInstance")
+            .on_cluster(cluster)
+            .affects(ResourceType::Instance, [text]);
+        let authorized = self.authorize(permission).await?;
+
+        let view = authorized.get_instance(cluster, text, Consistency::Linearizable).await?;
         let cluster = view.instance.cluster.clone();
         let instance = view.instance.id;
         let command = DeregisterInstance { cluster, instance, force };

@@ -8,10 +8,10 @@
 //! - Invalid input is rejected here, with ECS's message, before anything is proposed.
 //! - Reads are linearizable unless the caller requests a stale read.
 //! - A rejected call has changed nothing. If the outcome of a call is unknown, its error states that.
-//! - Surfaces check authorization ([`access`]) and rate limits ([`rate`]) before they call anything else in
-//!   this crate.
+//! - Each operation authorizes its typed input before it reads or changes anything, so a surface cannot omit that
+//!   or ask another question. Surfaces check rate limits ([`rate`]) and call [`Operations::for_call`].
 //!
-//! **Not here**: authorization and audit (`barque-context`), wire formats (`barque-ecs`, `barque-control`),
+//! **Not here**: policy decisions and audit (`barque-context`), wire formats (`barque-ecs`, `barque-control`),
 //! state transition rules (`barque-state`), and service reconciliation (`barque-reconcile`).
 
 pub mod account_setting;
@@ -49,6 +49,7 @@ pub mod user;
 pub mod volume;
 pub mod watch;
 
+mod authorization;
 mod described;
 mod failure;
 mod function_task;
@@ -56,6 +57,7 @@ mod internal;
 mod launch_type;
 mod token;
 
+pub use authorization::{Authorized, Readable};
 pub use barque_context::{
     Caller, DEFAULT_LOAD_BALANCER_DOMAIN, ErrorKind, MasterContext, OperationError, access, access_key,
     audit, bearer_token, blobs, call, ecs_api, error, function, instance_profile, managed, rate,
@@ -86,6 +88,8 @@ pub struct Described<T> {
 #[derive(Clone)]
 pub struct Operations {
     context: MasterContext,
+    /// The call whose sender the operations act for. Without one, they act as the master itself.
+    call: Option<call::CallHandle>,
     /// This master's binary, if the master runs as a standalone executable.
     binary: Option<Arc<dyn upgrade::MasterBinary>>,
     /// Serializes binary updates.
@@ -119,6 +123,7 @@ impl From<MasterContext> for Operations {
     fn from(context: MasterContext) -> Self {
         Self {
             context,
+            call: None,
             binary: None,
             update_permit: Arc::new(Semaphore::new(1)),
             is_starting_function: false,

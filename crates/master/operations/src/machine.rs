@@ -1,8 +1,8 @@
 //! Operations on the hosts of instances: remote commands and agent updates.
 
+use crate::Operations;
 use crate::error::{ErrorKind, OperationError};
 use crate::instance::InstanceView;
-use crate::{Consistency, Operations};
 use barque_model::attribute::CPU_ARCHITECTURE;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
@@ -119,7 +119,7 @@ impl Operations {
         cluster: Option<&str>,
         text: &str,
     ) -> Result<InstanceView, OperationError> {
-        let view = self.get_instance(cluster, text, Consistency::Linearizable).await?;
+        let view = self.authorize_instance("ecs:UpdateContainerAgent", cluster, text, None).await?;
         let agent = &view.instance.agent_version;
         let master = env!("CARGO_PKG_VERSION");
         if agent == master {

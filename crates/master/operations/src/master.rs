@@ -3,6 +3,7 @@
 use crate::error::{ErrorKind, OperationError};
 use crate::{Consistency, Operations};
 use barque_consensus::Status;
+use barque_context::access::{Permission, ResourceType};
 use barque_model::{ServiceStatus, limits};
 use barque_replica::{AlarmKind, Health, HealthAlarm};
 use barque_storage::Node;
@@ -89,6 +90,8 @@ impl Operations {
     ///
     /// Returns an unavailable error if a linearizable read is requested and cannot be served.
     pub async fn overview(&self, consistency: Consistency) -> Result<Overview, OperationError> {
+        self.authorize_read(consistency, Permission::new("barque:GetStatus")).await?;
+
         let counts = self.read(consistency, |state| {
             let mut counts = Counts::default();
             let add = |count: &mut u32, more: u32| *count = count.saturating_add(more);
@@ -134,6 +137,9 @@ impl Operations {
     /// Returns `InvalidParameterException` if the name, ID or address is in use. See also
     /// [`Operations::remove_master`].
     pub async fn add_learner(&self, id: u64, node: &Node) -> Result<(), OperationError> {
+        let permission = Permission::new("barque:AddLearner").affects(ResourceType::Named, [&node.name]);
+        self.authorize(permission).await?;
+
         self.validate_new_member(id, node, None)?;
         self.replica().consensus().add_learner(id, node).await?;
         self.emit_membership_event(&node.name, "is a member, without a vote").await;
@@ -146,6 +152,9 @@ impl Operations {
     ///
     /// Same as [`Operations::remove_master`].
     pub async fn promote_learner(&self, name: &str) -> Result<(), OperationError> {
+        let permission = Permission::new("barque:PromoteLearner").affects(ResourceType::Named, [name]);
+        self.authorize(permission).await?;
+
         let id = self.master_id(name)?;
         self.replica().consensus().promote(id).await?;
         self.emit_membership_event(name, "is now a voter").await;
@@ -160,6 +169,9 @@ impl Operations {
     /// membership change is rejected or would lose blobs, or an unavailable error if no leader completes it in
     /// time.
     pub async fn remove_master(&self, name: &str, force: bool) -> Result<(), OperationError> {
+        let permission = Permission::new("barque:RemoveMaster").affects(ResourceType::Named, [name]);
+        self.authorize(permission).await?;
+
         let id = self.master_id(name)?;
         if !force {
             self.prepare_removal(id).await?;
@@ -176,6 +188,10 @@ impl Operations {
     ///
     /// Same as [`Operations::add_learner`] and [`Operations::remove_master`].
     pub async fn replace_master(&self, old: &str, id: u64, node: &Node) -> Result<(), OperationError> {
+        let permission =
+            Permission::new("barque:ReplaceMaster").affects(ResourceType::Named, [old, &node.name]);
+        self.authorize(permission).await?;
+
         let old_id = self.master_id(old)?;
         self.validate_new_member(id, node, Some(old_id))?;
         self.prepare_removal(old_id).await?;
@@ -198,6 +214,9 @@ impl Operations {
     ///
     /// Same as [`Operations::remove_master`].
     pub async fn transfer_leadership(&self, to: Option<&str>) -> Result<(), OperationError> {
+        let permission = Permission::new("barque:TransferLeadership").affects(ResourceType::Named, to);
+        self.authorize(permission).await?;
+
         let to = to.map(|name| self.master_id(name)).transpose()?;
         Ok(self.replica().consensus().transfer_leadership(to).await?)
     }

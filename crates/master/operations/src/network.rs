@@ -2,6 +2,7 @@
 
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::network::AddressRange;
 use barque_model::task_definition::NetworkMode;
 use barque_model::{
@@ -37,6 +38,8 @@ impl Operations {
     ///
     /// Returns an unavailable error if `consistency` cannot be satisfied.
     pub async fn network(&self, consistency: Consistency) -> Result<NetworkView, OperationError> {
+        self.authorize_read(consistency, Permission::new("barque:GetNetwork")).await?;
+
         self.read(consistency, |state| Ok(view(state))).await
     }
 
@@ -51,6 +54,9 @@ impl Operations {
         caller: &Caller,
         range: &str,
     ) -> Result<NetworkView, OperationError> {
+        let permission = Permission::new("barque:SetNetworkRange").affects(ResourceType::Named, [range]);
+        self.authorize(permission).await?;
+
         let range = range.parse()?;
         self.propose(caller, Command::SetNetworkRange(SetNetworkRange { range })).await?;
         Ok(self.replica().with_state(view))

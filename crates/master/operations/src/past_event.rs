@@ -3,9 +3,12 @@
 use crate::Operations;
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
+use crate::{Consistency, watch};
+use barque_context::access::Decision;
 use barque_model::{PastEvent, Timestamp};
 use barque_replica::PastEventSearch;
 
+const ACTION: &str = "barque:ListPastEvents";
 /// Minimum length of an ID prefix.
 const ID_PREFIX_MIN: usize = 4;
 /// Length of a full ID.
@@ -37,6 +40,8 @@ impl Operations {
         filter: &PastEventFilter,
         page: &Page,
     ) -> Result<Paged<PastEvent>, OperationError> {
+        self.authorize_read(Consistency::Stale, watch::permission(ACTION, filter.cluster.as_deref())).await?;
+
         let cluster =
             filter.cluster.as_deref().map(|text| self.scope().parse_cluster(Some(text))).transpose()?;
         let about = filter.about.as_deref().map(|text| text.rsplit('/').next().unwrap_or(text).to_owned());
@@ -56,7 +61,13 @@ impl Operations {
         // Later pages contain only older events.
         let next = found.next.filter(|(_, index, _)| *index > after_index);
         let next = next.map(|(at, index, ordinal)| hex::encode(format!("{}/{index}/{ordinal}", at.0)));
-        Ok(Paged { items: found.events, next })
+
+        let required =
+            |event: &PastEvent| watch::event_permissions(ACTION, event.cluster.as_ref(), &event.concerns);
+        let decisions = self.decide(&found.events, required).await?;
+        let visible =
+            found.events.into_iter().zip(decisions).filter(|(_, decision)| *decision == Decision::Allowed);
+        Ok(Paged { items: visible.map(|(event, _)| event).collect(), next })
     }
 }
 

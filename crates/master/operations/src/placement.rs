@@ -3,6 +3,7 @@
 use crate::error::OperationError;
 use crate::service::check_placement;
 use crate::{Consistency, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::{
     Attribute, ClusterName, ContainerInstance, LaunchType, PlacementConstraint, PlacementStrategy,
     TaskDefinition, TaskId, TaskOverride, attribute, limits,
@@ -95,6 +96,11 @@ impl Operations {
         service: &str,
         consistency: Consistency,
     ) -> Result<Rebalancing, OperationError> {
+        let permission = Permission::new("barque:PlanRebalancing")
+            .on_cluster(cluster)
+            .affects(ResourceType::Service, [service]);
+        self.authorize_read(consistency, permission).await?;
+
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let service = resolve::service(state, self.scope(), cluster, service)?;
@@ -123,6 +129,8 @@ impl Operations {
         plan: &PlanRequest,
         consistency: Consistency,
     ) -> Result<PlacementPlan, OperationError> {
+        self.authorize_read(consistency, Permission::new("barque:PlanTasks").on_cluster(cluster)).await?;
+
         if !(1..=limits::SERVICE_DESIRED_COUNT_MAX).contains(&plan.count) {
             let max = limits::SERVICE_DESIRED_COUNT_MAX;
             return Err(OperationError::invalid(format!("Count must be between 1 and {max}.")));

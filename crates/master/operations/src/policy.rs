@@ -1,9 +1,11 @@
 //! Operations on policies.
 
+use crate::authorization::policy_permissions;
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::user_store::{UserCommand, not_found};
 use crate::{Caller, Consistency, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::{Policy, PolicyName, UserName};
 use barque_policy::Document;
 use barque_state::State;
@@ -23,6 +25,15 @@ impl Operations {
         name: &str,
         document: &str,
     ) -> Result<Arc<Policy>, OperationError> {
+        // The call creates or replaces the policy, whichever applies when it commits.
+        let on_policy = |action| Permission::new(action).on(ResourceType::Policy, [name]);
+        let required = |state: &State| {
+            let is_new = !self.policy_names(state).iter().any(|known| known.as_str() == name);
+            let create = is_new.then(|| on_policy("iam:CreatePolicy").unless_denied());
+            [on_policy("iam:CreatePolicyVersion")].into_iter().chain(create).collect()
+        };
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         let name = PolicyName::new(name)?;
         Document::parse(document).map_err(|malformed| OperationError::invalid(malformed.to_string()))?;
         self.change_access(caller, UserCommand::PutPolicy(name.clone(), document.to_owned())).await?;
@@ -35,6 +46,9 @@ impl Operations {
     ///
     /// Returns `ResourceNotFoundException` or `ResourceInUseException`.
     pub async fn delete_policy(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
+        let permission = Permission::new("iam:DeletePolicy").on(ResourceType::Policy, [name]);
+        self.authorize(permission).await?;
+
         let name = PolicyName::new(name)?;
         self.change_access(caller, UserCommand::DeletePolicy(name)).await
     }
@@ -49,6 +63,8 @@ impl Operations {
         name: &str,
         consistency: Consistency,
     ) -> Result<Arc<Policy>, OperationError> {
+        self.authorize_all(consistency, |_| policy_permissions(name)).await?;
+
         let name = PolicyName::new(name)?;
         self.ready(consistency).await?;
         self.local_policy(&name)
@@ -70,6 +86,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<Arc<Policy>>, OperationError> {
+        self.authorize_read(consistency, Permission::new("iam:ListPolicies")).await?;
+
         let after = page.after(|name| PolicyName::new(name).ok())?;
         self.read(consistency, |state| {
             let rest = self.policy_names(state).into_iter().filter(|name| Some(name) > after.as_ref());

@@ -2,6 +2,7 @@
 
 use crate::error::OperationError;
 use crate::{Caller, Consistency, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_identity::{Identity, Role};
 use barque_model::{InstanceId, Revocation};
 use barque_state::command::RevokeIdentity;
@@ -16,6 +17,9 @@ impl Operations {
     /// Returns `InvalidParameterException` if the identity cannot be resolved or is a master that is still a
     /// member.
     pub async fn revoke(&self, caller: &Caller, identity: &str) -> Result<Revocation, OperationError> {
+        let permission = Permission::new("barque:RevokeIdentity").affects(ResourceType::Named, [identity]);
+        self.authorize(permission).await?;
+
         let parsed: Identity = identity
             .parse()
             .map_err(|error: barque_identity::IdentityError| OperationError::invalid(error.to_string()))?;
@@ -54,6 +58,8 @@ impl Operations {
         &self,
         consistency: Consistency,
     ) -> Result<Vec<Revocation>, OperationError> {
+        self.authorize_read(consistency, Permission::new("barque:ListRevocations")).await?;
+
         self.read(consistency, |state| Ok(state.revocations().values().cloned().collect())).await
     }
 }

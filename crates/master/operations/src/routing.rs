@@ -4,6 +4,7 @@ use crate::error::{ErrorKind, OperationError};
 use crate::routing_validator::RoutingRequest;
 use crate::service::ServiceUpdate;
 use crate::{Consistency, Operations, Page, Paged};
+use barque_context::access::Permission;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     DeploymentController, DeploymentStrategy, Routing, RoutingChange, Service, ServiceStatus,
@@ -22,10 +23,15 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<String>, OperationError> {
+        let find = |state: &State| self.routing_validator()?.namespace_arn(state, self.scope(), namespace);
+        let required = |state: &State| {
+            vec![Permission::new("ecs:ListServicesByNamespace").key("ecs:namespace", find(state))]
+        };
+        self.authorize_all(consistency, required).await?;
+
         let after = page.after(|arn| Some(arn.to_owned()))?.unwrap_or_default();
         self.read(consistency, |state| {
-            let validator = self.routing_validator();
-            let arn = validator.and_then(|validator| validator.namespace_arn(state, self.scope(), namespace));
+            let arn = find(state);
             let members = state.services().filter(|service| {
                 let connect = service.routing.enabled_service_connect();
                 service.status == ServiceStatus::Active

@@ -11,6 +11,7 @@ use crate::failure::{self, from_placement_failure, from_rejection};
 use crate::service::{check_combined_constraints, check_placement};
 use crate::task::TaskView;
 use crate::{Caller, Consistency, Failure, Operations, launch_type, network, resolve, token};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId, TaskId};
 use barque_model::task_definition::validate_overrides;
@@ -157,6 +158,12 @@ impl Operations {
         request: RunTask,
         client_token: Option<&str>,
     ) -> Result<Started, OperationError> {
+        let required = |state: &State| {
+            let permission = self.launch_permission(state, cluster, Permission::new("ecs:RunTask"));
+            permission.tasks(&request.task_definition, &request.launch).capacity(&request.capacity).build()
+        };
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         if !(1..=limits::RUN_TASK_COUNT_MAX).contains(&request.count) {
             return Err(OperationError::invalid("Count must be between 1 and 10."));
         }
@@ -214,6 +221,16 @@ impl Operations {
         instances: &[String],
         launch: Launch,
     ) -> Result<Started, OperationError> {
+        let required = |state: &State| {
+            let start = Permission::new("ecs:StartTask").for_each(
+                "ecs:container-instances",
+                ResourceType::Instance,
+                instances,
+            );
+            self.launch_permission(state, cluster, start).tasks(task_definition, &launch).build()
+        };
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         if instances.is_empty() {
             return Err(OperationError::invalid("Container instances cannot be empty."));
         }

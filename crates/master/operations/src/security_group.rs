@@ -1,8 +1,10 @@
 //! Operations on security groups. Callers refer to groups by ID or name, including in rules.
 
+use crate::authorization::applicable;
 use crate::error::OperationError;
 use crate::resolve::tag_set_key;
 use crate::{Caller, Consistency, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::security_group::{Direction, Peer, Traffic};
 use barque_model::{SecurityGroup, SecurityGroupId, SecurityGroupRule, VpcId};
 use barque_state::command::{ChangeSecurityGroupRules, CreateSecurityGroup, DeleteSecurityGroup};
@@ -33,6 +35,8 @@ impl Operations {
         &self,
         consistency: Consistency,
     ) -> Result<Vec<Arc<SecurityGroup>>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ec2:DescribeSecurityGroups")).await?;
+
         self.read(consistency, |state| {
             let mut groups: Vec<_> = state.security_groups().cloned().collect();
             groups.sort_by_key(|group| (group.vpc != VpcId::DEFAULT, group.vpc, group.name.clone()));
@@ -52,6 +56,12 @@ impl Operations {
         name: &str,
         description: &str,
     ) -> Result<Arc<SecurityGroup>, OperationError> {
+        let permission = Permission::new("ec2:CreateSecurityGroup")
+            .on(ResourceType::SecurityGroup, [""])
+            .on(ResourceType::DefaultVpc, [""])
+            .affects(ResourceType::Named, [name]);
+        self.authorize(permission).await?;
+
         self.delete_stale_tags(caller, SecurityGroupId::of(name)).await?;
         let command = CreateSecurityGroup { name: name.to_owned(), description: description.to_owned() };
         self.propose(caller, Command::CreateSecurityGroup(command)).await?;
@@ -88,6 +98,20 @@ impl Operations {
         allow: &[RuleInput],
         revoke: &[RuleInput],
     ) -> Result<Arc<SecurityGroup>, OperationError> {
+        let has = |rules: &[RuleInput], direction| rules.iter().any(|rule| rule.direction == direction);
+        let actions = [
+            ("ec2:AuthorizeSecurityGroupIngress", has(allow, Direction::Ingress)),
+            ("ec2:AuthorizeSecurityGroupEgress", has(allow, Direction::Egress)),
+            ("ec2:RevokeSecurityGroupIngress", has(revoke, Direction::Ingress)),
+            ("ec2:RevokeSecurityGroupEgress", has(revoke, Direction::Egress)),
+        ];
+        let peers = allow.iter().filter_map(|rule| match parse_rule(rule).ok()?.peer {
+            Peer::Group(id) => Some(self.scope().arn("ec2", format_args!("security-group/{id}"))),
+            Peer::Addresses(_) | Peer::Ipv6Addresses(_) => None,
+        });
+        let describe = |permission| on_group(permission, group).refers_to(peers.clone());
+        self.authorize_all(Consistency::Linearizable, |_| applicable(actions, describe)).await?;
+
         let rules = |rules: &[RuleInput]| rules.iter().map(parse_rule).collect::<Result<Vec<_>, _>>();
         let allowed = rules(allow)?;
         let revoked = rules(revoke)?;
@@ -103,6 +127,8 @@ impl Operations {
     ///
     /// Returns `InvalidParameterException` for an unknown group, or `ClientException` if the group is in use.
     pub async fn delete_security_group(&self, caller: &Caller, group: &str) -> Result<(), OperationError> {
+        self.authorize(on_group(Permission::new("ec2:DeleteSecurityGroup"), group)).await?;
+
         let group = self.read(Consistency::Linearizable, |state| {
             let group = resolve(state, group)?;
             if let Some(validator) = self.routing_validator() {
@@ -120,6 +146,10 @@ impl Operations {
         let group = self.replica().with_state(|state| state.security_group(id).cloned());
         group.ok_or_else(|| SecurityGroupId::not_found(&id.to_string()).into())
     }
+}
+
+fn on_group(permission: Permission, group: &str) -> Permission {
+    permission.on(ResourceType::SecurityGroup, [group]).affects(ResourceType::Named, [group])
 }
 
 fn resolve(state: &State, text: &str) -> Result<SecurityGroupId, OperationError> {

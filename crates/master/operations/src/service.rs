@@ -8,6 +8,8 @@ use crate::routing_validator::RoutingRequest;
 use crate::task_definition::validate_constraints;
 use crate::task_set::TaskSetView;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
+use barque_context::access::{Permission, ResourceType};
+use barque_model::TaskOverride;
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{ClusterName, DeploymentId, ServiceKey, ServiceName, TaskDefinitionId};
 use barque_model::placement::BinpackField;
@@ -79,6 +81,8 @@ pub struct ServiceRequest {
     pub verbatim: Verbatim,
     /// Load balancers, registries and Service Connect.
     pub routing: Routing,
+    /// The role for load balancers. Barque needs none, but as on AWS the caller must be allowed to pass it.
+    pub role: Option<String>,
 }
 
 /// The input of `UpdateService`. `None` leaves a value unchanged.
@@ -102,6 +106,8 @@ pub struct ServiceUpdate {
     pub settings: ServiceSettingsChange,
     /// Whether to start a deployment even if nothing else changes.
     pub force_new_deployment: bool,
+    /// The deployment controller, which cannot be changed.
+    pub controller: Option<DeploymentController>,
     /// A service revision to restore in full.
     pub revision: Option<DeploymentId>,
     /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
@@ -140,6 +146,20 @@ impl Operations {
         request: ServiceRequest,
         client_token: Option<&str>,
     ) -> Result<ServiceView, OperationError> {
+        let required = |state: &State| {
+            let create = Permission::new("ecs:CreateService")
+                .on(ResourceType::Service, [&request.name])
+                .tags(&request.tags);
+            self.launch_permission(state, cluster, create.on(ResourceType::ServiceRole, &request.role))
+                .definition(&request.task_definition, &TaskOverride::default(), request.network.as_ref())
+                .capacity(&request.capacity)
+                .settings(&request.settings)
+                .rollout(&request.deployment_configuration.rollout)
+                .routing(&request.routing)
+                .build()
+        };
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         let name = ServiceName::new(&request.name)?;
         let strategy = request.scheduling_strategy;
         let desired_count = initial_count(&request)?;
@@ -194,6 +214,17 @@ impl Operations {
         self.changed_service(&key, &output)
     }
 
+    pub(crate) fn update_permission(
+        &self,
+        state: &State,
+        cluster: Option<&str>,
+        service: &str,
+        update: &ServiceUpdate,
+    ) -> Vec<Permission> {
+        let permission = Permission::new("ecs:UpdateService").on(ResourceType::Service, [service]);
+        self.launch_permission(state, cluster, permission).update(service, update).build()
+    }
+
     fn was_created_by(&self, key: &ServiceKey, token: Option<&ClientToken>) -> bool {
         self.replica().with_state(|state| {
             let used = token.and_then(|token| Some((token, state.token(&token.token)?)));
@@ -231,6 +262,9 @@ impl Operations {
         service: &str,
         update: ServiceUpdate,
     ) -> Result<ServiceView, OperationError> {
+        let required = |state: &State| self.update_permission(state, cluster, service, &update);
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         update.desired_count.map_or(Ok(()), check_count)?;
         check_placement(
             update.placement_constraints.as_deref().unwrap_or_default(),
@@ -240,6 +274,11 @@ impl Operations {
             .read(Consistency::Linearizable, |state| {
                 let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
                 let service = resolve::service(state, self.scope(), cluster, service)?;
+                if update.controller.is_some_and(|controller| controller != service.controller) {
+                    let message =
+                        "The deploymentController of a service cannot be changed. Create a new service.";
+                    return Err(OperationError::invalid(message));
+                }
                 let definition = match &update.task_definition {
                     None => None,
                     Some(text) => Some(resolve::task_definition(state, self.scope(), text)?),
@@ -296,6 +335,10 @@ impl Operations {
         service: &str,
         force: bool,
     ) -> Result<ServiceView, OperationError> {
+        let permission =
+            Permission::new("ecs:DeleteService").in_cluster(cluster).on(ResourceType::Service, [service]);
+        self.authorize(permission).await?;
+
         let key = self
             .read(Consistency::Linearizable, |state| {
                 let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
@@ -318,6 +361,10 @@ impl Operations {
         services: &[String],
         consistency: Consistency,
     ) -> Result<Described<ServiceView>, OperationError> {
+        let permission =
+            Permission::new("ecs:DescribeServices").in_cluster(cluster).on(ResourceType::Service, services);
+        self.authorize_read(consistency, permission).await?;
+
         if services.is_empty() {
             return Err(OperationError::invalid("Services cannot be empty."));
         }
@@ -353,6 +400,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<ServiceView>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ecs:ListServices").in_cluster(cluster)).await?;
+
         let after = page.after(|name| ServiceName::new(name).ok())?;
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;

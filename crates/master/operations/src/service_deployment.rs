@@ -4,6 +4,7 @@ use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
 use crate::service::{ServiceUpdate, ServiceView};
 use crate::{Caller, Consistency, Described, Failure, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{
     FailureCause, HookAction, Service, ServiceDeployment, ServiceDeploymentStatus, ServiceRevision,
@@ -87,6 +88,11 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<ServiceDeploymentView>, OperationError> {
+        let permission = Permission::new("ecs:ListServiceDeployments")
+            .in_cluster(cluster)
+            .on(ResourceType::Service, [service]);
+        self.authorize_read(consistency, permission).await?;
+
         let after = page.after(|number| number.parse::<u64>().ok())?;
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
@@ -113,6 +119,11 @@ impl Operations {
         arns: &[String],
         consistency: Consistency,
     ) -> Result<Described<ServiceDeploymentView>, OperationError> {
+        let permission = Permission::new("ecs:DescribeServiceDeployments")
+            .in_cluster(None)
+            .on(ResourceType::ServiceDeployment, arns);
+        self.authorize_read(consistency, permission).await?;
+
         self.describe_by_arn(DEPLOYMENT, arns, consistency, |state, service, id| {
             let record = service.history.iter().find(|record| record.id == id)?;
             Some(view(state, service, record))
@@ -130,6 +141,11 @@ impl Operations {
         arns: &[String],
         consistency: Consistency,
     ) -> Result<Described<ServiceRevisionView>, OperationError> {
+        let permission = Permission::new("ecs:DescribeServiceRevisions")
+            .in_cluster(None)
+            .on(ResourceType::ServiceRevision, arns);
+        self.authorize_read(consistency, permission).await?;
+
         self.describe_by_arn(REVISION, arns, consistency, |state, service, id| {
             let revision = service.revision(id)?.clone();
             let definition = state.task_definition(&revision.definition).cloned();
@@ -175,6 +191,11 @@ impl Operations {
         arn: &str,
         stop_type: StopType,
     ) -> Result<String, OperationError> {
+        let permission = Permission::new("ecs:StopServiceDeployment")
+            .in_cluster(None)
+            .on(ResourceType::ServiceDeployment, [arn]);
+        self.authorize(permission).await?;
+
         let (key, id) = self.scope().parse_service_child(DEPLOYMENT, arn)?;
         let stop = self
             .read(Consistency::Linearizable, |state| {
@@ -222,7 +243,7 @@ impl Operations {
         to: Option<&str>,
     ) -> Result<ServiceView, OperationError> {
         let to = to.map(str::parse::<DeploymentId>).transpose()?;
-        let (key, in_progress, update) = self
+        let found = self
             .read(Consistency::Linearizable, |state| {
                 let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
                 let service = resolve::service(state, self.scope(), cluster, service)?;
@@ -233,16 +254,23 @@ impl Operations {
                 })?;
                 let in_progress =
                     service.active_deployment().filter(|_| to.is_none()).map(|record| record.id);
-                let update = ServiceUpdate { revision: Some(revision.id), ..ServiceUpdate::default() };
-                Ok((service.key.clone(), in_progress, update))
+                Ok((service.key.clone(), in_progress, revision.id))
             })
-            .await?;
+            .await;
+
+        // The permission depends on the revision, but only an authorized caller may learn that there is none.
+        let revision = found.as_ref().ok().map(|(_, _, revision)| *revision);
+        let update = ServiceUpdate { revision, ..ServiceUpdate::default() };
+        let required = |state: &State| self.update_permission(state, cluster, service, &update);
+        let authorized = self.authorize_all(Consistency::Linearizable, required).await?;
+
+        let (key, in_progress, _) = found?;
         if let Some(id) = in_progress {
             let arn = self.scope().service_deployment(&key, id);
-            self.stop_service_deployment(caller, &arn, StopType::Rollback).await?;
+            authorized.stop_service_deployment(caller, &arn, StopType::Rollback).await?;
             return self.service_by_key(&key);
         }
-        self.update_service(caller, Some(key.cluster.as_str()), key.name.as_str(), update).await
+        authorized.update_service(caller, Some(key.cluster.as_str()), key.name.as_str(), update).await
     }
 
     /// Continues or rolls back a deployment that is paused at a lifecycle hook, and returns its ARN.
@@ -258,6 +286,11 @@ impl Operations {
         hook: &str,
         action: HookAction,
     ) -> Result<String, OperationError> {
+        let permission = Permission::new("ecs:ContinueServiceDeployment")
+            .in_cluster(None)
+            .on(ResourceType::ServiceDeployment, [arn]);
+        self.authorize(permission).await?;
+
         let (key, id) = self.scope().parse_service_child(DEPLOYMENT, arn)?;
         let step = self
             .read(Consistency::Linearizable, |state| {

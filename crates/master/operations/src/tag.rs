@@ -1,6 +1,8 @@
 //! Operations on tags.
 
+use crate::authorization::applicable;
 use crate::{Caller, Consistency, ErrorKind, OperationError, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::{Invalid, Tag, tag};
 use barque_state::command::ChangeTags;
 use barque_state::{CapacityRejection, Command, Rejection};
@@ -13,6 +15,9 @@ impl Operations {
     /// Returns `InvalidParameterException` if the ARN is not that of a taggable resource,
     /// `ClusterNotFoundException`, or `ResourceNotFoundException`.
     pub async fn list_tags(&self, arn: &str, consistency: Consistency) -> Result<Vec<Tag>, OperationError> {
+        let permission = Permission::new("ecs:ListTagsForResource").on(ResourceType::Tagged, [arn]);
+        self.authorize_read(consistency, permission).await?;
+
         let resource = self.scope().parse_tagged(arn)?;
         let tags = self.read(consistency, |state| Ok(state.tags(&resource)?.to_vec())).await;
         tags.map_err(not_found)
@@ -30,6 +35,13 @@ impl Operations {
         set: Vec<Tag>,
         removed: Vec<String>,
     ) -> Result<Vec<Tag>, OperationError> {
+        let actions = [("ecs:TagResource", !set.is_empty()), ("ecs:UntagResource", !removed.is_empty())];
+        let keys = || set.iter().map(|tag| &tag.key).chain(&removed);
+        let describe = |permission: Permission| {
+            permission.on(ResourceType::Tagged, [arn]).tags(&set).key_values("aws:TagKeys", keys())
+        };
+        self.authorize_all(Consistency::Linearizable, |_| applicable(actions, describe)).await?;
+
         let resource = self.scope().parse_tagged(arn)?;
         tag::validate(&set)?;
         if let Some(key) = removed.iter().find(|key| tag::is_reserved(key)) {

@@ -3,6 +3,7 @@
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Consistency, Described, Failure, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::id::{ClusterName, Family, InstanceId, ServiceKey, TaskId};
 use barque_model::{DesiredStatus, LaunchType, StopCode, Task, Timestamp, limits};
 use barque_state::command::StopTasks;
@@ -58,6 +59,24 @@ impl Default for TaskFilter {
 }
 
 impl Operations {
+    /// Authorizes `action` on a task, and returns the task.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException`, or the error of [`Operations::get_task`].
+    pub async fn authorize_task(
+        &self,
+        action: &'static str,
+        cluster: Option<&str>,
+        text: &str,
+    ) -> Result<Arc<Task>, OperationError> {
+        let authorized = self
+            .authorize(Permission::new(action).in_cluster(cluster).on(ResourceType::Task, [text]))
+            .await?;
+
+        Ok(authorized.get_task(cluster, text, Consistency::Linearizable).await?.task)
+    }
+
     /// Describes tasks by ID or ARN.
     ///
     /// # Errors
@@ -70,6 +89,10 @@ impl Operations {
         tasks: &[String],
         consistency: Consistency,
     ) -> Result<Described<TaskView>, OperationError> {
+        let permission =
+            Permission::new("ecs:DescribeTasks").in_cluster(cluster).on(ResourceType::Task, tasks);
+        self.authorize_read(consistency, permission).await?;
+
         if tasks.is_empty() {
             return Err(OperationError::invalid("Tasks cannot be empty."));
         }
@@ -103,6 +126,10 @@ impl Operations {
         text: &str,
         consistency: Consistency,
     ) -> Result<TaskView, OperationError> {
+        let permission =
+            Permission::new("ecs:DescribeTasks").in_cluster(cluster).on(ResourceType::Task, [text]);
+        self.authorize_read(consistency, permission).await?;
+
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             Ok(self.task_view(state, resolve::task(state, self.scope(), cluster, text)?))
@@ -123,6 +150,10 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<TaskView>, OperationError> {
+        let permission =
+            Permission::new("ecs:ListTasks").in_cluster(cluster).on(ResourceType::Instance, &filter.instance);
+        self.authorize_read(consistency, permission).await?;
+
         self.list_tasks_as(cluster, filter, page, consistency, |state, task| self.task_view(state, task))
             .await
     }
@@ -139,6 +170,10 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<String>, OperationError> {
+        let permission =
+            Permission::new("ecs:ListTasks").in_cluster(cluster).on(ResourceType::Instance, &filter.instance);
+        self.authorize_read(consistency, permission).await?;
+
         self.list_tasks_as(cluster, filter, page, consistency, |_, task| {
             self.scope().task(&task.cluster, task.id)
         })
@@ -196,6 +231,9 @@ impl Operations {
         text: &str,
         reason: Option<&str>,
     ) -> Result<TaskView, OperationError> {
+        let permission = Permission::new("ecs:StopTask").in_cluster(cluster).on(ResourceType::Task, [text]);
+        let authorized = self.authorize(permission).await?;
+
         let reason = reason.filter(|reason| !reason.is_empty()).unwrap_or("Task stopped by user");
         if reason.len() > limits::REASON_LENGTH_MAX {
             return Err(OperationError::invalid(format!(
@@ -203,7 +241,7 @@ impl Operations {
                 limits::REASON_LENGTH_MAX
             )));
         }
-        let task = self.get_task(cluster, text, Consistency::Linearizable).await?.task;
+        let task = authorized.get_task(cluster, text, Consistency::Linearizable).await?.task;
         let command = StopTasks {
             cluster: task.cluster.clone(),
             tasks: vec![task.id],
@@ -212,7 +250,7 @@ impl Operations {
         };
         self.propose(caller, Command::StopTasks(command)).await?;
         let id = task.id.to_string();
-        self.get_task(Some(task.cluster.as_str()), &id, Consistency::Stale).await
+        authorized.get_task(Some(task.cluster.as_str()), &id, Consistency::Stale).await
     }
 
     /// Adds the details of its instance to a task.

@@ -3,15 +3,21 @@
 use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Described, Failure, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::task_definition::{self, TaskDefinitionSpec};
 use barque_model::{
     Family, Invalid, PlacementConstraint, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus, limits,
 };
 use barque_replica::Consistency;
+use barque_state::State;
 use barque_state::command::{DeleteTaskDefinition, DeregisterTaskDefinition, RegisterTaskDefinition};
+use barque_state::store::StoreRejection;
 use barque_state::{Command, Output, Rejection};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Number of concurrent registrations in one family that always complete.
+const REGISTER_ATTEMPTS_MAX: usize = 32;
 
 /// ECS's failure reason for a malformed member of `DeleteTaskDefinitions`.
 const INVALID_IDENTIFIER: &str =
@@ -56,17 +62,29 @@ impl Operations {
     /// # Errors
     ///
     /// Returns `ClientException` or `InvalidParameterException` for the first validation rule that the
-    /// definition violates.
+    /// definition violates, and `LimitExceededException` if the caller holds its share of task definitions.
     pub async fn register_task_definition(
         &self,
         caller: &Caller,
         spec: TaskDefinitionSpec,
     ) -> Result<Arc<TaskDefinition>, OperationError> {
+        self.authorize(self.definition_permission(&spec)).await?;
+
         task_definition::validate(&spec)?;
         validate_constraints(&spec.placement_constraints)?;
         let registered_by = caller.principal.clone();
         let command = Command::RegisterTaskDefinition(RegisterTaskDefinition::new(spec, registered_by));
-        self.propose(caller, command).await.and_then(expect_definition)
+
+        for _ in 0..REGISTER_ATTEMPTS_MAX {
+            match self.propose(caller, command.clone()).await {
+                // Another registration took the revision for which the caller was to be charged.
+                Err(error) if error.rejection == Some(Rejection::Store(StoreRejection::Conflict)) => {}
+                outcome => return outcome.and_then(expect_definition),
+            }
+        }
+        Err(OperationError::client(
+            "Too many concurrent attempts to create a new revision of the specified family.",
+        ))
     }
 
     /// Marks a revision INACTIVE.
@@ -79,6 +97,9 @@ impl Operations {
         caller: &Caller,
         text: &str,
     ) -> Result<Arc<TaskDefinition>, OperationError> {
+        let required = |state: &State| self.revision_permission(state, "ecs:DeregisterTaskDefinition", text);
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         let id = self.revision(text)?;
         let command = Command::DeregisterTaskDefinition(DeregisterTaskDefinition { id });
         self.propose(caller, command).await.and_then(expect_definition)
@@ -95,6 +116,9 @@ impl Operations {
         caller: &Caller,
         texts: &[String],
     ) -> Result<Described<Arc<TaskDefinition>>, OperationError> {
+        let permission = Permission::new("ecs:DeleteTaskDefinitions").on(ResourceType::TaskDefinition, texts);
+        self.authorize(permission).await?;
+
         if texts.is_empty() {
             return Err(OperationError::invalid("Task definitions cannot be empty."));
         }
@@ -136,6 +160,9 @@ impl Operations {
         text: &str,
         consistency: Consistency,
     ) -> Result<Arc<TaskDefinition>, OperationError> {
+        let required = |state: &State| self.revision_permission(state, "ecs:DescribeTaskDefinition", text);
+        self.authorize_all(consistency, required).await?;
+
         self.read(consistency, |state| resolve::task_definition(state, self.scope(), text).cloned()).await
     }
 
@@ -150,6 +177,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<Arc<TaskDefinition>>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ecs:ListTaskDefinitions")).await?;
+
         let family = filter.family.as_deref().map(Family::new).transpose()?;
         let status = filter.status.unwrap_or(TaskDefinitionStatus::Active);
         let after = page.after(parse_key)?;
@@ -180,6 +209,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<String>, OperationError> {
+        self.authorize_read(consistency, Permission::new("ecs:ListTaskDefinitionFamilies")).await?;
+
         let after = page.after(|text| Some(text.to_owned()))?;
         self.read(consistency, |state| {
             let mut families: BTreeMap<&str, bool> = BTreeMap::new();

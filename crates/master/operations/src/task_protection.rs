@@ -2,6 +2,7 @@
 
 use crate::task::TaskView;
 use crate::{Caller, Consistency, Described, Failure, OperationError, Operations, resolve};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::id::{ClusterName, TaskId};
 use barque_model::{Invalid, limits};
 use barque_state::command::ProtectTasks;
@@ -24,6 +25,10 @@ impl Operations {
         tasks: &[String],
         minutes: Option<u32>,
     ) -> Result<Described<TaskView>, OperationError> {
+        let permission =
+            Permission::new("ecs:UpdateTaskProtection").in_cluster(cluster).on(ResourceType::Task, tasks);
+        self.authorize(permission).await?;
+
         if minutes.is_some_and(|minutes| !(1..=limits::PROTECTION_MINUTES_MAX).contains(&minutes)) {
             return Err(OperationError::invalid(format!(
                 "expiresInMinutes must be between 1 and {}.",
@@ -60,6 +65,10 @@ impl Operations {
         cluster: Option<&str>,
         tasks: &[String],
     ) -> Result<Described<TaskView>, OperationError> {
+        let permission =
+            Permission::new("ecs:GetTaskProtection").in_cluster(cluster).on(ResourceType::Task, tasks);
+        self.authorize(permission).await?;
+
         let (cluster, tasks) = self.resolve_task_ids(cluster, tasks, limits::DESCRIBE_MAX).await?;
         Ok(self.replica().with_state(|state| {
             let mut described = Described { found: Vec::new(), failures: Vec::new() };

@@ -6,6 +6,8 @@ use crate::routing::check_task_set;
 use crate::routing_validator::RoutingRequest;
 use crate::service::check_combined_constraints;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
+use barque_context::access::{Permission, ResourceType};
+use barque_model::TaskOverride;
 use barque_model::id::{DeploymentId, ServiceKey};
 use barque_model::{
     Deployment, DeploymentController, DeploymentStrategy, LaunchType, NetworkConfiguration, Routing, Service,
@@ -72,6 +74,19 @@ impl Operations {
         request: TaskSetRequest,
         client_token: Option<&str>,
     ) -> Result<TaskSetView, OperationError> {
+        let required = |state: &State| {
+            let create = Permission::new("ecs:CreateTaskSet")
+                .of_service(service)
+                .on(ResourceType::TaskSet, [""])
+                .tags(&request.tags);
+            self.launch_permission(state, cluster, create)
+                .definition(&request.task_definition, &TaskOverride::default(), request.network.as_ref())
+                .capacity(&request.capacity)
+                .routing(&request.routing)
+                .build()
+        };
+        self.authorize_all(Consistency::Linearizable, required).await?;
+
         tag::validate(&request.tags)?;
         if request.external_id.len() > limits::TAG_VALUE_LENGTH_MAX {
             return Err(OperationError::invalid("externalId cannot be above 256 characters."));
@@ -138,6 +153,12 @@ impl Operations {
         task_set: &str,
         scale: Share,
     ) -> Result<TaskSetView, OperationError> {
+        let permission = Permission::new("ecs:UpdateTaskSet")
+            .in_cluster(cluster)
+            .of_service(service)
+            .on(ResourceType::TaskSet, [task_set]);
+        self.authorize(permission).await?;
+
         let (key, id) = self.resolve_task_set(cluster, service, task_set).await?;
         let command = ScaleTaskSet { key: key.clone(), id, scale };
         self.propose(caller, Command::ScaleTaskSet(command)).await?;
@@ -156,6 +177,13 @@ impl Operations {
         service: &str,
         task_set: &str,
     ) -> Result<TaskSetView, OperationError> {
+        let permission = Permission::new("ecs:UpdateServicePrimaryTaskSet")
+            .in_cluster(cluster)
+            .of_service(service)
+            .on(ResourceType::Service, [service])
+            .affects(ResourceType::TaskSet, [task_set]);
+        self.authorize(permission).await?;
+
         let (key, id) = self.resolve_task_set(cluster, service, task_set).await?;
         self.propose(caller, Command::PromoteTaskSet(PromoteTaskSet { key: key.clone(), id })).await?;
         self.task_set_by_id(&key, id)
@@ -175,6 +203,12 @@ impl Operations {
         task_set: &str,
         force: bool,
     ) -> Result<TaskSetView, OperationError> {
+        let permission = Permission::new("ecs:DeleteTaskSet")
+            .in_cluster(cluster)
+            .of_service(service)
+            .on(ResourceType::TaskSet, [task_set]);
+        self.authorize(permission).await?;
+
         let (key, id) = self.resolve_task_set(cluster, service, task_set).await?;
         let before = self.task_set_by_id(&key, id)?;
         self.propose(caller, Command::DeleteTaskSet(DeleteTaskSet { key: key.clone(), id, force })).await?;
@@ -195,27 +229,35 @@ impl Operations {
         task_sets: &[String],
         consistency: Consistency,
     ) -> Result<Described<TaskSetView>, OperationError> {
-        self.read(consistency, |state| {
-            let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
-            let service = resolve::service(state, self.scope(), cluster, service)?;
-            let all = self.task_sets_of(state, service);
-            if task_sets.is_empty() {
-                return Ok(Described { found: all, failures: Vec::new() });
-            }
-            let mut described = Described { found: Vec::new(), failures: Vec::new() };
-            for text in task_sets {
-                let parsed = self.scope().parse_task_set(&service.key, text);
-                let Some(id) = described.name_or_missing(text, parsed)? else { continue };
-                match all.iter().find(|view| view.deployment.id == id) {
-                    Some(view) => described.found.push(view.clone()),
-                    None => {
-                        described.failures.push(Failure::missing(self.scope().task_set(&service.key, id)))
+        let permission = Permission::new("ecs:DescribeTaskSets")
+            .in_cluster(cluster)
+            .of_service(service)
+            .on(ResourceType::TaskSet, task_sets);
+        self.authorize_read(consistency, permission).await?;
+
+        let Described { found, failures } = self
+            .read(consistency, |state| {
+                let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
+                let service = resolve::service(state, self.scope(), cluster, service)?;
+                let all = self.task_sets_of(state, service);
+                if task_sets.is_empty() {
+                    return Ok(Described { found: all, failures: Vec::new() });
+                }
+                let mut described = Described { found: Vec::new(), failures: Vec::new() };
+                for text in task_sets {
+                    let parsed = self.scope().parse_task_set(&service.key, text);
+                    let Some(id) = described.name_or_missing(text, parsed)? else { continue };
+                    match all.iter().find(|view| view.deployment.id == id) {
+                        Some(view) => described.found.push(view.clone()),
+                        None => {
+                            described.failures.push(Failure::missing(self.scope().task_set(&service.key, id)))
+                        }
                     }
                 }
-            }
-            Ok(described)
-        })
-        .await
+                Ok(described)
+            })
+            .await?;
+        Ok(Described { found: self.only_readable(found).await?, failures })
     }
 
     async fn resolve_task_set(

@@ -9,6 +9,7 @@
 
 use crate::error::{ErrorKind, OperationError};
 use crate::{Caller, Consistency, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model_codec::Release;
 use barque_state::{Command, State};
 use barque_streams::MasterRelease;
@@ -72,6 +73,10 @@ impl Operations {
         sha256: &str,
         binary: impl Stream<Item = Result<Bytes, OperationError>>,
     ) -> Result<MasterUpdate, OperationError> {
+        // A master may need another binary to regain its quorum.
+        let permission = Permission::new("barque:UpdateMaster").affects(ResourceType::Named, [sha256]);
+        self.authorize_read(Consistency::Stale, permission).await?;
+
         let current = self.binary.as_ref().ok_or_else(|| {
             OperationError::client(
                 "This master shares its process with other components, so its binary cannot be \
@@ -119,6 +124,8 @@ impl Operations {
     /// Returns `ClientException` if the masters support different maximum levels, or an unavailable error if
     /// a master is unreachable.
     pub async fn raise_feature_level(&self, caller: &Caller) -> Result<u32, OperationError> {
+        self.authorize(Permission::new("barque:RaiseFeatureLevel")).await?;
+
         self.ready(Consistency::Linearizable).await?;
         let releases = self.releases(false).await;
         let members = self.replica().consensus().status().members;

@@ -5,6 +5,7 @@ use crate::error::OperationError;
 use crate::resource_usage::{MIB, ResourceUsage, per_mille};
 use crate::task::TaskView;
 use crate::{Consistency, Operations, resolve};
+use barque_context::access::Permission;
 use barque_model::{Resources, ServiceName, TaskId};
 use barque_reconcile::{Reservation, reservation};
 use std::cmp::Reverse;
@@ -53,6 +54,8 @@ impl Operations {
         cluster: Option<&str>,
         service: Option<&str>,
     ) -> Result<ClusterUsage, OperationError> {
+        self.authorize(Permission::new("barque:GetUsage").on_cluster(cluster)).await?;
+
         let reports = self.streams().usage().await.tasks;
         self.read(Consistency::Stale, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;

@@ -1,10 +1,12 @@
 //! Operations on users and their access keys.
 
 use crate::access_key::{NewAccessKey, random_string};
+use crate::authorization::{applicable, user_permissions};
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
 use crate::user_store::{UserCommand, UserDetails};
 use crate::{Caller, Consistency, Operations};
+use barque_context::access::{Permission, ResourceType};
 use barque_model::user::validate_tags;
 use barque_model::{PolicyName, Tag, UserName};
 use barque_state::State;
@@ -30,6 +32,9 @@ impl Operations {
         name: &str,
         tags: Vec<Tag>,
     ) -> Result<UserDetails, OperationError> {
+        let permission = Permission::new("iam:CreateUser").on(ResourceType::User, [name]).tags(&tags);
+        self.authorize(permission).await?;
+
         let name = UserName::new(name)?;
         validate_tags(&tags)?;
         self.change_access(caller, UserCommand::CreateUser(name.clone(), tags)).await?;
@@ -69,6 +74,9 @@ impl Operations {
     ///
     /// Returns `ResourceNotFoundException` if the user does not exist.
     pub async fn delete_user(&self, caller: &Caller, name: &str) -> Result<(), OperationError> {
+        let permission = Permission::new("iam:DeleteUser").on(ResourceType::User, [name]);
+        self.authorize(permission).await?;
+
         let name = UserName::new(name)?;
         self.change_access(caller, UserCommand::DeleteUser(name)).await
     }
@@ -83,6 +91,8 @@ impl Operations {
         name: &str,
         consistency: Consistency,
     ) -> Result<UserDetails, OperationError> {
+        self.authorize_all(consistency, |_| user_permissions(name)).await?;
+
         let name = UserName::new(name)?;
         self.ready(consistency).await?;
         self.local_user(&name)
@@ -98,6 +108,8 @@ impl Operations {
         page: &Page,
         consistency: Consistency,
     ) -> Result<Paged<UserDetails>, OperationError> {
+        self.authorize_read(consistency, Permission::new("iam:ListUsers")).await?;
+
         let after = page.after(|name| UserName::new(name).ok())?;
         self.read(consistency, |state| {
             let rest = self.user_names(state, None).into_iter().filter(|name| Some(name) > after.as_ref());
@@ -123,6 +135,18 @@ impl Operations {
         attached: &[String],
         detached: &[String],
     ) -> Result<UserDetails, OperationError> {
+        let actions =
+            [("iam:AttachUserPolicy", !attached.is_empty()), ("iam:DetachUserPolicy", !detached.is_empty())];
+        let describe = |permission: Permission| {
+            let policies = if permission.action() == "iam:AttachUserPolicy" { attached } else { detached };
+            permission.on(ResourceType::User, [user]).for_each(
+                "iam:PolicyARN",
+                ResourceType::Policy,
+                policies,
+            )
+        };
+        self.authorize_all(Consistency::Linearizable, |_| applicable(actions, describe)).await?;
+
         let names =
             |names: &[String]| names.iter().map(|name| PolicyName::new(name)).collect::<Result<Vec<_>, _>>();
         let user = UserName::new(user)?;
@@ -146,6 +170,9 @@ impl Operations {
         caller: &Caller,
         user: &str,
     ) -> Result<NewAccessKey, OperationError> {
+        let permission = Permission::new("iam:CreateAccessKey").on(ResourceType::User, [user]);
+        self.authorize(permission).await?;
+
         let user = UserName::new(user)?;
         let (id, secret) = NewAccessKey::generate(random_string);
         let key = NewAccessKey { user, id, secret };
@@ -164,6 +191,11 @@ impl Operations {
         id: &str,
         is_active: bool,
     ) -> Result<(), OperationError> {
+        let permission = Permission::new("iam:UpdateAccessKey")
+            .on(ResourceType::UserOfKey, [id])
+            .affects(ResourceType::Named, [id]);
+        self.authorize(permission).await?;
+
         let command = UserCommand::SetAccessKeyStatus { id: id.to_owned(), is_active };
         self.change_access(caller, command).await
     }
@@ -174,6 +206,11 @@ impl Operations {
     ///
     /// Same as [`Operations::set_access_key_status`].
     pub async fn delete_access_key(&self, caller: &Caller, id: &str) -> Result<(), OperationError> {
+        let permission = Permission::new("iam:DeleteAccessKey")
+            .on(ResourceType::UserOfKey, [id])
+            .affects(ResourceType::Named, [id]);
+        self.authorize(permission).await?;
+
         self.change_access(caller, UserCommand::DeleteAccessKey(id.to_owned())).await
     }
 

@@ -1,9 +1,13 @@
 //! Streams state changes to watchers.
 
-use crate::Operations;
+use crate::{OperationError, Operations, Readable};
+use barque_context::access::{Decision, Permission, ResourceType};
+use barque_model::ClusterName;
 use barque_replica::{Change, CursorExpired};
+use barque_state::{Event, Subject};
 use tokio::sync::watch;
 
+const ACTION: &str = "barque:Watch";
 /// Maximum number of changes returned at once.
 const BATCH_MAX: usize = 256;
 
@@ -16,13 +20,71 @@ pub struct Watch {
 }
 
 impl Operations {
-    /// Watches the changes after a log index. `None` starts at the current index.
-    #[must_use]
-    pub fn watch(&self, after: Option<u64>) -> Watch {
+    /// Watches the changes after a log index, for a caller that wants those of `cluster` or of all clusters. `None`
+    /// starts at the current index. The caller passes each change through [`Operations::visible_changes`].
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException`.
+    pub async fn watch(&self, cluster: Option<&str>, after: Option<u64>) -> Result<Watch, OperationError> {
+        self.authorize(permission(ACTION, cluster)).await?;
+
         let applied = self.replica().applied();
         let after = after.unwrap_or_else(|| *applied.borrow());
-        Watch { operations: self.clone(), applied, after }
+        Ok(Watch { operations: self.clone(), applied, after })
     }
+
+    /// Removes the changes that the caller may not watch, or whose object a policy denies it. A change whose object
+    /// the caller merely lacks the permission to describe loses its value.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AccessDeniedException` if the caller's credentials have been revoked.
+    pub async fn visible_changes<'e>(
+        &self,
+        changes: Vec<(&'e Event, Subject)>,
+    ) -> Result<Vec<(&'e Event, Subject)>, OperationError> {
+        let watchable = |(event, value): &(&Event, Subject)| {
+            // The ID of a row is the name of a resource of another service.
+            if matches!(event, Event::ResourceChanged(_)) {
+                return vec![permission(ACTION, None), Permission::new("barque:InspectResources")];
+            }
+            event_permissions(ACTION, event.cluster().or(value.cluster()), &[])
+        };
+        let watchable = self.decide(&changes, watchable).await?;
+        let readable = self.decide(&changes, |(_, value)| value.read_permissions(self.scope())).await?;
+
+        let visible = |((event, value), decisions)| match decisions {
+            (Decision::Allowed, Decision::Allowed) => Some((event, value)),
+            (Decision::Allowed, Decision::NotAllowed) => Some((event, Subject::Absent)),
+            (Decision::Allowed, Decision::Denied) | (Decision::NotAllowed | Decision::Denied, _) => None,
+        };
+        Ok(changes.into_iter().zip(watchable.into_iter().zip(readable)).filter_map(visible).collect())
+    }
+}
+
+/// Returns the permission to follow the events of `cluster`, or those of the whole installation.
+pub(crate) fn permission(action: &'static str, cluster: Option<&str>) -> Permission {
+    let permission = Permission::new(action);
+    if cluster.is_some() { permission.on_cluster(cluster).in_cluster(cluster) } else { permission }
+}
+
+/// Returns the permissions to see an event of `cluster` about `subjects`, which are named as in past events.
+pub(crate) fn event_permissions(
+    action: &'static str,
+    cluster: Option<&ClusterName>,
+    subjects: &[String],
+) -> Vec<Permission> {
+    let own = permission(action, cluster.map(ClusterName::as_str));
+    let Some(cluster) = cluster.map(ClusterName::as_str) else { return vec![own] };
+
+    let describe = |subject: &String| match subject.split_once('/') {
+        Some((_, service)) => Permission::new("ecs:DescribeServices").on(ResourceType::Service, [service]),
+        None => Permission::new("ecs:DescribeTasks").on(ResourceType::Task, [subject]),
+    };
+    let described = subjects.iter().map(|subject| describe(subject).in_cluster(Some(cluster)));
+    let described = described.chain([permission("ecs:DescribeClusters", Some(cluster))]);
+    [own].into_iter().chain(described.map(Permission::unless_denied)).collect()
 }
 
 impl Watch {

@@ -202,6 +202,7 @@ async fn serve(
     let operations = operations.with_binary(Arc::new(binary));
     let operations =
         operations.configure(|master| barque_services::install(blobs.install(master).with_sealer(sealer)));
+    let operations = operations.configure(|master| administrator::install_root_key(&config, master));
     let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
     let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
     let traffic = Traffic::new(operations.to_context(), security.clone());

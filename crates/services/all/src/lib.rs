@@ -64,11 +64,12 @@ pub fn routes(master: &MasterContext, services: &Services) -> axum::Router {
     barque_ecr::registry::router(master.clone(), services.clone())
 }
 
-/// Connects `master` to the services that it depends on: IAM provides its users, roles and policies, and
-/// the routing of ECS services is checked against load balancers and Cloud Map.
+/// Connects `master` to the services that it depends on: IAM provides its users, roles and policies, all
+/// services describe the resources that requests refer to, and the routing of ECS services is checked against load balancers and Cloud Map.
 #[must_use]
 pub fn install(master: MasterContext) -> MasterContext {
     let master = barque_eks::install(barque_lambda::install(barque_ecs::install(master)));
+    let master = master.with_reference_resolver(std::sync::Arc::new(Services::new(all())));
     barque_iam::install(master).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }
 

@@ -59,6 +59,7 @@ const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors
 #[must_use]
 pub fn service() -> Service {
     Service::new(include_str!("../model/ecr.json"))
+        .with_resource_policies()
         .rename(Code::Internal, code::SERVER)
         .rename(Code::Validation, code::INVALID_PARAMETER)
         .rename(generic::CONFLICT, code::SERVER)

@@ -108,7 +108,7 @@ async fn serve(registry: &Registry, route: Option<Route>, request: Request) -> R
         || Failure::new(StatusCode::NOT_FOUND, "UNSUPPORTED", "The registry has no such operation.");
     let (parts, body) = request.into_parts();
     let call = Call::authenticate(registry, route.ok_or_else(unknown)?, parts)?;
-    let _permit = registry.requests.try_acquire(call.requester.source).ok_or_else(Failure::overloaded)?;
+    let permit = registry.requests.try_acquire(call.requester.source).ok_or_else(Failure::overloaded)?;
     let actions: &[&str] = match call.route.operation {
         Operation::Ping => return dispatch(&call, body).await,
         Operation::ListRepositories => &["ecr:DescribeRepositories"],
@@ -125,7 +125,8 @@ async fn serve(registry: &Registry, route: Option<Route>, request: Request) -> R
         Operation::GetUpload | Operation::AppendUpload => &["ecr:UploadLayerPart"],
         Operation::CompleteUpload => &["ecr:CompleteLayerUpload", "ecr:UploadLayerPart"],
     };
-    call.authorize(actions, &call.route.name, dispatch(&call, body)).await
+    let served = permit.run(call.authorize(actions, &call.route.name, dispatch(&call, body))).await;
+    served.ok_or_else(Failure::overloaded)?
 }
 
 /// The futures are boxed because they are large enough to overflow the stack of a debug build.

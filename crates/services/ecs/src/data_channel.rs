@@ -43,7 +43,6 @@ use barque_operations::Operations;
 use http::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
@@ -65,7 +64,7 @@ pub(crate) struct Sessions(Arc<Shared>);
 struct Shared {
     operations: Operations,
     tickets: Tickets,
-    slots: Semaphore,
+    slots: CallerLimiter,
     /// Limits the connections that have not presented a ticket yet.
     unauthenticated: CallerLimiter,
     /// The owner and cancellation token of each active session, by ID.
@@ -102,7 +101,7 @@ impl Sessions {
         Self(Arc::new(Shared {
             operations,
             tickets,
-            slots: Semaphore::new(limits.sessions_max),
+            slots: CallerLimiter::new(limits.sessions_max, limits.sessions_max),
             unauthenticated: CallerLimiter::new(limits.pending_bodies_max.0, limits.pending_bodies_max.1),
             active: Mutex::default(),
             used_tickets: Mutex::default(),
@@ -115,7 +114,7 @@ impl Sessions {
     /// session that `caller` may end.
     pub(crate) fn end(&self, id: &str, caller: &Caller) -> bool {
         let may_end =
-            |owner: &String| *owner == caller.arn || !self.0.operations.is_limited(&caller.principal);
+            |owner: &String| *owner == caller.arn || self.0.operations.is_administrator(&caller.principal);
         let active = self.0.active.lock();
         active.get(id).filter(|(owner, _)| may_end(owner)).inspect(|(_, end)| end.cancel()).is_some()
     }

@@ -1,4 +1,4 @@
-//! Authorizes and validates an ECS request, runs its operation and checks the response.
+//! Throttles and validates an ECS request, runs its operation and checks the response.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,13 +8,12 @@ use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::schema::{OperationSchema, Schema};
 use barque_aws_protocol::{Code, Error, validate};
 use barque_gateway::{Channel, Reply, Service, Signer};
-use barque_operations::Consistency;
-use barque_operations::access::{Attempt, Effect, Requester};
+use barque_operations::access::Authorizer;
 use serde_json::Value;
 
 use super::operation::{Operation, table};
 use super::shapes::ErrorKind;
-use super::{Ecs, access, always_sent, attempt, error};
+use super::{Ecs, always_sent, error};
 use crate::error::ApiError;
 
 impl Ecs {
@@ -34,12 +33,34 @@ impl Ecs {
         match table::find(name) {
             Some(operation) => {
                 let requester = signer.requester();
-                let attempt = attempt(name, &requester, &input);
-                let audited = self.operations.begin(attempt.as_slice());
-                let result = match self.admit(&audited, name, &requester, attempt).await {
-                    Ok(()) => audited.execute(self.serve(schema, operation, input, signer)).await,
-                    Err(rejection) => Err(rejection),
+                let action = format!("ecs:{name}");
+                let operations = &self.operations;
+                let audited = if is_mutation(name) {
+                    operations.begin_action(&requester, &action, Vec::new())
+                } else {
+                    operations.begin_read()
                 };
+
+                let result = async {
+                    operations.check_rate_limit(&requester.principal, &action)?;
+                    let ecs = Self::new(
+                        operations.for_call(audited.handle(requester.clone())),
+                        self.sessions.clone(),
+                    );
+                    let output = audited.serve(ecs.serve(schema, operation, input, signer)).await;
+
+                    // A caller that could not make any call of this action need not correct its input.
+                    let is_invalid =
+                        |error: &ApiError| error.code != Code::AccessDenied && !error.code.is_fault();
+                    if output.as_ref().is_err_and(is_invalid) && audited.require_admission().is_err() {
+                        Authorizer::local(operations, &requester)?.require_any_allow(&action)?;
+                    }
+
+                    let output = output?;
+                    audited.require_admission()?;
+                    Ok::<_, ApiError>(output)
+                };
+                let result = result.await;
                 audited.end(result.as_ref().err().map(|error| error.code.json_name()));
                 result
             }
@@ -53,7 +74,7 @@ impl Ecs {
         }
     }
 
-    /// Validates and executes an operation for an authorized caller.
+    /// Validates and executes an operation, which authorizes the call.
     async fn serve(
         &self,
         schema: &OperationSchema,
@@ -69,23 +90,6 @@ impl Ecs {
         }
         Ok(output)
     }
-
-    /// Applies the rate limit and authorizes the call. `attempt` is `None` if the operation has no rule.
-    async fn admit(
-        &self,
-        call: &barque_operations::call::Call,
-        operation: &str,
-        requester: &Requester,
-        attempt: Option<Attempt<'_>>,
-    ) -> Result<(), ApiError> {
-        let action = attempt.map_or(operation, |attempt| attempt.rule.action);
-        self.operations.check_rate_limit(&requester.principal, action)?;
-        if attempt.is_none() && self.operations.is_limited(&requester.principal) {
-            let message = format!("{operation} is for administrators only.");
-            return Err(ApiError::new(Code::AccessDenied, message));
-        }
-        Ok(call.admit(attempt.as_slice(), Consistency::Linearizable).await?)
-    }
 }
 
 #[async_trait]
@@ -99,15 +103,23 @@ impl Service for Ecs {
     }
 
     fn on_rejected(&self, operation: &str, source: Option<IpAddr>, error: &Error) {
-        let rule = access::rule(operation).filter(|rule| rule.effect == Effect::Changes);
-        if let Some(rule) = rule {
-            self.operations.audit_non_principal_call("", source, rule.action, error.code.json_name());
+        if table::find(operation).is_some() && is_mutation(operation) {
+            self.operations.audit_non_principal_call(
+                "",
+                source,
+                &format!("ecs:{operation}"),
+                error.code.json_name(),
+            );
         }
     }
 
     fn channel(&self) -> Option<Arc<dyn Channel>> {
         Some(Arc::new(self.sessions.clone()?))
     }
+}
+
+fn is_mutation(operation: &str) -> bool {
+    !["Describe", "Discover", "Get", "List"].iter().any(|verb| operation.starts_with(verb))
 }
 
 /// Parses the output of an operation.

@@ -5,11 +5,11 @@
 //! to model) and [`encode`] (model to shapes).
 //!
 //! To add an operation, list it in `barque-shapegen` and regenerate the shapes as described in `model/NOTICE`. Then
-//! add its file, its entry in [`operation::table`] and its rule in [`access`].
+//! add its file and its entry in [`operation::table`].
 //!
 //! # Invariants
-//! - Every operation is authorized before its input is validated. An operation without a rule is available only to
-//!   administrators.
+//! - An input is validated against the model, and then authorized by `barque-operations`. The result of a call that
+//!   no operation has authorized is withheld.
 //! - Unsupported fields are rejected by name, never silently ignored.
 //! - Operation errors are mapped to AWS errors in one file: [`error`].
 //! - The shapes are generated, and a test compares them with their source table.
@@ -18,7 +18,6 @@
 //! The semantics of operations (`barque-operations`), and signatures and routing (`barque-gateway`).
 #![cfg_attr(doc, allow(rustdoc::private_intra_doc_links))]
 
-mod access;
 mod always_sent;
 mod data_channel;
 mod decode;
@@ -39,9 +38,7 @@ use barque_aws_protocol::schema::Schema;
 use barque_gateway::{Config, Service, kit_services};
 use barque_model::Scope;
 use barque_operations::Operations;
-use barque_operations::access::{Attempt, Requester};
 use barque_service_kit::Services;
-use serde_json::Value;
 
 use crate::data_channel::{Sessions, Tickets};
 
@@ -86,16 +83,6 @@ impl Ecs {
     fn scope(&self) -> &Scope {
         self.operations.scope()
     }
-}
-
-/// Describes an operation for authorization. Returns `None` if it has no rule.
-pub(crate) fn attempt<'a>(
-    operation: &str,
-    requester: &'a Requester,
-    input: &'a Value,
-) -> Option<Attempt<'a>> {
-    let rule = access::rule(operation)?;
-    Some(Attempt { requester, rule, vocabulary: &access::VOCABULARY, input })
 }
 
 #[cfg(test)]

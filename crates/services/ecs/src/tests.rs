@@ -24,6 +24,7 @@ mod validation;
 
 use barque_aws_protocol::validate::supported::unknown_paths;
 use barque_test_support::aws::lines;
+use serde_json::Value;
 
 use super::*;
 use crate::dispatch::{declared, validate_input};

@@ -110,11 +110,26 @@ fn add_pattern_keys(access: Access, pattern: Option<&str>) -> Access {
         "detail.userIdentity.principalId",
     ];
     keys.into_iter().fold(access, |access, key| {
-        let items =
-            key.split('.').fold(&pattern, |value, name| &value[name]).as_array().into_iter().flatten();
-        let text = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
-        access.key_values(&format!("events:{key}"), items.map(text).collect())
+        access.key_values(&format!("events:{key}"), pattern_values(&pattern, key))
     })
+}
+
+/// Returns the values that a pattern lists for a dotted path, in any of its alternatives.
+fn pattern_values(pattern: &Value, path: &str) -> Vec<String> {
+    let text = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+
+    let mut values = Vec::new();
+    for (name, value) in pattern.as_object().into_iter().flatten() {
+        let items = value.as_array().into_iter().flatten();
+        if name == "$or" {
+            values.extend(items.flat_map(|alternative| pattern_values(alternative, path)));
+        } else if name == path {
+            values.extend(items.map(text));
+        } else if let Some(rest) = path.strip_prefix(name).and_then(|rest| rest.strip_prefix('.')) {
+            values.extend(pattern_values(value, rest));
+        }
+    }
+    values
 }
 
 impl Mutation for op::PutRule {

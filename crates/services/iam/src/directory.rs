@@ -27,7 +27,7 @@ pub(crate) fn server_error(error: Error) -> OperationError {
 }
 
 impl Directory for Iam {
-    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<directory::User> {
+    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Identity> {
         look_up(snapshot, name, user)
     }
 
@@ -41,6 +41,7 @@ impl Directory for Iam {
                 Some(directory::AccessKey {
                     user: UserName::new(&key.user_name).ok()?,
                     is_active: key.is_active,
+                    deactivations: key.deactivations,
                 })
             }))
         })
@@ -74,10 +75,9 @@ impl Directory for Iam {
     }
 }
 
-fn user(view: &View<'_>, name: &str) -> Result<Option<directory::User>, Error> {
+fn user(view: &View<'_>, name: &str) -> Result<Option<Identity>, Error> {
     let Some(user) = User::get_exact(view, name)? else { return Ok(None) };
-    let identity = Identity { id: user.unique_id.clone(), arn: user.arn(view.scope()), tags: user.tags };
-    Ok(Some(directory::User { identity, is_limited: user.value.is_limited }))
+    Ok(Some(Identity { id: user.unique_id.clone(), arn: user.arn(view.scope()), tags: user.tags }))
 }
 
 fn user_policies(view: &View<'_>, name: &str) -> Result<Option<Documents>, Error> {

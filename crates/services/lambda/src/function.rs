@@ -24,6 +24,10 @@ impl Resource for Function {
     fn id(&self) -> String {
         self.name.clone()
     }
+
+    fn read_access(&self, view: &View<'_>) -> Result<Vec<Access>, Error> {
+        Ok(vec![access(view, &self.name)?.action("lambda:GetFunctionConfiguration")])
+    }
 }
 
 impl Function {

@@ -50,6 +50,7 @@ pub fn service() -> Service {
     let pending = Arc::clone(&api.pool.metrics);
 
     Service::new(include_str!("../model/lambda.json"))
+        .with_resource_policies()
         .rename(Code::Internal, errors::SERVICE)
         .rename(generic::CONFLICT, errors::RESOURCE_CONFLICT)
         .rename(generic::INVALID_TOKEN, errors::INVALID_PARAMETER_VALUE)

@@ -77,7 +77,7 @@ struct Api;
 pub fn service() -> Service {
     barque_chunks::kinds()
         .into_iter()
-        .fold(Service::new(include_str!("../model/logs.json")), Service::kind)
+        .fold(Service::new(include_str!("../model/logs.json")).with_resource_policies(), Service::kind)
         .rename(Code::Internal, code::SERVICE_UNAVAILABLE)
         .rename(Code::Validation, code::INVALID_PARAMETER)
         .rename(generic::CONFLICT, code::OPERATION_ABORTED)

@@ -30,6 +30,7 @@ const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors
 #[must_use]
 pub fn service() -> Service {
     Service::new(include_str!("../model/secretsmanager.json"))
+        .with_resource_policies()
         .rename(Code::Internal, code::INTERNAL_SERVICE_ERROR)
         .rename(generic::CONFLICT, code::INTERNAL_SERVICE_ERROR)
         .rename(generic::LIMIT_EXCEEDED, code::LIMIT_EXCEEDED)

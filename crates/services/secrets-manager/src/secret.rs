@@ -29,6 +29,10 @@ impl Resource for Secret {
     fn indexes(&self) -> Vec<IndexEntry> {
         self.is_deleted().then(|| IndexEntry::new(DELETED_INDEX, "true")).into_iter().collect()
     }
+
+    fn read_access(&self, view: &View<'_>) -> Result<Vec<Access>, Error> {
+        Ok(vec![access(view, &self.name)?.action("secretsmanager:DescribeSecret")])
+    }
 }
 
 impl Resource for SecretVersion {

@@ -25,6 +25,10 @@ impl Resource for Parameter {
     fn id(&self) -> String {
         without_root(&self.name).to_owned()
     }
+
+    fn read_access(&self, view: &View<'_>) -> Result<Vec<Access>, Error> {
+        Ok(vec![access(view, &self.id())?.action("ssm:GetParameter")])
+    }
 }
 
 impl Resource for ParameterVersion {
@@ -37,6 +41,11 @@ impl Resource for ParameterVersion {
 
     fn references(&self) -> Vec<Reference> {
         vec![Reference::cascade(Parameter::key(&self.parameter))]
+    }
+
+    fn read_access(&self, view: &View<'_>) -> Result<Vec<Access>, Error> {
+        let access = access(view, &self.parameter)?;
+        Ok(vec![access.clone().action("ssm:GetParameter"), access.action("ssm:GetParameterHistory")])
     }
 }
 

@@ -108,18 +108,12 @@ fn policy_list(user: &UserView) -> String {
 }
 
 fn render_details(user: &UserView) -> String {
-    let as_operator = if user.is_limited {
-        "restricted by the user's policies"
-    } else {
-        "unrestricted: the user has never had a policy"
-    };
     let tags: Vec<String> = user.tags.iter().map(|tag| format!("{}={}", tag.key, tag.value)).collect();
     let header = key_values(&[
         ("name", user.name.clone()),
         ("arn", user.arn.clone()),
         ("created", time(user.created_at_ms)),
         ("policies", policy_list(user)),
-        ("operator access", as_operator.into()),
         ("tags", tags.join(" ")),
     ]);
     format!("{header}\n{}", super::key::render_table([user]))

@@ -4,43 +4,22 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use barque_operations::Operations;
-use barque_operations::access::{Attempt, Requester, Rule};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Response};
 use http_body::{Frame, SizeHint};
-use serde_json::Value;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::access::VOCABULARY;
 use crate::error::status;
-
-/// The inputs needed to reauthorize a call.
-pub(super) struct Grant {
-    pub(super) operations: Operations,
-    pub(super) requester: Requester,
-    pub(super) rules: Vec<&'static Rule>,
-    /// The call's first message.
-    pub(super) input: Value,
-}
-
-impl Grant {
-    /// Waits until the call is no longer authorized and returns the denial.
-    async fn revoked(self) -> Status {
-        let Self { operations, requester, rules, input } = &self;
-        let attempt = |rule: &&'static Rule| Attempt { requester, rule, vocabulary: &VOCABULARY, input };
-        let attempts: Vec<Attempt<'_>> = rules.iter().map(attempt).collect();
-        status(operations.until_denied(&attempts).await)
-    }
-}
 
 /// Serves a call for as long as it stays authorized.
 pub(super) async fn serve<E>(
-    grant: Grant,
+    operations: Operations,
     serving: impl Future<Output = Result<Response<Body>, E>>,
 ) -> Result<Response<Body>, E> {
-    let mut revoked: BoxFuture<'static, Status> = Box::pin(grant.revoked());
+    let mut revoked: BoxFuture<'static, Status> =
+        Box::pin(async move { status(operations.until_denied().await) });
     tokio::select! {
         response = serving => {
             response.map(|response| response.map(|body| Body::new(RevocableBody { body, revoked: Some(revoked) })))

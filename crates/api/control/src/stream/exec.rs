@@ -13,7 +13,7 @@ use super::duplex::Duplex;
 use super::{AGENT_TIMEOUT_MESSAGE, Exec, first_message, frame, send_input, unexpected_frame};
 use crate::call::{Api, with_timeout};
 use crate::error::status;
-use crate::input::invalid;
+use crate::input::{invalid, non_empty};
 
 pub(crate) async fn open(api: &Api, request: Request<Streaming<ExecRequest>>) -> Result<Exec, Status> {
     let permit = api.admit_stream()?;
@@ -26,7 +26,9 @@ pub(crate) async fn open(api: &Api, request: Request<Streaming<ExecRequest>>) ->
     if command.is_empty() {
         return Err(invalid("command is missing"));
     }
-    let task = api.task(&cluster, &task).await?;
+    let authorized = api.operations.authorize_exec(non_empty(&cluster), &task, Some(&container));
+    let task =
+        with_timeout(async { authorized.await.map_err(status) }, "timed out looking up the task").await?;
     let exec_request =
         ContainerExecRequest { task: task.id.to_string(), container, command, tty, columns, rows };
     let opened = async { api.operations.exec(&caller, &task, exec_request).await.map_err(status) };

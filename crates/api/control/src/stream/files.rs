@@ -87,7 +87,8 @@ async fn open(
     action: Action,
 ) -> Result<AgentStream, Status> {
     let ContainerPath { cluster, task, container, path } = target;
-    let task = api.task(&cluster, &task).await?;
+    let permission = if action == Action::Write { "barque:WriteFiles" } else { "barque:ReadFiles" };
+    let task = api.task(permission, &cluster, &task).await?;
     let request = FilesRequest { task: task.id.to_string(), container, path, action: action.into() };
     let opened = async { api.operations.files(caller, &task, request).await.map_err(status) };
     with_timeout(opened, AGENT_TIMEOUT_MESSAGE).await

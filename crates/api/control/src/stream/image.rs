@@ -1,6 +1,5 @@
 //! Uploads an image archive from the caller to an agent.
 
-use barque_operations::Consistency;
 use barque_proto::agent::v1::ImageLoadRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
@@ -9,8 +8,7 @@ use tonic::{Status, Streaming};
 
 use super::upload::upload;
 use super::{first_message, unexpected_frame};
-use crate::call::{Api, with_timeout};
-use crate::error::status;
+use crate::call::Api;
 use crate::input::{invalid, non_empty};
 
 /// Maximum images per archive. A `docker save` of many tags contains only tens.
@@ -25,11 +23,7 @@ pub(crate) async fn load(
     if instance.is_empty() {
         return Err(invalid("the first message must specify the instance"));
     }
-    let found = async {
-        let found = api.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
-        Ok(found.await.map_err(status)?.instance.id)
-    };
-    let instance = with_timeout(found, "timed out looking up the instance").await?;
+    let instance = api.instance("barque:LoadImage", non_empty(&cluster), &instance, None).await?.instance.id;
     let agent = api.open(instance, StreamRequest::Image(ImageLoadRequest {})).await?;
     let mut images = Vec::new();
     let chunk_of = |request: LoadImageRequest| request.chunk;

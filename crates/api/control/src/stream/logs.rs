@@ -1,6 +1,5 @@
 //! Streams a task's log lines from its agent to the caller.
 
-use barque_operations::Consistency;
 use barque_proto::agent::v1::ContainerLogsRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
@@ -10,19 +9,13 @@ use futures::StreamExt;
 use tonic::Status;
 
 use super::{Logs, agent_error, connection_lost, unexpected_frame};
-use crate::call::{Api, with_timeout};
-use crate::error::status;
-use crate::input::non_empty;
+use crate::call::Api;
 use crate::quota::Permit;
 
 pub(crate) async fn open(api: &Api, request: LogsRequest) -> Result<Logs, Status> {
     let permit = api.admit_stream()?;
     let LogsRequest { cluster, task, container, follow, since_ms, tail } = request;
-    let found = async {
-        let task = api.operations.get_task(non_empty(&cluster), &task, Consistency::Linearizable);
-        Ok(task.await.map_err(status)?.task)
-    };
-    let task = with_timeout(found, "timed out looking up the task").await?;
+    let task = api.task("barque:GetLogs", &cluster, &task).await?;
     let logs_request = ContainerLogsRequest { task: task.id.to_string(), container, follow, since_ms, tail };
     let agent = api.open_for(&task, StreamRequest::Logs(logs_request)).await?;
     Ok(futures::stream::unfold(Some((agent, permit)), next).boxed())

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use barque_operations::instance::InstanceView;
 use barque_operations::machine::AgentUpdate;
-use barque_operations::{Consistency, ErrorKind, OperationError};
+use barque_operations::{ErrorKind, OperationError};
 use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action;
 use barque_proto::agent::v1::stream_frame::Frame;
@@ -38,7 +38,7 @@ pub(crate) async fn run(api: &Api, caller: &str, request: RunCommandRequest) -> 
     let RunCommandRequest { cluster, instance, command } = request;
     let command = required(command, "command")?;
     check(&command)?;
-    let view = find_instance(api, &cluster, &instance).await?;
+    let view = find_instance(api, "barque:RunCommand", &cluster, &instance).await?;
     let opened = async { api.operations.run_on_machine(caller, &view, command).await.map_err(status) };
     let agent = with_timeout(opened, AGENT_TIMEOUT_MESSAGE).await?;
     Ok(futures::stream::unfold(Some((agent, permit)), next).boxed())
@@ -83,7 +83,7 @@ pub(crate) async fn update(
 ) -> Result<UpdateAgentResponse, Status> {
     let _permit = api.admit_stream()?;
     let UpdateAgentRequest { cluster, instance, from_master, chunk } = first_message(&mut chunks).await?;
-    let view = find_instance(api, &cluster, &instance).await?;
+    let view = find_instance(api, "ecs:UpdateContainerAgent", &cluster, &instance).await?;
     let operations = &api.operations;
     let updated = async {
         if from_master {
@@ -101,13 +101,14 @@ pub(crate) async fn update(
     Ok(UpdateAgentResponse { version, update: id })
 }
 
-async fn find_instance(api: &Api, cluster: &str, instance: &str) -> Result<InstanceView, Status> {
+async fn find_instance(
+    api: &Api,
+    action: &'static str,
+    cluster: &str,
+    instance: &str,
+) -> Result<InstanceView, Status> {
     if instance.is_empty() {
         return Err(invalid("instance is missing"));
     }
-    let found = async {
-        let found = api.operations.get_instance(non_empty(cluster), instance, Consistency::Linearizable);
-        found.await.map_err(status)
-    };
-    with_timeout(found, "timed out looking up the instance").await
+    api.instance(action, non_empty(cluster), instance, None).await
 }

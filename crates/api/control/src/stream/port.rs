@@ -19,7 +19,7 @@ pub(crate) async fn open(api: &Api, request: Request<Streaming<ConnectPortReques
     let caller = api.caller().clone();
     let mut inbound = request.into_inner();
     let ConnectPortRequest { cluster, task, container, port, input } = first_message(&mut inbound).await?;
-    let task = api.task(&cluster, &task).await?;
+    let task = api.task("barque:ConnectPort", &cluster, &task).await?;
     let port_request = PortForwardRequest { task: task.id.to_string(), container, port };
     let opened = async { api.operations.connect_port(&caller, &task, port_request).await.map_err(status) };
     let agent = with_timeout(opened, AGENT_TIMEOUT_MESSAGE).await?;

@@ -1,6 +1,5 @@
 //! Instructs an agent to pull an image from its registry.
 
-use barque_operations::Consistency;
 use barque_proto::agent::v1::ImagePullRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
@@ -11,8 +10,7 @@ use futures::stream::BoxStream;
 use tonic::Status;
 
 use super::{agent_error, connection_lost, unexpected_frame};
-use crate::call::{Api, with_timeout};
-use crate::error::status;
+use crate::call::Api;
 use crate::input::{invalid, non_empty};
 
 /// The response stream, which yields one message when the pull completes.
@@ -24,11 +22,7 @@ pub(crate) async fn open(api: &Api, request: PullImageRequest) -> Result<Pulls, 
     if instance.is_empty() || reference.is_empty() {
         return Err(invalid("instance and reference are required"));
     }
-    let found = async {
-        let found = api.operations.get_instance(non_empty(&cluster), &instance, Consistency::Linearizable);
-        Ok(found.await.map_err(status)?.instance.id)
-    };
-    let instance = with_timeout(found, "timed out looking up the instance").await?;
+    let instance = api.instance("barque:PullImage", non_empty(&cluster), &instance, None).await?.instance.id;
     let agent = api.open(instance, StreamRequest::ImagePull(ImagePullRequest { reference })).await?;
     let response = async move {
         let _permit = permit;

@@ -71,16 +71,25 @@ impl TlsListener {
 
     /// Connects with a certificate for this role and name.
     pub(crate) async fn connect_as(&self, role: Role, name: &str) -> Channel {
-        let identity = Identity::new(role, name).unwrap();
+        let identity: Identity = format!("{}/{name}", role.as_str()).parse().unwrap();
         let credentials = self.ca.issue(&identity, &[], HOUR).unwrap();
         let endpoint = Endpoint::new(self.address.clone()).unwrap();
         Security::from_credentials(&credentials).unwrap().connect(&endpoint).await.unwrap()
     }
 }
 
+/// Creates a user with a policy of the same name that allows everything.
+async fn create_administrator(world: &World, name: &str) {
+    let caller = Caller { principal: "root".into() };
+    world.operations.create_user(&caller, name, vec![]).await.unwrap();
+    world.operations.put_policy(&caller, name, barque_operations::user::ALLOW_ALL_DOCUMENT).await.unwrap();
+    world.operations.change_user_policies(&caller, name, &[name.into()], &[]).await.unwrap();
+}
+
 #[tokio::test]
 async fn operator_acts_as_own_principal() {
     let world = World::start().await;
+    create_administrator(&world, "ann").await;
     let listener = TlsListener::open(&world).await;
     let mut ann = ClustersClient::new(listener.operator("ann").await);
     ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
@@ -141,7 +150,7 @@ async fn stream_ends_when_permission_is_revoked() {
     let task = world.task().await.task.unwrap();
     let caller = Caller { principal: "root".into() };
     let logs = r#"{"Version": "2012-10-17", "Statement": [
-        {"Effect": "Allow", "Action": ["barque:GetLogs", "ecs:ExecuteCommand"], "Resource": "*"}]}"#;
+        {"Effect": "Allow", "Action": ["barque:GetLogs", "ecs:ExecuteCommand", "barque:ForceExecuteCommand"], "Resource": "*"}]}"#;
     world.operations.create_user(&caller, "ann", vec![]).await.unwrap();
     world.operations.put_policy(&caller, "logs", logs).await.unwrap();
     world.operations.change_user_policies(&caller, "ann", &["logs".into()], &[]).await.unwrap();
@@ -164,12 +173,13 @@ async fn stream_ends_when_permission_is_revoked() {
     with_timeout(world.agent.reader_disconnected.notified()).await;
 }
 
-/// An operator is unrestricted until its first policy, which also applies to streams that are already open.
+/// A change of policy also applies to streams that are already open.
 #[tokio::test]
 async fn stream_ends_when_first_policy_denies_it() {
     let world = World::start().await;
     let listener = TlsListener::open(&world).await;
     let task = world.task().await.task.unwrap();
+    create_administrator(&world, "bob").await;
     let mut bob = TasksClient::new(listener.operator("bob").await);
     let request = LogsRequest { task: task.id, follow: true, tail: 1, ..Default::default() };
     let mut lines = bob.logs(request).await.unwrap().into_inner();
@@ -177,9 +187,7 @@ async fn stream_ends_when_first_policy_denies_it() {
     let caller = Caller { principal: "root".into() };
     let list = r#"{"Version": "2012-10-17", "Statement": [
         {"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"}]}"#;
-    world.operations.create_user(&caller, "bob", vec![]).await.unwrap();
-    world.operations.put_policy(&caller, "list", list).await.unwrap();
-    world.operations.change_user_policies(&caller, "bob", &["list".into()], &[]).await.unwrap();
+    world.operations.put_policy(&caller, "bob", list).await.unwrap();
     assert_eq!(next(&mut lines).await.unwrap_err().code(), Code::PermissionDenied);
 }
 
@@ -229,6 +237,7 @@ async fn audit_records_name_all_changed_resources() {
 #[tokio::test]
 async fn audits_successful_and_rejected_mutations() {
     let world = World::start().await;
+    create_administrator(&world, "ann").await;
     let listener = TlsListener::open(&world).await;
     let mut ann = ClustersClient::new(listener.operator("ann").await);
     ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();

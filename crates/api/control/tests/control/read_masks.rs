@@ -49,7 +49,7 @@ async fn restricted_caller_can_use_masks() {
     let listener = TlsListener::open(&world).await;
     world.task().await;
     let caller = Caller { principal: "root".into() };
-    let policy = r#"{"Statement": {"Effect": "Allow", "Action": "ecs:ListTasks", "Resource": "*"}}"#;
+    let policy = r#"{"Statement": {"Effect": "Allow", "Action": ["ecs:ListTasks", "ecs:DescribeTasks"], "Resource": "*"}}"#;
     world.operations.create_user(&caller, "ann", vec![]).await.unwrap();
     world.operations.put_policy(&caller, "list", policy).await.unwrap();
     world.operations.change_user_policies(&caller, "ann", &["list".into()], &[]).await.unwrap();

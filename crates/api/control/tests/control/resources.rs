@@ -243,7 +243,7 @@ async fn secret_is_encrypted_bound_to_its_resource_and_never_served() {
 #[tokio::test]
 async fn lists_resources_in_pages_and_reports_changes() {
     let world = World::start().await;
-    let mut watch = world.operations.watch(None);
+    let mut watch = world.operations.watch(None, None).await.unwrap();
     let create = |tx: &mut Transaction<'_>| {
         ["a", "b1", "b2", "b3", "c"].iter().try_for_each(|id| tx.put(&note(id, "")))
     };

@@ -40,15 +40,6 @@ pub struct Documents {
     pub boundary: Option<String>,
 }
 
-/// An IAM user.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct User {
-    /// The user's ID, ARN and tags.
-    pub identity: Identity,
-    /// Whether the user's policies also restrict the operator of the same name.
-    pub is_limited: bool,
-}
-
 /// A long-term access key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccessKey {
@@ -56,6 +47,8 @@ pub struct AccessKey {
     pub user: UserName,
     /// Whether the key may sign requests.
     pub is_active: bool,
+    /// How often the key has been deactivated.
+    pub deactivations: u32,
 }
 
 /// An IAM role.
@@ -84,7 +77,7 @@ pub struct OidcProvider {
 /// Looks up principals. Lookups run while the state is locked, so they must not block.
 pub trait Directory: Send + Sync {
     /// Returns a user by name.
-    fn user(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<User> {
+    fn user(&self, _snapshot: Snapshot<'_>, _name: &str) -> Lookup<Identity> {
         Ok(None)
     }
 

@@ -2,9 +2,9 @@
 
 use super::directory::{Documents, Identity};
 use super::{Principal, Requester};
+use crate::MasterContext;
 use crate::error::{ErrorKind, OperationError};
-use crate::role_session::{Certificate, RoleSession};
-use crate::{MasterContext, managed};
+use crate::role_session::RoleSession;
 use barque_policy::{Document, Permissions, PolicyKind, PrincipalKind};
 use barque_state::State;
 use parking_lot::Mutex;
@@ -33,20 +33,6 @@ struct CacheEntries {
 }
 
 impl MasterContext {
-    /// Returns whether policies restrict a principal. An operator is restricted if its user is unreadable.
-    pub(super) fn is_limited_in(&self, state: &State, principal: &Principal) -> bool {
-        let Principal::Operator(name, issued_at) = principal else {
-            return *principal != Principal::Root && !managed::is_owner(principal);
-        };
-        // Deleting or renaming a user removes its operator's restrictions and revokes the certificate in one entry,
-        // but the listener closes the connections later.
-        if Certificate::of_operator(name, *issued_at).is_revoked(state) {
-            return true;
-        }
-        let user = self.directory().user(self.snapshot(state), name);
-        user.map_or(true, |user| user.is_some_and(|user| user.is_limited))
-    }
-
     /// Returns the policies of a requester whose credentials are valid.
     pub(crate) fn policies(&self, state: &State, requester: &Requester) -> Result<Policies, OperationError> {
         let principal = &requester.principal;
@@ -58,13 +44,13 @@ impl MasterContext {
         }
         let name = principal.user_name().unwrap_or_default();
         let user = if name.is_empty() { None } else { self.directory().user(self.snapshot(state), name)? };
-        let (kind, is_limited) = match principal {
-            Principal::Root => (PrincipalKind::Root, false),
-            Principal::Operator(..) => {
-                (PrincipalKind::User, user.as_ref().is_some_and(|user| user.is_limited))
+        let is_limited = principal.is_limited_in(state);
+        let kind = match principal {
+            Principal::Root => PrincipalKind::Root,
+            Principal::Service { .. } => PrincipalKind::Service,
+            Principal::Operator(..) | Principal::User(_) | Principal::Role(_) | Principal::Anonymous(_) => {
+                PrincipalKind::User
             }
-            Principal::Service { .. } => (PrincipalKind::Service, !managed::is_owner(principal)),
-            Principal::User(_) | Principal::Role(_) | Principal::Anonymous(_) => (PrincipalKind::User, true),
         };
         let unknown = || Identity { arn: principal.arn(self.scope()), ..Identity::default() };
         let documents = if is_limited && user.is_some() {
@@ -72,7 +58,7 @@ impl MasterContext {
         } else {
             None
         };
-        let identity = user.map_or_else(unknown, |user| user.identity);
+        let identity = user.unwrap_or_else(unknown);
         let policies = self.identity_policies(kind, name, identity, documents);
         Ok(if is_limited { policies } else { Policies { identity: None, ..policies } })
     }

@@ -1,10 +1,12 @@
 //! The senders of calls.
 
-use crate::MasterContext;
 use crate::role_session::{Certificate, RoleSession};
+use crate::{MasterContext, managed};
+use barque_identity::Identity;
 use barque_model::{AccountSettingName, Scope, Timestamp, UserName};
 use barque_state::State;
-use std::net::IpAddr;
+use sha2::{Digest, Sha256};
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 /// The identity whose permissions apply to a call.
@@ -14,8 +16,8 @@ pub enum Principal {
     Root,
     /// A user, authenticated by access key. It has only the permissions that its policies grant.
     User(UserName),
-    /// An operator, authenticated by certificate. It is unrestricted until the user of the same name first
-    /// gets a policy, and has that user's permissions from then on. The time is when its certificate was issued.
+    /// An operator, authenticated by certificate. It has the permissions of the user of the same name, except that
+    /// `root:NAME` needs none. The time is when its certificate was issued.
     Operator(String, Timestamp),
     /// A session of a role.
     Role(Arc<RoleSession>),
@@ -29,6 +31,15 @@ pub enum Principal {
     },
     /// The sender of an unsigned request, which has no permissions. It is throttled by its source address.
     Anonymous(Option<IpAddr>),
+}
+
+/// The long-term access key with which a session or a token was obtained, and with which it ends.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub(crate) enum SourceKey {
+    /// The root key, by a digest of its ID and secret.
+    Root(String),
+    /// The key of a user, by its ID and the number of its deactivations so far.
+    User(String, u32),
 }
 
 /// An authenticated principal and the properties of its connection.
@@ -85,6 +96,39 @@ impl Principal {
         self.session().map(RoleSession::expires_at)
     }
 
+    /// Returns the name under which the principal's use of shared resources is counted. Sessions count as their role,
+    /// so running more tasks gains nothing. Neither does using more addresses of one IPv6 /64 network.
+    #[must_use]
+    pub fn payer(&self) -> String {
+        match self {
+            Self::Root => "root".to_owned(),
+            Self::User(name) => format!("user/{name}"),
+            Self::Operator(name, _) => format!("user/{name}"),
+            Self::Role(session) => format!("role/{}", session.role_name()),
+            Self::Service { name, source_arn } => format!("{name}/{source_arn}"),
+            Self::Anonymous(source) => match source.map(|source| source.to_canonical()) {
+                Some(IpAddr::V6(address)) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).to_string(),
+                Some(IpAddr::V4(address)) => address.to_string(),
+                None => String::new(),
+            },
+        }
+    }
+
+    /// Returns whether the principal needs policies.
+    pub(crate) fn is_limited_in(&self, state: &State) -> bool {
+        match self {
+            // The listener closes the connections of a revoked certificate only later.
+            Self::Operator(name, issued_at) => {
+                Identity::root_holder(name).is_none()
+                    || Certificate::of_operator(name, *issued_at).is_revoked(state)
+            }
+            Self::Root => false,
+            Self::User(_) | Self::Role(_) | Self::Service { .. } | Self::Anonymous(_) => {
+                !managed::is_owner(self)
+            }
+        }
+    }
+
     pub(crate) fn session(&self) -> Option<&RoleSession> {
         if let Self::Role(session) = self { Some(session) } else { None }
     }
@@ -109,7 +153,7 @@ impl MasterContext {
         let user =
             principal.user_name().and_then(|name| self.directory().user(self.snapshot(state), name).ok()?);
         let id = match (user, principal.session()) {
-            (Some(user), _) => return (user.identity.arn, user.identity.id),
+            (Some(user), _) => return (user.arn, user.id),
             (None, Some(session)) => session.user_id(),
             (None, None) => principal.user_name().unwrap_or(&self.scope().account).to_owned(),
         };
@@ -128,6 +172,40 @@ impl MasterContext {
             directory.secret_access_key(snapshot, id).map(|secret| Some((key.user, secret?)))
         });
         found.inspect_err(|error| tracing::warn!(id, %error, "failed to read an access key")).ok()?
+    }
+
+    /// Sets the root key of this master's configuration. Sessions and tokens that were obtained with another root key
+    /// are then invalid.
+    #[must_use]
+    pub fn with_root_key(self, access_key_id: &str, secret: &str) -> Self {
+        let digest = hex::encode(&Sha256::digest(format!("{access_key_id}:{secret}"))[..16]);
+        self.with_access(|access| access.root_key_digest = Some(digest))
+    }
+
+    /// Returns the long-term key from which the requester's credentials derive, if there is one.
+    pub(crate) fn source_key(&self, state: &State, requester: &Requester) -> Option<SourceKey> {
+        match (&requester.principal, &requester.access_key_id) {
+            (Principal::Root, Some(_)) => self.access.root_key_digest.clone().map(SourceKey::Root),
+            (Principal::User(_), Some(id)) => {
+                let key = self.directory().access_key(self.snapshot(state), id);
+                Some(SourceKey::User(id.clone(), key.ok().flatten().map_or(0, |key| key.deactivations)))
+            }
+            (Principal::Role(session), _) => session.source_key.clone(),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a key has been replaced, deleted or deactivated.
+    pub(crate) fn is_key_revoked(&self, state: &State, key: &SourceKey) -> bool {
+        match key {
+            SourceKey::Root(digest) => self.access.root_key_digest.as_ref() != Some(digest),
+            SourceKey::User(id, deactivations) => {
+                let key = self.directory().access_key(self.snapshot(state), id);
+                !key.is_ok_and(|key| {
+                    key.is_some_and(|key| key.is_active && key.deactivations <= *deactivations)
+                })
+            }
+        }
     }
 
     /// Returns whether the credentials are still valid.

@@ -2,7 +2,6 @@
 //! operations.
 
 use super::role;
-use super::rule::ResourceType;
 use crate::resolve::{security_group_id, tag_set_key};
 use crate::{MasterContext, resolve};
 use barque_model::id::ServiceKey;
@@ -10,6 +9,58 @@ use barque_model::{
     ClusterName, DeploymentId, PolicyName, Scope, Tag, TaggedResource, TaskDefinitionId, UserName, VpcId,
 };
 use barque_state::State;
+
+/// The type of resource that a name denotes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ResourceType {
+    /// A cluster. Defaults to `default`.
+    Cluster,
+    /// A service of the call's cluster.
+    Service,
+    /// A task of the call's cluster.
+    Task,
+    /// A container instance of the call's cluster.
+    Instance,
+    /// A capacity provider.
+    CapacityProvider,
+    /// A task definition revision. Defaults to the latest revision.
+    TaskDefinition,
+    /// All revisions of a family.
+    Family,
+    /// A task set of the call's service.
+    TaskSet,
+    /// A service deployment, by ARN.
+    ServiceDeployment,
+    /// A service revision, by ARN.
+    ServiceRevision,
+    /// Any taggable resource, by ARN.
+    Tagged,
+    /// A role assigned to tasks. Checked with `iam:PassRole`.
+    Role,
+    /// The roles of a task definition. Checked with `iam:PassRole`.
+    RolesOf,
+    /// A role that ECS itself assumes for a service. Checked with `iam:PassRole`.
+    ServiceRole,
+    /// A security group, by ID or name.
+    SecurityGroup,
+    /// The default VPC.
+    DefaultVpc,
+    /// A user.
+    User,
+    /// The user that owns this access key.
+    UserOfKey,
+    /// A policy.
+    Policy,
+    /// A resource without an ARN, by name.
+    Named,
+}
+
+impl ResourceType {
+    /// Returns whether the resource is passed to a service, instead of being the object of the call's action.
+    pub(super) const fn is_role(self) -> bool {
+        matches!(self, Self::Role | Self::RolesOf | Self::ServiceRole)
+    }
+}
 
 /// A resource that a call targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,13 +158,6 @@ impl NameResolver<'_> {
             }
         };
         resolved.or_else(|| self.wildcard(noun, name)).into_iter().collect()
-    }
-
-    /// Returns the name of a task's container, if the task has exactly one.
-    pub(super) fn only_container(&self, task: &str) -> Option<String> {
-        let task = resolve::task(self.state, self.scope, self.cluster.as_ref()?, task).ok()?;
-        let [only] = task.containers.as_slice() else { return None };
-        Some(only.name.clone())
     }
 
     fn tagged(&self, noun: ResourceType, name: &str) -> Option<TaggedResource> {

@@ -1,6 +1,7 @@
 //! Limits how many rejected calls of each caller are recorded. The audit trail has a fixed size and rejected
 //! calls are cheap to send, so without a limit one caller could evict all other records.
 
+use barque_model::audit::payer;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,7 @@ impl Budget {
     /// Returns whether to record another rejected call of this principal. If not, counts the call as
     /// suppressed.
     pub(super) fn spend(&mut self, principal: &str, now: Instant) -> bool {
-        let caller = caller(principal);
+        let caller = payer(principal);
         if self.0.len() >= CALLERS_MAX {
             self.0.retain(|_, bucket| bucket.suppressed > 0 || bucket.full_at > now);
         }
@@ -72,16 +73,6 @@ impl Bucket {
         }
         has_token
     }
-}
-
-/// Returns the budget key. All tasks of a role share one budget, as do all agents. Otherwise, anyone with
-/// many tasks or a reusable join token would have many budgets.
-fn caller(principal: &str) -> &str {
-    if principal.starts_with("agent/") {
-        return "agent";
-    }
-    let role = principal.contains(":assumed-role/").then(|| principal.rsplit_once('/')).flatten();
-    role.map_or(principal, |(role, _)| role)
 }
 
 #[cfg(test)]

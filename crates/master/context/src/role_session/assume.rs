@@ -2,14 +2,13 @@
 
 use super::{Certificate, DEFAULT_DURATION_S, RoleSession, condition_value};
 use crate::access::directory::Role;
-use crate::access::{Principal, Requester, global_facts};
+use crate::access::{AccessRequest, Evaluation, Principal, Requester, global_facts};
 use crate::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::Tag;
-use barque_policy::{
-    ConditionValue, Permissions, PolicyKind, PrincipalKind, Request, RequestContext, ResourcePolicy,
-};
+use barque_policy::{ConditionValue, Permissions, PolicyKind, PrincipalKind, RequestContext};
 use barque_state::State;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The claims of a web identity that remain condition keys during its session, as on AWS.
 const SESSION_CLAIMS: [&str; 3] = ["amr", "aud", "sub"];
@@ -78,6 +77,7 @@ impl MasterContext {
                 (Permissions::new(principal, Vec::new()), "sts:AssumeRoleWithWebIdentity")
             }
         };
+        let permissions = Arc::new(permissions);
         // The message does not reveal whether the role exists.
         let denied = |action: &str| {
             let message = if request.web_identity.is_some() {
@@ -91,18 +91,24 @@ impl MasterContext {
         };
         let (session, role) = found.ok_or_else(|| denied(action))?;
         let document = self.document(PolicyKind::Trust, role.trust_policy.clone())?;
-        let resource_policy =
-            Some(ResourcePolicy { document: &document, trusted_ids: Some(&role.trusted_ids) });
         let mut context = global_facts(self.scope(), requester, self.replica().wall_clock());
         add_request_facts(&mut context, &request, &session);
         add_role_tags(&mut context, &role);
         let tag_session = (!session.tags.is_empty()).then_some("sts:TagSession");
         let set_source = session.source_identity.is_some().then_some("sts:SetSourceIdentity");
-        for action in [action].into_iter().chain(tag_session).chain(set_source) {
-            let resource = Some(role.identity.arn.as_str());
-            let access = Request { action, resource, alias: None, context: &context, resource_policy };
-            permissions.evaluate(access).map_err(|_| denied(action))?;
+        let evaluation = |action| Evaluation {
+            request: AccessRequest {
+                keys: context.clone(),
+                ..AccessRequest::new(action, Some(role.identity.arn.clone()))
+            },
+            document: Some(document.clone()),
+            trusted_ids: Some(role.trusted_ids.clone()),
+        };
+        let evaluations = [action].into_iter().chain(tag_session).chain(set_source).map(evaluation).collect();
+        for (access, result) in self.evaluate(&requester.principal, &permissions, evaluations).await? {
+            result.map_err(|_| denied(&access.action))?;
         }
+
         check_limits(requester.principal.session(), &role, &request)?;
         self.replica().with_state(|state| self.check_policy_arns(state, &request))?;
         Ok(session)
@@ -118,6 +124,7 @@ impl MasterContext {
         let duration_s = request.duration_s.unwrap_or(DEFAULT_DURATION_S);
         let mut session = RoleSession {
             is_detached: true,
+            source_key: self.source_key(state, requester).filter(|_| request.web_identity.is_none()),
             policy: request.policy.clone(),
             policy_arns: request.policy_arns.clone(),
             source_identity: request.source_identity.clone(),

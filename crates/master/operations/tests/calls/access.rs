@@ -2,26 +2,15 @@
 
 use crate::world::{World, service};
 use barque_model::{AuditRecord, Scope, Timestamp};
-use barque_operations::access::directory::{Directory, Documents, Lookup, Snapshot, User};
-use barque_operations::access::{
-    Attempt, Conversion, Field, Principal, Requester, ResourceType, Rule, Vocabulary,
-};
+use barque_operations::access::directory::{Directory, Documents, Identity, Lookup, Snapshot};
+use barque_operations::access::{Permission, Principal, Requester, ResourceType};
 use barque_operations::service::ServiceUpdate;
-use barque_operations::{Caller, Consistency, ErrorKind, Operations};
+use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page};
 use barque_test_support::master::{Masters, NoAgents, define, spec};
 use expect_test::expect;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-
-const VOCABULARY: Vocabulary = Vocabulary { clusters: &["cluster"], fields: &[], tags: &[], tag_keys: &[] };
-const CREATE_CLUSTER: Rule = Rule::changes("ecs:CreateCluster", &[(ResourceType::Cluster, "name")]);
-const CREATE_SERVICE: Rule = Rule::changes(
-    "ecs:CreateService",
-    &[(ResourceType::Service, "name"), (ResourceType::RolesOf, "definition")],
-);
-const UPDATE_SERVICE: Rule = Rule::changes("ecs:UpdateService", &[(ResourceType::Service, "service")]);
-const LIST_CLUSTERS: Rule = Rule::reads("ecs:ListClusters", &[]);
 
 fn requester(principal: Principal) -> Requester {
     Requester { principal, access_key_id: None, source: None, is_tls: true }
@@ -35,8 +24,21 @@ fn root() -> Caller {
     Caller { principal: "root".to_owned() }
 }
 
-fn attempt<'a>(requester: &'a Requester, rule: &'a Rule, input: &'a Value) -> Attempt<'a> {
-    Attempt { requester, rule, vocabulary: &VOCABULARY, input }
+/// Runs `work` as a call of `requester`.
+async fn call<T>(
+    operations: &Operations,
+    requester: Requester,
+    work: impl AsyncFnOnce(Operations) -> Result<T, OperationError>,
+) -> Result<T, OperationError> {
+    let call = operations.begin_read();
+    call.serve(work(operations.for_call(call.handle(requester)))).await
+}
+
+async fn list_clusters(operations: &Operations, requester: Requester) -> Result<(), OperationError> {
+    let list = async |operations: Operations| {
+        operations.list_clusters(&Page::default(), Consistency::Linearizable).await
+    };
+    call(operations, requester, list).await.map(drop)
 }
 
 /// Creates the user `ann` with a policy that consists of `statement`.
@@ -67,8 +69,9 @@ async fn change_and_audit_record_share_log_entry() {
     let world = World::empty().await;
     let operations = &world.operations;
     let root = requester(Principal::Root);
-    let input = json!({"name": "blue"});
-    let call = operations.begin(&[attempt(&root, &CREATE_CLUSTER, &input)]);
+    let blue = "arn:aws:ecs:us-east-1:000000000000:cluster/blue";
+    let begin = || operations.begin_action(&root, "ecs:CreateCluster", vec![blue.to_owned()]);
+    let call = begin();
     let create = |name| operations.create_cluster(&world.caller, Some(name), Vec::new());
     call.execute(create("blue")).await.unwrap();
     expect![[r#"
@@ -79,13 +82,13 @@ async fn change_and_audit_record_share_log_entry() {
 
     // Calls that changed nothing are recorded later, once each. A call that failed after a change gets two
     // records.
-    let rejected = operations.begin(&[attempt(&root, &CREATE_CLUSTER, &input)]);
+    let rejected = begin();
     rejected.execute(create("no name")).await.unwrap_err();
     rejected.end(Some("InvalidParameterException"));
-    let failed = operations.begin(&[attempt(&root, &CREATE_CLUSTER, &input)]);
+    let failed = begin();
     failed.execute(create("green")).await.unwrap();
     failed.end(Some("ServerException"));
-    drop(operations.begin(&[attempt(&root, &CREATE_CLUSTER, &input)]));
+    drop(begin());
     operations.flush_audit_trail().await;
     expect![[r#"
         ecs:CreateCluster arn:aws:ecs:us-east-1:000000000000:cluster/blue OK
@@ -122,7 +125,7 @@ struct CountingDirectory {
 }
 
 impl Directory for CountingDirectory {
-    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<User> {
+    fn user(&self, snapshot: Snapshot<'_>, name: &str) -> Lookup<Identity> {
         self.inner.directory().user(snapshot, name)
     }
 
@@ -143,15 +146,7 @@ async fn each_call_reads_current_policies_once() {
         .operations
         .clone()
         .configure(|master| master.with_directory(Arc::<CountingDirectory>::clone(&directory)));
-    let ann = ann();
-    let input = json!({});
-    let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
-    let call = async || {
-        assert!(
-            operations.identify(&ann.principal).0.ends_with("/ann") && operations.is_limited(&ann.principal)
-        );
-        operations.begin(&attempts).admit(&attempts, Consistency::Linearizable).await.is_ok()
-    };
+    let call = async || list_clusters(&operations, ann()).await.is_ok();
     assert!(call().await && call().await);
     let other = json!({"Statement": {"Effect": "Allow", "Action": "ecs:ListTasks", "Resource": "*"}});
     world.operations.put_policy(&root(), "hers", &other.to_string()).await.unwrap();
@@ -171,22 +166,19 @@ async fn detached_policy_is_enforced_on_followers() {
     let leader = operations_on(masters.leader().await);
     let follower = operations_on(masters.followers().await[0]);
     allow(&leader, &json!({"Effect": "Allow", "Action": "ecs:ListClusters", "Resource": "*"})).await;
-    let ann = ann();
-    let input = json!({});
     let policies = ["hers".to_owned()];
-    let attempts = [attempt(&ann, &LIST_CLUSTERS, &input)];
     follower.replica().ready(Consistency::Linearizable).await.unwrap();
     for _ in 0..10 {
-        assert!(follower.authorize(&attempts, Consistency::Linearizable).await.unwrap());
+        list_clusters(&follower, ann()).await.unwrap();
         leader.change_user_policies(&root(), "ann", &[], &policies).await.unwrap();
-        let error = follower.authorize(&attempts, Consistency::Linearizable).await.unwrap_err();
+        let error = list_clusters(&follower, ann()).await.unwrap_err();
         assert_eq!(error.kind, ErrorKind::AccessDenied);
         leader.change_user_policies(&root(), "ann", &policies, &[]).await.unwrap();
     }
     // An unrestricted principal is authorized without waiting for a read index.
-    let root = requester(Principal::Root);
-    let attempts = [attempt(&root, &LIST_CLUSTERS, &input)];
-    let mut authorized = Box::pin(follower.authorize(&attempts, Consistency::Linearizable));
+    let authorize =
+        async |operations: Operations| operations.authorize(Permission::new("ecs:ListClusters")).await;
+    let mut authorized = Box::pin(call(&follower, requester(Principal::Root), authorize));
     assert!(futures::poll!(&mut authorized).is_ready());
 }
 
@@ -198,15 +190,16 @@ async fn pass_role_is_rechecked_when_latest_revision_changes() {
     let operations = &world.operations;
     let ann = ann();
     allow(operations, &json!({"Effect": "Allow", "Action": "ecs:*", "Resource": "*"})).await;
-    let input = json!({"name": "site", "definition": "web"});
-    let attempts = [attempt(&ann, &CREATE_SERVICE, &input)];
-    let call = operations.begin(&attempts);
-    call.admit(&attempts, Consistency::Linearizable).await.unwrap();
-    let mut definition = spec("web", 100, 100, &[]);
-    definition.task_role_arn = "admin".to_owned();
-    define(world.replica(), definition).await;
-    let created = operations.create_service(&world.caller, None, service("site", 1), None);
-    let error = call.execute(created).await.unwrap_err();
+    let race = async |operations: Operations| {
+        let authorized = operations
+            .authorize(Permission::new("ecs:CreateService").on(ResourceType::RolesOf, ["web"]))
+            .await?;
+        let mut definition = spec("web", 100, 100, &[]);
+        definition.task_role_arn = "admin".to_owned();
+        define(world.replica(), definition).await;
+        authorized.create_service(&world.caller, None, service("site", 1), None).await
+    };
+    let error = call(operations, ann, race).await.unwrap_err();
     expect!["User: arn:aws:iam::000000000000:user/ann is not authorized to perform: iam:PassRole on resource: arn:aws:iam::000000000000:role/admin because no identity-based policy allows the iam:PassRole action"].assert_eq(&error.message);
     let created = operations.create_service(&world.caller, None, service("site", 1), None);
     created.await.expect("operations outside a call skip authorization");
@@ -228,12 +221,10 @@ async fn pass_role_is_checked_on_rollback() {
     operations.update_service(&world.caller, None, "site", update).await.unwrap();
 
     allow(operations, &json!({"Effect": "Allow", "Action": "ecs:*", "Resource": "*"})).await;
-    let input = json!({"service": "site"});
-    let attempts = [attempt(&ann, &UPDATE_SERVICE, &input)];
-    let call = operations.begin(&attempts);
-    call.admit(&attempts, Consistency::Linearizable).await.unwrap();
-    let rollback = operations.roll_back_service(&world.caller, None, "site", Some(&old_revision));
-    let error = call.execute(rollback).await.unwrap_err();
+    let rollback = async |operations: Operations| {
+        operations.roll_back_service(&world.caller, None, "site", Some(&old_revision)).await
+    };
+    let error = call(operations, ann, rollback).await.unwrap_err();
     assert_eq!(error.kind, ErrorKind::AccessDenied, "{error}");
 }
 
@@ -241,24 +232,29 @@ async fn pass_role_is_checked_on_rollback() {
 /// maximum-size message.
 #[tokio::test]
 async fn rejects_oversized_input_during_authorization() {
-    const INSTANCES: &[Field] =
-        &[Field::new("ecs:container-instances", "on", Conversion::Each(ResourceType::Instance))];
-    const START_TASK: Rule = Rule::changes("ecs:StartTask", &[(ResourceType::TaskDefinition, "definitions")])
-        .with_fields(INSTANCES);
     let world = World::empty().await;
     allow(&world.operations, &json!({"Effect": "Deny", "Action": "*", "Resource": "*"})).await;
-    let ann = ann();
-    let vocabulary = Vocabulary { tags: &["tags"], ..VOCABULARY };
-    let check = async |definitions: usize, instances: usize, tag: &str, kind: ErrorKind| {
-        let definitions: Vec<String> = (0..definitions).map(|number| format!("web:{}", number + 1)).collect();
+    let check = async |instances: usize, tag: &str, kind: ErrorKind| {
         let instances: Vec<String> = (0..instances).map(|number| format!("{number:032x}")).collect();
-        let input =
-            json!({"definitions": definitions, "on": instances, "tags": [{"key": "a", "value": tag}]});
-        let attempt = Attempt { requester: &ann, rule: &START_TASK, vocabulary: &vocabulary, input: &input };
-        let error = world.operations.authorize(&[attempt], Consistency::Linearizable).await.unwrap_err();
+        let permission = Permission::new("ecs:StartTask")
+            .for_each("ecs:container-instances", ResourceType::Instance, &instances)
+            .key("aws:RequestTag/a", Some(tag));
+        let authorize = async |operations: Operations| operations.authorize(permission).await;
+        let error = call(&world.operations, ann(), authorize).await.unwrap_err();
         assert_eq!(error.kind, kind, "{error}");
     };
-    check(1, 10, "b", ErrorKind::AccessDenied).await;
-    check(1, 10, &"b".repeat(200_000), ErrorKind::InvalidParameter).await;
-    check(100, 100, "b", ErrorKind::InvalidParameter).await;
+    check(10, "b", ErrorKind::AccessDenied).await;
+    check(10, &"b".repeat(200_000), ErrorKind::InvalidParameter).await;
+    check(1000, "b", ErrorKind::InvalidParameter).await;
+}
+
+/// A surface that called the master's own operations in a caller's call would skip the policies.
+#[tokio::test]
+async fn call_that_was_not_authorized_changes_nothing() {
+    let world = World::empty().await;
+    let unchecked = async |_| world.operations.create_cluster(&world.caller, Some("blue"), Vec::new()).await;
+
+    let error = call(&world.operations, ann(), unchecked).await.unwrap_err();
+
+    assert_eq!(error.kind, ErrorKind::Server, "{error}");
 }

@@ -47,7 +47,7 @@ async fn validates_membership_changes() {
 #[tokio::test]
 async fn watch_delivers_changes_in_order_until_shutdown() {
     let mut world = World::empty().await;
-    let mut watch = world.operations.watch(None);
+    let mut watch = world.operations.watch(None, None).await.unwrap();
     let start = watch.cursor();
     for number in 0..300 {
         accept(world.replica(), create_cluster(&format!("c-{number}"))).await;
@@ -62,7 +62,7 @@ async fn watch_delivers_changes_in_order_until_shutdown() {
     }
     assert!(indexes.is_sorted_by(|a, b| a < b) && indexes[0] > start);
     // A watcher that reconnects resumes at its cursor.
-    let mut resumed = world.operations.watch(Some(indexes[149]));
+    let mut resumed = world.operations.watch(None, Some(indexes[149])).await.unwrap();
     assert_eq!(resumed.next().await.unwrap().unwrap()[0].index, indexes[150]);
 
     world.masters.stop(1).await;

@@ -126,6 +126,7 @@ pub(crate) fn launch() -> Launch {
 
 pub(crate) fn service(name: &str, desired_count: u32) -> ServiceRequest {
     ServiceRequest {
+        role: None,
         name: name.to_owned(),
         controller: DeploymentController::Ecs,
         task_definition: "web".to_owned(),

@@ -4,6 +4,7 @@ use super::ServerConfig;
 use crate::error::Error;
 use barque_gateway::StaticKey;
 use barque_identity::{CertificateAuthority, Sealer};
+use barque_operations::MasterContext;
 use barque_operations::access::Principal;
 use barque_operations::user::ADMINISTRATOR;
 use barque_operations::{Caller, Operations};
@@ -53,5 +54,13 @@ pub(super) async fn bootstrap(operations: &Operations) {
             %error,
             "failed to create the user {ADMINISTRATOR}: create it with `barque user create` and `barque policy`"
         ),
+    }
+}
+
+/// Binds the root user's sessions and tokens to the root key of the configuration, if it has one.
+pub(super) fn install_root_key(config: &ServerConfig, master: MasterContext) -> MasterContext {
+    match (&config.access_key_id, &config.secret_access_key) {
+        (Some(id), Some(secret)) => master.with_root_key(id, secret),
+        _ => master,
     }
 }

@@ -312,10 +312,13 @@ async fn pull_through_rule_needs_safe_upstream_and_readable_secret() {
     ];
     let blue = master.user("blue", &statements).await;
     let error = master.call_as(&blue, CREATE, rule("registry.example", &arn)).await.unwrap_err();
-    assert_eq!(error.code.json_name(), "UnableToAccessSecretException");
+    assert_eq!(error.code.json_name(), "AccessDeniedException");
     master.call_as(&blue, CREATE, rule("registry.example", &Value::Null)).await.unwrap();
     let update = json!({"ecrRepositoryPrefix": "cache", "credentialArn": arn});
     let error = master.call_as(&blue, "ecr:UpdatePullThroughCacheRule", update.clone()).await.unwrap_err();
+    assert_eq!(error.code.json_name(), "AccessDeniedException");
+    let green = master.user("green", &[json!({"Effect": "Allow", "Action": "ecr:*", "Resource": "*"})]).await;
+    let error = master.call_as(&green, "ecr:UpdatePullThroughCacheRule", update.clone()).await.unwrap_err();
     assert_eq!(error.code.json_name(), "UnableToAccessSecretException");
     assert_eq!(master.ok("ecr:UpdatePullThroughCacheRule", update).await["credentialArn"], arn);
     let error = master.rejected(CREATE, rule("other.example", &Value::Null)).await;

@@ -178,7 +178,7 @@ async fn tags_need_their_own_permission() {
     }
 }
 
-/// An operator without a user is unrestricted, and its connections outlive the revocation for a moment.
+/// The connections of an operator outlive the revocation for a moment.
 #[tokio::test]
 async fn operator_gains_nothing_by_renaming_its_user() {
     let master = Master::start().await;
@@ -194,5 +194,5 @@ async fn operator_gains_nothing_by_renaming_its_user() {
 
     let revoked_at =
         master.operations.replica().with_state(|state| state.revocations()["operator/ann"].revoked_at);
-    assert!(is_allowed(&master, &operator(revoked_at.plus_ms(1)), "AttachUserPolicy", attach).await);
+    assert!(!is_allowed(&master, &operator(revoked_at.plus_ms(1)), "AttachUserPolicy", attach).await);
 }

@@ -96,7 +96,7 @@ async fn group_policies_apply_to_members_and_their_certificates() {
     let ann = user("ann");
     let operator = Principal::Operator("ann".to_owned(), Timestamp(0));
     assert!(!is_allowed(&master, &ann, "iam:ListUsers").await);
-    assert!(is_allowed(&master, &operator, "iam:ListGroups").await);
+    assert!(!is_allowed(&master, &operator, "iam:ListUsers").await);
 
     master.ok("iam:AddUserToGroup", json!({"GroupName": "readers", "UserName": "ann"})).await;
     master.ok("iam:UpdateGroup", json!({"GroupName": "readers", "NewGroupName": "Auditors"})).await;
@@ -139,7 +139,6 @@ async fn delete_conflicts_until_dependents_are_removed() {
     assert_eq!(error_of(&master, "iam:GetUser", json!({"UserName": "ann"})).await, "NoSuchEntity");
 }
 
-/// The certificate of the old name would otherwise be unrestricted.
 #[tokio::test]
 async fn rename_keeps_keys_and_policies_and_revokes_old_certificate() {
     let master = Master::start().await;

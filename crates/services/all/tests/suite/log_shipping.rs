@@ -21,7 +21,7 @@ const OTHER_HOST: InstanceId = InstanceId(2);
 
 fn from<T>(role: Role, name: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    let caller = Caller::Authenticated(Identity::new(role, name).unwrap());
+    let caller = Caller::Authenticated(format!("{}/{name}", role.as_str()).parse::<Identity>().unwrap());
     request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
@@ -79,7 +79,7 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
     let catalog = barque_services::catalog(&master.services);
     let services = master.services.clone();
     let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
-    let register = from(Role::Operator, "admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
+    let register = from(Role::Operator, "root:admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
     TaskDefinitionsClient::new(routes).register_task_definition(register).await.unwrap();
     let definition = barque_model::TaskDefinitionId {
         family: barque_model::Family::new(&format!("task-{number}")).unwrap(),

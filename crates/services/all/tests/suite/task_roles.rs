@@ -149,7 +149,7 @@ async fn recreated_execution_role_ends_old_sessions_and_serves_new_tasks() {
     cluster.master.ok("iam:DeleteRole", json!({"RoleName": "execution"})).await;
     cluster.role("execution", ECS, "ecr:*", "*").await;
     assert_eq!(principal(&cluster, &password), None);
-    let new = cluster.launch_as("admin").await.unwrap();
+    let new = cluster.launch_as("root:admin").await.unwrap();
     assert_eq!(principal(&cluster, &new.login().await.unwrap().password), Some(session("execution", &new)));
 }
 
@@ -160,7 +160,7 @@ async fn trust_is_checked_at_launch_and_again_at_start() {
     let missing = cluster.launch(definition("execution", &[])).await.err().unwrap();
     assert!(missing.message().starts_with(refusal), "{missing}");
     cluster.role("execution", "ec2.amazonaws.com", "*", "*").await;
-    assert_eq!(cluster.launch_as("admin").await.err().unwrap().message(), missing.message());
+    assert_eq!(cluster.launch_as("root:admin").await.err().unwrap().message(), missing.message());
 
     let trust_source = async |arn: &str| {
         let mut statement = trust(ECS);
@@ -170,7 +170,7 @@ async fn trust_is_checked_at_launch_and_again_at_start() {
         cluster.master.ok("iam:UpdateAssumeRolePolicy", input).await;
     };
     trust_source("arn:aws:ecs:us-east-1:000000000000:*").await;
-    let agent = cluster.launch_as("admin").await.unwrap();
+    let agent = cluster.launch_as("root:admin").await.unwrap();
     assert_eq!(agent.secrets().await.unwrap().failure_reason, "");
     trust_source("arn:aws:ecs:us-east-1:000000000000:task/other/*").await;
     assert_eq!(agent.secrets().await.unwrap().failure_reason, missing.message());
@@ -183,21 +183,21 @@ async fn instance_role_pulls_only_without_an_execution_role() {
     cluster.role("host", "ec2.amazonaws.com", "ecr:*", "*").await;
     cluster.role("execution", ECS, "ssm:*", "*").await;
     cluster.master.ok("iam:CreateInstanceProfile", json!({"InstanceProfileName": "hosts"})).await;
-    assert_eq!(cluster.set_profile("admin", "hosts").await.unwrap_err().code(), Code::NotFound);
+    assert_eq!(cluster.set_profile("root:admin", "hosts").await.unwrap_err().code(), Code::NotFound);
     cluster
         .master
         .ok("iam:AddRoleToInstanceProfile", json!({"InstanceProfileName": "hosts", "RoleName": "host"}))
         .await;
     let plain = cluster.launch(definition("", &[])).await.unwrap();
     assert!(plain.login().await.unwrap().failure_reason.contains("no instance role"));
-    cluster.set_profile("admin", "hosts").await.unwrap();
+    cluster.set_profile("root:admin", "hosts").await.unwrap();
     assert_eq!(principal(&cluster, &plain.login().await.unwrap().password), Some(session("host", &plain)));
     let denied = cluster.launch(definition("execution", &[])).await.unwrap().login().await.unwrap();
     assert!(
         denied.failure_reason.contains("not authorized to perform: ecr:GetAuthorizationToken"),
         "{denied:?}"
     );
-    cluster.set_profile("admin", "").await.unwrap();
+    cluster.set_profile("root:admin", "").await.unwrap();
     assert_eq!(plain.login().await.unwrap().password, "");
 }
 

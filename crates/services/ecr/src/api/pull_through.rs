@@ -1,6 +1,7 @@
 //! Manages pull-through cache rules.
 
 use barque_aws_protocol::shape::Timestamp;
+use barque_context::managed;
 use barque_service_kit::{
     Access, Action, Caller, Code, Context, Error, Mutation, Page, Query, Transaction, View, transact,
 };
@@ -108,6 +109,13 @@ impl Action<op::CreatePullThroughCacheRule> for Rules {
         "upstreamRepositoryPrefix",
         "credentialArn",
     ];
+
+    fn access(view: &View<'_>, input: &CreatePullThroughCacheRuleRequest) -> Result<Vec<Access>, Error> {
+        // Such a rule could fill the repositories from which EKS takes its images.
+        let covers_eks = matches!(input.ecr_repository_prefix.split('/').next(), Some("eks" | "ROOT"));
+        let images = Access::on(view.scope().arn("ecr", "repository/eks/*")).action(managed::IMAGES_ACTION);
+        Ok([Access::default()].into_iter().chain(covers_eks.then_some(images)).collect())
+    }
 
     async fn run(
         &self,

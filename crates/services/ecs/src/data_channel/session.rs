@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use barque_identity::{CallerPermit, ConnectionSlot};
-use barque_operations::access::{Attempt, Requester};
-use barque_operations::{Caller, Consistency, Operations};
+use barque_operations::access::Requester;
+use barque_operations::{Caller, Operations};
 use barque_proto::agent::v1::stream_frame::Frame as AgentFrame;
 use barque_proto::agent::v1::{ContainerExecRequest, Resize, StreamFrame};
 use barque_streams::AgentStream;
@@ -78,8 +78,8 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     (origin, permit, slot): (Origin, CallerPermit, Option<ConnectionSlot>),
     sessions: &Shared,
 ) {
-    let opened = timeout(HANDSHAKE_TIMEOUT, open(&mut socket, sessions)).await;
-    let Some(Opened { ticket, caller, access_key_id }) = opened.ok().flatten() else {
+    let opened = permit.run(timeout(HANDSHAKE_TIMEOUT, open(&mut socket, sessions))).await;
+    let Some(Opened { ticket, caller, access_key_id }) = opened.and_then(Result::ok).flatten() else {
         tracing::debug!("a data channel was opened without a valid ticket");
         // Send no explanation, because a real plugin always has a ticket.
         close_socket(&mut socket).await;
@@ -95,14 +95,15 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         return;
     };
     let mut client = Client::new(socket);
-    let Ok(_slot) = sessions.slots.try_acquire() else {
+    let Some(slot) = sessions.slots.acquire(&caller.principal.payer(), 1) else {
         client.close(&ticket.session, "This master has too many open terminal sessions.").await;
         return;
     };
     let Origin { source, is_tls } = origin;
     let requester =
         Requester { principal: caller.principal, access_key_id: Some(access_key_id), source, is_tls };
-    let ended = run_authorized(&mut client, &ticket, &requester, sessions, &active.end).await;
+    let ended = slot.run(run_authorized(&mut client, &ticket, &requester, sessions, &active.end)).await;
+    let ended = ended.unwrap_or_else(|| Ok(End::with_message("You have too many open terminal sessions.")));
     let Ticket { session, task, container, .. } = &ticket;
     match ended {
         Ok(End { exit_code, message }) => {
@@ -141,33 +142,35 @@ async fn run_authorized<S: AsyncRead + AsyncWrite + Unpin>(
     sessions: &Shared,
     end: &CancellationToken,
 ) -> Result<End, Disconnected> {
-    let Ticket { cluster, task, container, .. } = ticket;
-    let input = json!({"cluster": cluster, "task": task, "container": container});
-    let attempts: Vec<_> = crate::attempt("ExecuteCommand", requester, &input).into_iter().collect();
-    let operations = &sessions.operations;
-    if let Err(denial) = admit(operations, &attempts).await {
-        return Ok(End::with_message(denial.0.message));
-    }
+    let operations = match admit(&sessions.operations, requester, ticket).await {
+        Ok(operations) => operations,
+        Err(denial) => return Ok(End::with_message(denial.0.message)),
+    };
     let caller = Caller { principal: operations.identify(&requester.principal).0 };
     tokio::select! {
         ended = run_session(client, ticket, &caller, sessions, end) => ended,
-        denial = operations.until_denied(&attempts) => Ok(End::with_message(denial.message)),
+        denial = operations.until_denied() => Ok(End::with_message(denial.message)),
     }
 }
 
 /// Authorizes the call again, because the caller may have lost permission since the ticket was issued, or may
-/// have forged it.
-async fn admit(operations: &Operations, attempts: &[Attempt<'_>]) -> Result<(), ApiError> {
-    let call = operations.begin(attempts);
+/// have forged it. Returns the operations of the call.
+async fn admit(
+    operations: &Operations,
+    requester: &Requester,
+    ticket: &Ticket,
+) -> Result<Operations, ApiError> {
+    const ACTION: &str = "ecs:ExecuteCommand";
+    let call = operations.begin_action(requester, ACTION, Vec::new());
+    let operations = operations.for_call(call.handle(requester.clone()));
+
     let admitted = async {
-        for attempt in attempts {
-            operations.check_rate_limit(&attempt.requester.principal, attempt.rule.action)?;
-        }
-        call.admit(attempts, Consistency::Linearizable).await
+        operations.check_rate_limit(&requester.principal, ACTION)?;
+        operations.exec_target(Some(&ticket.cluster), &ticket.task, Some(&ticket.container)).await
     };
     let admitted = admitted.await.map_err(ApiError::from);
     call.end(admitted.as_ref().err().map(|denial| denial.code.json_name()));
-    admitted
+    admitted.map(|_| operations)
 }
 
 async fn run_session<S: AsyncRead + AsyncWrite + Unpin>(

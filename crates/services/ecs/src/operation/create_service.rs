@@ -85,7 +85,7 @@ async fn run(
     let routing =
         routing::change(input.load_balancers, input.service_registries, input.service_connect_configuration)?;
     let has_load_balancer = routing.load_balancers.as_ref().is_some_and(|list| !list.is_empty());
-    if input.role.is_some_and(|role| !role.is_empty()) && !has_load_balancer {
+    if input.role.as_ref().is_some_and(|role| !role.is_empty()) && !has_load_balancer {
         let message = "IAM roles are only valid for services configured to use load balancers.";
         return Err(Invalid::parameter(message).into());
     }
@@ -105,6 +105,7 @@ async fn run(
         network: network::configuration(input.network_configuration)?,
         tags: tag::tags(input.tags),
         routing: routing.applied_to(&Routing::default()),
+        role: input.role,
         verbatim,
     };
     let cluster = input.cluster.as_deref();

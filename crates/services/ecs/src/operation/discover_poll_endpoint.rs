@@ -4,6 +4,7 @@
 use barque_aws_protocol::Code;
 use barque_gateway::Signer;
 use barque_operations::Consistency;
+use barque_operations::access::Permission;
 
 use super::operation;
 use crate::Ecs;
@@ -17,9 +18,11 @@ async fn run(
     input: DiscoverPollEndpointRequest,
     signer: Signer,
 ) -> Result<DiscoverPollEndpointResponse, ApiError> {
+    let authorized = ecs.operations.authorize(Permission::new("ecs:DiscoverPollEndpoint")).await?;
+
     if let Some(instance) = input.container_instance.as_deref().filter(|instance| !instance.is_empty()) {
         let cluster = input.cluster.as_deref();
-        ecs.operations.get_instance(cluster, instance, Consistency::Linearizable).await?;
+        authorized.get_instance(cluster, instance, Consistency::Linearizable).await?;
     }
     let address = ecs.operations.aws_address();
     let address =

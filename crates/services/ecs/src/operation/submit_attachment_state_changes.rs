@@ -3,6 +3,7 @@
 
 use barque_gateway::Caller;
 use barque_model::Invalid;
+use barque_operations::access::{Permission, ResourceType};
 
 use super::operation;
 use crate::Ecs;
@@ -13,11 +14,16 @@ use crate::shapes::{SubmitAttachmentStateChangesRequest, SubmitAttachmentStateCh
 operation!("SubmitAttachmentStateChanges", ["cluster", "attachments"]);
 
 async fn run(
-    _ecs: &Ecs,
+    ecs: &Ecs,
     input: SubmitAttachmentStateChangesRequest,
     _caller: Caller,
 ) -> Result<SubmitAttachmentStateChangesResponse, ApiError> {
-    match input.attachments.unwrap_or_default().first() {
+    let attachments = input.attachments.unwrap_or_default();
+    let arns = attachments.iter().filter_map(|attachment| attachment.attachment_arn.as_ref());
+    let permission = Permission::new("ecs:SubmitAttachmentStateChanges").on_cluster(input.cluster.as_deref());
+    ecs.operations.authorize(permission.affects(ResourceType::Named, arns)).await?;
+
+    match attachments.first() {
         Some(attachment) => {
             let arn = attachment.attachment_arn.as_deref().unwrap_or_default();
             Err(Invalid::parameter(format!("The attachment {arn} does not exist.")).into())

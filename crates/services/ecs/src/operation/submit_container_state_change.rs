@@ -45,6 +45,8 @@ async fn run(
     let change = TaskChange { containers: vec![container], ..TaskChange::default() };
     let cluster = input.cluster.as_deref();
     let task = input.task.unwrap_or_default();
-    ecs.operations.report_task(&principal(caller), cluster, &task, change).await?;
+    ecs.operations
+        .report_task(&principal(caller), "ecs:SubmitContainerStateChange", cluster, &task, change)
+        .await?;
     Ok(SubmitContainerStateChangeResponse { acknowledgment: Some(ACKNOWLEDGEMENT.to_owned()) })
 }

@@ -50,6 +50,8 @@ async fn run(
     };
     let cluster = input.cluster.as_deref();
     let task = input.task.unwrap_or_default();
-    ecs.operations.report_task(&principal(caller), cluster, &task, change).await?;
+    ecs.operations
+        .report_task(&principal(caller), "ecs:SubmitTaskStateChange", cluster, &task, change)
+        .await?;
     Ok(SubmitTaskStateChangeResponse { acknowledgment: Some(ACKNOWLEDGEMENT.to_owned()) })
 }

@@ -2,7 +2,7 @@
 
 use super::Operation;
 
-/// The rules of all implemented operations.
+/// All implemented operations.
 pub(crate) const OPERATIONS: &[Operation] = &[
     super::create_capacity_provider::OPERATION,
     super::continue_service_deployment::OPERATION,

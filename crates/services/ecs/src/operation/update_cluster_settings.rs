@@ -1,7 +1,6 @@
 //! UpdateClusterSettings.
 
 use barque_gateway::Caller;
-use barque_operations::cluster::ClusterUpdate;
 
 use super::{operation, principal};
 use crate::Ecs;
@@ -17,9 +16,9 @@ async fn run(
     input: UpdateClusterSettingsRequest,
     caller: Caller,
 ) -> Result<UpdateClusterSettingsResponse, ApiError> {
-    let update = ClusterUpdate { container_insights: insights(input.settings)?, ..ClusterUpdate::default() };
+    let insights = insights(input.settings)?;
     let caller = principal(caller);
     let name = input.cluster.as_deref();
-    let view = ecs.operations.update_cluster(&caller, name, update).await?;
+    let view = ecs.operations.update_cluster_settings(&caller, name, insights).await?;
     Ok(UpdateClusterSettingsResponse { cluster: Some(cluster(&view, Include::ALL)) })
 }

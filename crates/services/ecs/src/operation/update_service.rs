@@ -1,8 +1,7 @@
 //! UpdateService.
 
 use barque_gateway::Caller;
-use barque_model::{DeploymentController, Invalid};
-use barque_operations::Consistency;
+use barque_model::DeploymentController;
 use barque_operations::service::ServiceUpdate;
 
 use super::{operation, principal};
@@ -65,9 +64,6 @@ async fn run(
     let verbatim = capture_update(&input);
     let cluster = input.cluster.as_deref();
     let name = input.service.unwrap_or_default();
-    if input.deployment_controller.is_some() {
-        check_controller(ecs, cluster, &name).await?;
-    }
     let settings = decode::settings(
         input.health_check_grace_period_seconds,
         (input.enable_execute_command, input.enable_ecs_managed_tags),
@@ -88,6 +84,7 @@ async fn run(
             .transpose()?,
         network: network::configuration(input.network_configuration)?,
         force_new_deployment: input.force_new_deployment.unwrap_or_default(),
+        controller: input.deployment_controller.map(|_| DeploymentController::Ecs),
         revision: None,
         routing: routing::change(
             input.load_balancers,
@@ -98,15 +95,4 @@ async fn run(
     };
     let view = ecs.operations.update_service(&principal(caller), cluster, &name, update).await?;
     Ok(UpdateServiceResponse { service: Some(service(&view, ecs.scope(), true)) })
-}
-
-/// Rejects the only supported `deploymentController`, ECS, for a service that has another one.
-async fn check_controller(ecs: &Ecs, cluster: Option<&str>, name: &str) -> Result<(), ApiError> {
-    let names = [name.to_owned()];
-    let described = ecs.operations.describe_services(cluster, &names, Consistency::Linearizable).await?;
-    if described.found.iter().any(|view| view.service.controller != DeploymentController::Ecs) {
-        let message = "The deploymentController of a service cannot be changed. Create a new service.";
-        return Err(Invalid::parameter(message).into());
-    }
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Tests of authorization and the audit trail.
 
 use barque_operations::Consistency;
-use barque_operations::access::{Conversion, Effect, Principal, Requester, Rule};
+use barque_operations::access::{Principal, Requester, served_actions};
 use barque_operations::access_key::NewAccessKey;
 use barque_test_support::aws::{ECS_TARGET, KEY, recorded_at, send, signed_in_session, signed_with};
 use expect_test::expect;
@@ -10,8 +10,6 @@ use serde_json::json;
 
 use super::master::{INSTANCE, Master};
 use super::*;
-use crate::access::{VOCABULARY, rule};
-use crate::operation::Operation;
 
 /// Builds a request signed with this key.
 pub(super) fn request(key: (&str, &str), operation: &str, input: &Value) -> Request<axum::body::Body> {
@@ -78,35 +76,10 @@ impl Master {
 }
 
 #[test]
-fn every_operation_has_rule_with_existing_fields() {
-    let schema = schema();
+fn policies_know_every_operation_as_served() {
     for operation in OPERATIONS {
-        let Some(Rule { resources, audit_resources: also, fields, effect, .. }) = rule(operation.name) else {
-            panic!("{} has no rule in access.rs", operation.name)
-        };
-        let is_named = !resources.is_empty() || !also.is_empty();
-        assert!(
-            *effect == Effect::Reads || is_named,
-            "the audit record of {} does not name the changed resource",
-            operation.name
-        );
-        let input = schema.operation(operation.name).unwrap().input.unwrap();
-        let named = resources.iter().chain(*also).map(|(_, path)| *path);
-        let paths = named.chain(fields.iter().map(|field| field.path));
-        let paths: Vec<&str> = paths.filter(|path| !path.is_empty()).collect();
-        assert_eq!(unknown_paths(&schema, input, &paths), [""; 0], "{}", operation.name);
-    }
-    for field in VOCABULARY.fields {
-        let is_known = |operation: &&Operation| {
-            let input = schema.operation(operation.name).unwrap().input.unwrap();
-            unknown_paths(&schema, input, &[field.path]).is_empty()
-        };
-        assert!(OPERATIONS.iter().any(|operation| is_known(&operation)), "{}", field.path);
-        assert!(
-            !matches!(field.conversion, Conversion::Each(_)),
-            "{}: only a rule may expand a field into several access requests",
-            field.path
-        );
+        let action = format!("ecs:{}", operation.name);
+        assert!(served_actions().any(|served| served == action), "add {action} to served_actions.txt");
     }
 }
 
@@ -189,11 +162,23 @@ async fn service_roles_are_passed_to_ecs() {
     ]});
     let ann = master.user("ann", &[("ecs", policy)]).await;
     for role in ["own", "other"] {
-        let balancers = json!([{"advancedConfiguration": {"roleArn": role}}]);
+        let group = |name| {
+            format!("arn:aws:elasticloadbalancing:us-east-1:000000000000:targetgroup/{name}/0123456789abcdef")
+        };
+        let rule = "arn:aws:elasticloadbalancing:us-east-1:000000000000:listener-rule/app/web/1/2/3";
+        let plain = json!([{"targetGroupArn": group("blue"), "containerName": "main", "containerPort": 80}]);
+        let mut advanced = plain.clone();
+        advanced[0]["advancedConfiguration"] = json!({"alternateTargetGroupArn": group("green"), "productionListenerRule": rule, "roleArn": role});
         for (operation, input) in [
-            ("CreateService", json!({"serviceName": "web", "role": role})),
-            ("CreateService", json!({"serviceName": "web", "loadBalancers": balancers})),
-            ("UpdateService", json!({"service": "web", "loadBalancers": balancers})),
+            (
+                "CreateService",
+                json!({"serviceName": "web", "taskDefinition": "web", "desiredCount": 0, "loadBalancers": plain, "role": role}),
+            ),
+            (
+                "CreateService",
+                json!({"serviceName": "web", "taskDefinition": "web", "desiredCount": 0, "loadBalancers": advanced}),
+            ),
+            ("UpdateService", json!({"service": "web", "loadBalancers": advanced})),
         ] {
             let error = master.as_user(&ann, operation, input).await;
             assert_eq!(error.contains("iam:PassRole"), role == "other", "{operation} {role}: {error}");

@@ -58,7 +58,7 @@ fn lookup(view: &View<'_>, is_role: bool, name: &str) -> Result<Option<Identity>
         if is_role {
             directory.role(snapshot, name).map(|role| Some(role?.identity))
         } else {
-            directory.user(snapshot, name).map(|user| Some(user?.identity))
+            directory.user(snapshot, name)
         }
     })?;
     Ok(found.filter(|found| !found.id.is_empty()).map(|found| Identity { arn: found.arn, id: found.id }))

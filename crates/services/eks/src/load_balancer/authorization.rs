@@ -3,7 +3,7 @@
 use super::{ClusterNetwork, security_groups};
 use crate::driver::{ClusterContext, DriverError};
 use crate::stored::ServiceLoadBalancer;
-use barque_context::access::{Authorizer, ConditionValue};
+use barque_context::access::{AccessRequest, Authorizer, ConditionValue};
 use std::collections::BTreeMap;
 
 const SERVICE_PRINCIPAL: &str = "eks.amazonaws.com";
@@ -45,7 +45,8 @@ pub(super) async fn check(
         ("ec2:AuthorizeSecurityGroupIngress", &group),
     ] {
         // Only the first action has these condition keys.
-        authorizer.check(action, Some(resource.clone()), None, std::mem::take(&mut keys), None)?;
+        let request = AccessRequest::new(action, Some(resource.clone()));
+        authorizer.check(vec![AccessRequest { keys: std::mem::take(&mut keys), ..request }]).await?;
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ pub(super) fn apply(tx: &mut Transaction<'_>, command: &UserCommand) -> Result<(
         }
         UserCommand::CreateAccessKey(key) => create_access_key(tx, key)?,
         UserCommand::SetAccessKeyStatus { id, is_active } => {
-            tx.put(&AccessKey { is_active: *is_active, ..find_key(tx, id)? })?;
+            tx.put(&find_key(tx, id)?.with_status(*is_active))?;
         }
         UserCommand::DeleteAccessKey(id) => _ = tx.delete::<AccessKey>(&find_key(tx, id)?.id)?,
         UserCommand::PutPolicy(name, document) => put_policy(tx, name, document)?,

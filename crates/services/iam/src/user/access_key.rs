@@ -41,6 +41,11 @@ impl Resource for AccessKey {
 }
 
 impl AccessKey {
+    pub(crate) fn with_status(self, is_active: bool) -> Self {
+        let deactivations = self.deactivations.saturating_add((self.is_active && !is_active).into());
+        Self { is_active, deactivations, ..self }
+    }
+
     /// Returns an active key of `user`.
     pub(crate) fn new(user: &User, id: &str, created_at_ms: u64) -> Self {
         Self {
@@ -48,6 +53,7 @@ impl AccessKey {
             user: user.id(),
             user_name: user.name.clone(),
             is_active: true,
+            deactivations: 0,
             created_at_ms,
         }
     }
@@ -136,7 +142,7 @@ impl Mutation for op::UpdateAccessKey {
             return Err(Error::new(code::INVALID_INPUT, "Status must be Active or Inactive."));
         }
         let key = find(tx, input.user_name.as_deref(), &input.access_key_id)?;
-        tx.put(&AccessKey { is_active: input.status == StatusType::Active, ..key })?;
+        tx.put(&key.with_status(input.status == StatusType::Active))?;
         Ok(Empty {})
     }
 }

@@ -132,6 +132,7 @@ impl Mutation for op::CreateSecret {
         let tags = parse_tags(input.tags.as_deref().unwrap_or_default())?;
         let create = access_to_missing(view, &input.name).key("secretsmanager:Name", &input.name);
         let create = with_key(create, "secretsmanager:Description", input.description.as_ref());
+        let create = with_key(create, "secretsmanager:KmsKeyId", input.kms_key_id.as_ref());
         let create = create.request_tags(&tags).resource_tags(tags.clone());
         let tag = (!tags.is_empty()).then(|| create.clone().action("secretsmanager:TagResource"));
         Ok([create].into_iter().chain(tag).collect())
@@ -195,11 +196,9 @@ impl Mutation for op::UpdateSecret {
     ];
 
     fn access(view: &View<'_>, input: &UpdateSecretRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![with_key(
-            access(view, &input.secret_id)?,
-            "secretsmanager:Description",
-            input.description.as_ref(),
-        )])
+        let update = access(view, &input.secret_id)?;
+        let update = with_key(update, "secretsmanager:Description", input.description.as_ref());
+        Ok(vec![with_key(update, "secretsmanager:KmsKeyId", input.kms_key_id.as_ref())])
     }
 
     fn run(

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use barque_control::NodeIdentity;
-use barque_identity::{Caller, Identity, Peer, Role};
+use barque_identity::{Caller, Identity, Peer};
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, StopCode, TaskId, TaskStatus, Verbatim};
 use barque_operations::{Consistency, Page};
 use barque_proto::control::v1::services_client::ServicesClient;
@@ -43,7 +43,7 @@ fn cluster() -> ClusterName {
 
 fn request<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
-    let caller = Caller::Authenticated(Identity::new(Role::Operator, "admin").unwrap());
+    let caller = Caller::Authenticated(Identity::root("admin").unwrap());
     request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }

@@ -1,7 +1,7 @@
 //! Security groups through the native API, which must honour the same policies as EC2's.
 
 use barque_control::NodeIdentity;
-use barque_identity::{Caller, Identity, Peer, Role};
+use barque_identity::{Caller, Peer};
 use barque_proto::control::v1::security_groups_client::SecurityGroupsClient;
 use barque_proto::control::v1::{
     ChangeSecurityGroupRulesRequest, CreateSecurityGroupRequest, DeleteSecurityGroupRequest,
@@ -16,7 +16,7 @@ use crate::master::Master;
 
 fn request<T>(user: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    let caller = Caller::Authenticated(Identity::new(Role::Operator, user).unwrap());
+    let caller = Caller::Authenticated(format!("operator/{user}").parse().unwrap());
     request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
@@ -31,7 +31,7 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
         SecurityGroupsClient::new(barque_control::routes(master.operations.clone(), node, catalog, services));
     let create = async |name: &str| {
         let input = CreateSecurityGroupRequest { name: name.into(), description: "test".into() };
-        let created = client.clone().create_security_group(request("admin", input)).await.unwrap();
+        let created = client.clone().create_security_group(request("root:admin", input)).await.unwrap();
         created.into_inner().group.unwrap().id
     };
     let named = create("named").await;
@@ -59,7 +59,7 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
         let changed = client.clone().change_security_group_rules(request("ann", input)).await;
         assert_eq!(changed.err().map(|status| status.code()), expected, "{group} {egress}");
     }
-    for (user, expected) in [("ann", denied), ("admin", None)] {
+    for (user, expected) in [("ann", denied), ("root:admin", None)] {
         let input = request(user, DeleteSecurityGroupRequest { group: "tagged".into() });
         assert_eq!(client.clone().delete_security_group(input).await.err().map(|it| it.code()), expected);
     }

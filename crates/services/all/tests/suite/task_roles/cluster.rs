@@ -70,7 +70,9 @@ pub(super) fn definition(execution_role: &str, references: &[&str]) -> TaskDefin
 
 pub(super) fn request<T>(role: Role, name: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    let caller = Caller::Authenticated(Identity::new(role, name).expect("the name is valid"));
+    let caller = Caller::Authenticated(
+        format!("{}/{name}", role.as_str()).parse::<Identity>().expect("the name is valid"),
+    );
     request.extensions_mut().insert(Peer { address: None, caller, issued_at: None, expires_at: None });
     request
 }
@@ -85,6 +87,7 @@ impl Cluster {
         master.propose(Command::CreateCluster(CreateCluster { name: cluster.clone(), tags: vec![] })).await;
         let capabilities = [
             barque_model::capability::SECRET_FILES,
+            barque_model::managed::KEYS_CAPABILITY,
             "com.amazonaws.ecs.capability.task-iam-role",
             "ecs.capability.docker-plugin.local",
             "ecs.capability.secrets.ssm.environment-variables",
@@ -127,9 +130,10 @@ impl Cluster {
 
     /// Registers a definition and starts a task of it on [`OWN`].
     pub(super) async fn launch(&self, spec: TaskDefinitionSpec) -> Result<Agent<'_>, Status> {
-        let register = request(Role::Operator, "admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
+        let register =
+            request(Role::Operator, "root:admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
         TaskDefinitionsClient::new(self.routes.clone()).register_task_definition(register).await?;
-        self.launch_as("admin").await
+        self.launch_as("root:admin").await
     }
 
     /// Starts a task of the latest definition as an operator.

@@ -217,9 +217,9 @@ async fn callers_can_see_but_not_change_or_use_managed_resources() {
     let file = GetFileRequest { task: id.clone(), path: "/pki/key".into(), ..Default::default() };
     let delete = DeleteServiceRequest { service: NAME.into(), force: true, ..Default::default() };
     for result in [
-        tasks.stop_task(request(Role::Operator, "admin", stop)).await.map(drop),
-        tasks.get_file(request(Role::Operator, "admin", file)).await.map(drop),
-        services.delete_service(request(Role::Operator, "admin", delete)).await.map(drop),
+        tasks.stop_task(request(Role::Operator, "root:admin", stop)).await.map(drop),
+        tasks.get_file(request(Role::Operator, "root:admin", file)).await.map(drop),
+        services.delete_service(request(Role::Operator, "root:admin", delete)).await.map(drop),
     ] {
         assert!(result.as_ref().unwrap_err().message().contains("managed by EKS"), "{result:?}");
     }
@@ -272,7 +272,7 @@ async fn managed_task_gets_its_keys_and_its_image_without_a_role() {
     }
     call(&cluster, &login, "ecs:ListClusters", json!({})).await.unwrap_err();
 
-    let ordinary = cluster.launch_as("admin").await.unwrap().task.parse().unwrap();
+    let ordinary = cluster.launch_as("root:admin").await.unwrap().task.parse().unwrap();
     let ordinary = operations.replica().with_state(|state| state.task(ordinary).cloned()).unwrap();
     assert_eq!(operations.managed_secret(&ordinary, "key").await.unwrap_err().kind, ErrorKind::AccessDenied);
 }

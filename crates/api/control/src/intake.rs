@@ -1,0 +1,3 @@
+//! Limits of incoming gRPC messages.
+
+pub(crate) mod elements;
