@@ -281,7 +281,7 @@ impl MasterContext {
             self.authorize_pass_roles(context, &command).await?;
         }
 
-        let command = self.attach_pending_commit(command);
+        let command = self.attach_claims(self.attach_pending_commit(command), Vec::new())?;
         let records = context
             .as_ref()
             .map(|context| context.claim_records(self.replica().wall_clock()))

@@ -35,6 +35,7 @@ pub mod webhook;
 
 mod attach;
 mod local;
+mod share;
 mod store;
 
 pub use barque_replica::Consistency;

@@ -258,3 +258,28 @@ async fn call_that_was_not_authorized_changes_nothing() {
 
     assert_eq!(error.kind, ErrorKind::Server, "{error}");
 }
+
+#[tokio::test]
+async fn task_definitions_are_charged_by_size_until_they_are_deleted() {
+    let world = World::empty().await;
+    let operations = &world.operations;
+    allow(operations, &json!({"Effect": "Allow", "Action": "ecs:*", "Resource": "*"})).await;
+    let claims = || operations.replica().with_state(|state| state.store().count("claim:task-definition"));
+
+    let mut large = spec("web", 0, 32, &[]);
+    large.containers[0].command = vec!["x".repeat(20_000)];
+    let register = |requester| {
+        call(operations, requester, async |operations: Operations| {
+            operations.register_task_definition(&root(), large.clone()).await
+        })
+    };
+    for registered in futures::future::join_all((0..8).map(|_| register(ann()))).await {
+        registered.unwrap();
+    }
+    register(requester(Principal::Root)).await.unwrap();
+    assert_eq!(claims(), 8 * 3);
+
+    operations.deregister_task_definition(&root(), "web:1").await.unwrap();
+    operations.delete_task_definitions(&root(), &["web:1".to_owned()]).await.unwrap();
+    assert_eq!(claims(), 7 * 3);
+}
