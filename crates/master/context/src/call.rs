@@ -281,7 +281,10 @@ impl MasterContext {
             self.authorize_pass_roles(context, &command).await?;
         }
 
-        let command = self.attach_claims(self.attach_pending_commit(command), Vec::new())?;
+        let requester = context.as_ref().and_then(|context| Some(&context.restricted.get()?.requester));
+        let log_grants = Box::pin(self.log_grant_writes(requester, command.inner())).await?;
+        let command = self.attach_claims(self.attach_pending_commit(command), log_grants)?;
+
         let records = context
             .as_ref()
             .map(|context| context.claim_records(self.replica().wall_clock()))

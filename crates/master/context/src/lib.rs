@@ -22,6 +22,7 @@ pub mod ecs_api;
 pub mod error;
 pub mod function;
 pub mod instance_profile;
+pub mod log_grant;
 pub mod managed;
 pub mod rate;
 pub mod resolve;

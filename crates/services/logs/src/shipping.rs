@@ -6,6 +6,7 @@
 
 use crate::ingest::{Batch, Line, ingest};
 use barque_context::access::{Principal, Requester};
+use barque_context::log_grant::{self, CREATABLE_PREFIX};
 use barque_context::{Consistency, MasterContext, OperationError};
 use barque_identity::{Caller, Peer};
 use barque_model::container_definition::LogDriver;
@@ -20,8 +21,6 @@ use tonic::{Request, Response, Status};
 const AGENT_GROUP: &str = "/barque/agents";
 /// The prefixes of the groups that services write to, which tasks without a role must not.
 const RESERVED_PREFIXES: [&str; 2] = ["/aws/", "/barque/"];
-/// The prefix of the groups that tasks without a role may create.
-const CREATABLE_PREFIX: &str = "/ecs/";
 /// Maximum size of a request: a full batch with its names.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
@@ -114,9 +113,25 @@ impl LogServer {
         }
         match self.0.log_session(&task, &definition.spec) {
             Ok(Some(session)) => Ok(session.into()),
-            Ok(None) => check_without_role(&task, batch).map(|()| root()),
+            Ok(None) => {
+                check_without_role(&task, batch)?;
+                self.check_grant(&definition, &batch.group).map(|()| root())
+            }
             Err(error) => Err(Status::permission_denied(error.message)),
         }
+    }
+
+    /// Limits a task without a role to the groups for which its family has a [grant](log_grant).
+    fn check_grant(&self, definition: &TaskDefinition, group: &str) -> Result<(), Status> {
+        if self.0.replica().with_state(|state| log_grant::exists(state, &definition.id.family, group)) {
+            return Ok(());
+        }
+
+        Err(Status::permission_denied(format!(
+            "AccessDeniedException: The task has no execution role, and {} had no permission to write to '{group}' when \
+             it registered the definition. Give the task an execution role.",
+            definition.registered_by
+        )))
     }
 
     /// Returns the stream of an agent's own log: `CLUSTER/HOST/INSTANCE`.
