@@ -56,6 +56,7 @@ pub(super) async fn serve_grpc(
         .layer(InterceptorLayer::new(observer))
         .layer(barque_control::TelemetryLayer)
         .layer(authorization)
+        .layer(barque_control::IntakeLayer::default())
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)
