@@ -5,6 +5,7 @@
 mod application_autoscaling;
 mod autoscaling;
 mod bad_rows;
+mod both_apis;
 mod chunks;
 mod cloud_map;
 mod cloudwatch;
