@@ -61,6 +61,7 @@ mod runtime_faults;
 mod scale_out;
 mod scenarios;
 mod schedules;
+mod security;
 mod separate_machines;
 mod service_scaling;
 mod settings;
