@@ -177,6 +177,7 @@ pub(super) fn sandbox(labels: &HashMap<String, String>) -> Option<SandboxSpec> {
         limits: barque_runtime::ResourceLimits::default(),
         uses_service_discovery: labels.contains_key(LABEL_SERVICE_DISCOVERY),
         needs_early_listener: labels.contains_key(LABEL_EARLY_LISTENER),
+        ..SandboxSpec::default()
     })
 }
 

@@ -1,12 +1,11 @@
 //! The runtime's state on this host: its tasks, their shims, and recovery after a shim dies.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::net::Ipv4Addr;
 use std::process::Stdio;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 use barque_host::cgroup::{self, CgroupLayout};
 use barque_host::metadata_listener::{ListenerOptions, MetadataListeners};
@@ -49,6 +48,8 @@ pub(super) struct Host {
     /// Networks of `awsvpc` tasks; `None` in rootless mode.
     pub(super) task_networks: Option<TaskNetworks>,
     pub(super) cgroups: CgroupLayout,
+    /// Whether tasks can have file systems of a fixed size.
+    pub(super) supports_disks: bool,
     pub(super) events: EventHub,
     pub(super) metadata_listeners: MetadataListeners,
     pub(super) zygote: Zygote,
@@ -339,11 +340,13 @@ impl Host {
             return Ok(());
         }
         let task: Option<TaskRecord> = layout::read_json(&self.task_dir(&id.task).record());
-        let (networks, attachment) = self
-            .task_networks
-            .as_ref()
-            .zip(task.and_then(TaskRecord::attachment))
-            .ok_or(ConnectError::NoAddress)?;
+        let task = task.ok_or(ConnectError::NoAddress)?;
+        if task.blocks_link_local {
+            barque_host::network::block_link_local_from_process(pid).await?;
+        }
+
+        let (networks, attachment) =
+            self.task_networks.as_ref().zip(task.attachment()).ok_or(ConnectError::NoAddress)?;
         Ok(networks.connect(&id.task, attachment, pid).await?)
     }
 

@@ -6,6 +6,7 @@
 //!                     shim.sock shim.log
 //!                     logs/<container>/   log files
 //!                     volumes/<volume>/   task-scoped volumes
+//!                     disks/              images that the shim mounts at volumes/ or below it
 //!                     mounts/             staging mounts used while a container is created
 //!                     containers/<container>/record.json   container record; the container exists if this does
 //!                                            request.json  create request without secrets, used to restart it
@@ -18,11 +19,11 @@
 //!
 //! Every record is written to a temporary file and renamed, so updates are atomic.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use barque_host::cgroup::Limits;
@@ -59,6 +60,13 @@ impl TaskDir {
     /// Returns the directory of a task-scoped volume.
     pub(crate) fn volume(&self, name: &str) -> PathBuf {
         self.0.join("volumes").join(name)
+    }
+    pub(crate) fn disks(&self) -> PathBuf {
+        self.0.join("disks")
+    }
+    /// Returns the image that is mounted at [`Self::volume`].
+    pub(crate) fn disk_image(&self, volume: &str) -> PathBuf {
+        self.disks().join(format!("~{volume}.img"))
     }
     /// Returns the staging path of a mount, used while the container's process is created. It is outside the
     /// directory that is removed with the container.
@@ -148,6 +156,14 @@ pub(crate) struct TaskRecord {
     /// Whether the containers use the agent for DNS.
     #[serde(rename = "finds_services")]
     pub(crate) uses_service_discovery: bool,
+    /// The size of the file system for the writable layers and the task-scoped volumes, if they are limited.
+    #[serde(default)]
+    pub(crate) ephemeral_storage_gib: Option<u32>,
+    /// The task-scoped volumes that are file systems of their own.
+    #[serde(default)]
+    pub(crate) volume_sizes_gib: BTreeMap<String, u32>,
+    #[serde(default)]
+    pub(crate) blocks_link_local: bool,
 }
 
 impl TaskRecord {

@@ -61,6 +61,7 @@ mod access;
 mod client;
 mod config;
 mod descriptor;
+mod disk;
 mod error;
 mod etc_files;
 mod exec;

@@ -1,9 +1,8 @@
 //! Probes whether the `oci` runtime can work on this host.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
 use std::process::Command;
+use std::{fs, io};
 
 use barque_host::CgroupError;
 use barque_host::cgroup::CgroupLayout;
@@ -93,6 +92,10 @@ pub fn probe() -> Result<Support, ProbeError> {
     }
     if let Err(reason) = probe_masquerade() {
         warnings.push(format!("containers cannot reach destinations beyond this host: {reason}"));
+    }
+    if let Err(reason) = crate::disk::probe(&std::env::temp_dir()) {
+        warnings
+            .push(format!("Fargate tasks cannot run, because their disk space cannot be limited: {reason}"));
     }
     let version = match cgroups {
         CgroupLayout::V1(_) => "version 1",

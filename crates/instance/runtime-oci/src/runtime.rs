@@ -1,12 +1,12 @@
 //! The [`Runtime`] implementation, which calls shims and reads their records.
 
+use crate::disk;
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 use barque_files::{Archive, FileStat, FilesError};
 use barque_host::cgroup::{self, CgroupLayout, Limits};
@@ -90,6 +90,7 @@ impl OciRuntime {
             images: ImageStore::open(&config.images)?,
             bridge: Bridge::new(config.bridge.clone()),
             task_networks,
+            supports_disks: supports_disks(&tasks).await,
             cgroups: CgroupLayout::detect().map_err(unavailable)?,
             events: EventHub::default(),
             metadata_listeners: MetadataListeners::default(),
@@ -149,6 +150,8 @@ impl Runtime for OciRuntime {
         }
         let optional = [
             (is_root, capability::PRIVILEGED.to_owned()),
+            (self.host.supports_disks, capability::EPHEMERAL_STORAGE.to_owned()),
+            (self.host.supports_disks, capability::SIZED_VOLUMES.to_owned()),
             (is_root, capability::barque("volume-options")),
             (is_root, capability::SHARED_NAMESPACES.to_owned()),
             (is_root, capability::TASK_INTERFACE.to_owned()),
@@ -204,8 +207,9 @@ impl Runtime for OciRuntime {
 
     async fn written_bytes(&self, containers: &[ContainerId]) -> Result<u64, RuntimeError> {
         let layers = containers.iter().map(|id| self.host.container_dir(id).0.join("upper"));
-        let volumes = containers.first().map(|id| self.host.task_dir(&id.task).volume(""));
-        let dirs: Vec<_> = layers.chain(volumes).collect();
+        let task = containers.first().map(|id| self.host.task_dir(&id.task));
+        let dirs: Vec<_> =
+            layers.chain(task.iter().flat_map(|task| [task.volume(""), task.disks()])).collect();
 
         let size = tokio::task::spawn_blocking(move || dirs.iter().map(|dir| layout::tree_bytes(dir)).sum());
         Ok(size.await.unwrap_or_default())
@@ -253,6 +257,9 @@ impl Runtime for OciRuntime {
                     interface,
                     security_groups: sandbox.security_groups.clone(),
                     uses_service_discovery: sandbox.uses_service_discovery,
+                    ephemeral_storage_gib: sandbox.ephemeral_storage_gib,
+                    volume_sizes_gib: sandbox.volume_sizes_gib.clone(),
+                    blocks_link_local: sandbox.blocks_link_local,
                     cgroup: format!("{}/{}", host.config.cgroup_parent.trim_end_matches('/'), sandbox.task.0),
                 };
                 if record.interface.is_some() {
@@ -265,6 +272,7 @@ impl Runtime for OciRuntime {
             }
         };
         if host.shim_or_recover(&sandbox.task).await?.is_none() {
+            create_disks(&task, &record).await?;
             cgroup::limit_task(&host.cgroups, &record.cgroup, &limits).map_err(unavailable)?;
             host.spawn_shim(&task).await?;
         }
@@ -635,6 +643,29 @@ impl Runtime for OciRuntime {
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
         Ok(Box::new(access::connect(&self.host, id, port).await?))
     }
+}
+
+async fn create_disks(task: &TaskDir, record: &TaskRecord) -> Result<(), RuntimeError> {
+    if record.ephemeral_storage_gib.is_none() && record.volume_sizes_gib.is_empty() {
+        return Ok(());
+    }
+
+    let task = task.clone();
+    let record = record.clone();
+    let created =
+        tokio::task::spawn_blocking(move || disk::create_all(&task, &record)).await.map_err(unavailable)?;
+    created.map_err(|error| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, error.to_string()))
+}
+
+/// Returns whether this host can limit the disk space of tasks. `tasks` is the directory of all tasks.
+async fn supports_disks(tasks: &Path) -> bool {
+    if is_rootless() {
+        return false;
+    }
+
+    let tasks = tasks.to_owned();
+    let Ok(result) = tokio::task::spawn_blocking(move || disk::probe(&tasks)).await else { return false };
+    result.inspect_err(|error| tracing::warn!(%error, "this host cannot run Fargate tasks")).is_ok()
 }
 
 fn is_apparmor_enabled() -> bool {

@@ -42,12 +42,11 @@ use tokio_util::task::TaskTracker;
 pub use config::{LatencyRange, SimConfig};
 pub use world::SimWorld;
 
-use barque_runtime::capability;
 use barque_runtime::{
     ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo,
     LogLine, LogQuery, MetadataListener, ObservedContainer, PortStream, PullBehavior, PulledImage,
     RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec,
-    StartedContainer, TaskKey,
+    StartedContainer, TaskKey, capability,
 };
 use behaviour::{EXIT_SIGKILL, OnStop};
 use instance::{IMAGE_BYTES, image_id, not_found};
@@ -146,7 +145,13 @@ impl Runtime for SimRuntime {
 
     fn capabilities(&self) -> Vec<String> {
         let mut capabilities = capability::common_capabilities(API_MINORS);
-        let fixed = [capability::PRIVILEGED, capability::SHARED_NAMESPACES, capability::TASK_INTERFACE];
+        let fixed = [
+            capability::PRIVILEGED,
+            capability::SHARED_NAMESPACES,
+            capability::TASK_INTERFACE,
+            capability::EPHEMERAL_STORAGE,
+            capability::SIZED_VOLUMES,
+        ];
         capabilities.extend(fixed.map(str::to_owned));
         capabilities.extend(capability::HOST_DEPENDENT.map(capability::barque));
         capabilities

@@ -14,6 +14,11 @@ pub const SHARED_NAMESPACES: &str = "ecs.capability.pid-ipc-namespace-sharing";
 /// Tasks with their own network interface (`awsvpc`).
 pub const TASK_INTERFACE: &str = "ecs.capability.task-eni";
 
+/// A limit on the disk space of a task.
+pub const EPHEMERAL_STORAGE: &str = "barque.capability.ephemeral-storage";
+/// Task-scoped volumes of a given size.
+pub const SIZED_VOLUMES: &str = "ecs.capability.storage.ebs-task-volume-attach";
+
 /// AppArmor profiles.
 pub const APPARMOR: &str = "com.amazonaws.ecs.capability.apparmor";
 

@@ -182,6 +182,13 @@ pub struct SandboxSpec {
     /// Whether a container in mode `bridge` must have its metadata listener before its process starts. The task
     /// must have one container and publish no ports. Only the `docker` runtime opens listeners later otherwise.
     pub needs_early_listener: bool,
+    /// The disk space that the writable layers and the task-scoped volumes share, in GiB. `None` means no limit. It needs
+    /// the capability [`EPHEMERAL_STORAGE`](crate::capability::EPHEMERAL_STORAGE), like the next two fields.
+    pub ephemeral_storage_gib: Option<u32>,
+    /// The task-scoped volumes that are file systems of their own, with their sizes in GiB.
+    pub volume_sizes_gib: BTreeMap<String, u32>,
+    /// Whether the containers are kept away from link-local addresses, even if the host allows them to other tasks.
+    pub blocks_link_local: bool,
 }
 
 /// A container to create. The sandbox of its task must already exist.

@@ -57,6 +57,7 @@ pub(super) fn sandbox(
         uses_service_discovery: !uses_dns_port(definition),
         // A function's runtime exits if its first request to the Runtime API fails.
         needs_early_listener: barque_model::function::is_function_task(task, definition),
+        ..SandboxSpec::default()
     })
 }
 

@@ -24,10 +24,15 @@ use crate::protocol::CreateContainer;
 
 /// Mounts the image layers with a writable layer on top. The mount is in the shim's mount namespace and
 /// disappears with it.
-pub(super) fn mount_root(dir: &ContainerDir, spec: &CreateContainer, is_rootless: bool) -> io::Result<()> {
+pub(super) fn mount_root(
+    dir: &ContainerDir,
+    writable: &ContainerDir,
+    spec: &CreateContainer,
+    is_rootless: bool,
+) -> io::Result<()> {
     let empty = dir.0.join("empty");
-    let upper = dir.0.join("upper");
-    let work = dir.0.join("work");
+    let upper = writable.0.join("upper");
+    let work = writable.0.join("work");
     let rootfs = dir.rootfs();
     for path in [&empty, &upper, &work, &rootfs] {
         fs::create_dir_all(path)?;

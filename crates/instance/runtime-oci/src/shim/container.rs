@@ -82,7 +82,8 @@ impl Container {
         let failed = |operation: &str, err: &dyn std::fmt::Display| {
             Failure::new(FailureKind::Create, format!("{operation}: {err}"))
         };
-        bundle::mount_root(&dir, &spec, rootless.is_some())
+        shared.prepare_disk(&spec.record).map_err(|err| failed("failed to prepare the task's disk", &err))?;
+        bundle::mount_root(&dir, &shared.writable(&spec.record), &spec, rootless.is_some())
             .map_err(|err| failed("failed to mount the image", &err))?;
         let configure = || -> Result<(Program, Value, LogWriter), Failure> {
             let create_error = |err: ShimError| Failure::new(FailureKind::Create, err);

@@ -80,7 +80,7 @@ pub(super) fn all(
     });
     requested.extend(gpu_mounts.chain(devices).map(|mount| (mount, None)));
     for file in NETWORK_FILES {
-        let mount = json!({ "destination": format!("/etc/{file}"), "type": "bind", "source": dir.etc(file),
+        let mount = json!({ "destination": format!("/etc/{file}"), "type": "bind", "source": shared.writable(&spec.record).etc(file),
             "options": ["rbind", "rprivate", if spec.readonly_root { "ro" } else { "rw" }] });
         if !requested.iter().any(|(other, _)| destination_of(other) == destination_of(&mount)) {
             requested.insert(0, (mount, None));

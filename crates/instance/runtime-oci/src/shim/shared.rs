@@ -1,5 +1,6 @@
-//! Namespaces that the containers of a task share, as set by `pidMode` and `ipcMode`.
+//! What the containers of a task share: its file systems, and the namespaces that `pidMode` and `ipcMode` select.
 
+use crate::layout::{ContainerDir, ContainerRecord};
 use std::rc::Rc;
 use std::{fs, io};
 
@@ -29,6 +30,8 @@ impl SharedResources {
     ///
     /// Fails if a namespace, mount or the pause process cannot be created.
     pub(super) fn create(task: TaskDir, record: TaskRecord) -> io::Result<Self> {
+        crate::disk::mount_all(&task, &record).map_err(io::Error::other)?;
+
         if record.ipc_mode == NamespaceMode::Task {
             unshare(CloneFlags::CLONE_NEWIPC)?;
             fs::create_dir_all(task.shared_memory())?;
@@ -40,6 +43,35 @@ impl SharedResources {
         let is_shared = record.pid_mode == NamespaceMode::Task;
         let pause_pid = is_shared.then(|| pause::start(&init, &task.0)).transpose()?;
         Ok(Self { task, record, pause_pid, init: Rc::new(init) })
+    }
+
+    /// Returns the directory of what a container can write outside its volumes: its layer and its files in `/etc`.
+    pub(super) fn writable(&self, container: &ContainerRecord) -> ContainerDir {
+        match self.record.ephemeral_storage_gib {
+            // Volume names cannot contain `~`.
+            Some(_) => ContainerDir(self.task.volume(&format!("~{}", container.runtime_id))),
+            None => self.task.container(&container.name),
+        }
+    }
+
+    /// Repeats on the task's own file system what the agent has prepared for a container on the host's.
+    pub(super) fn prepare_disk(&self, container: &ContainerRecord) -> io::Result<()> {
+        let etc = self.writable(container).etc("");
+        if self.record.ephemeral_storage_gib.is_none() || etc.exists() {
+            return Ok(());
+        }
+
+        let volumes = self.task.volume("").canonicalize()?;
+        for volume in container.volumes.iter().filter(|volume| volume.path.parent() == Some(&volumes)) {
+            fs::create_dir_all(&volume.path)?;
+        }
+
+        fs::create_dir_all(&etc)?;
+        for file in fs::read_dir(self.task.container(&container.name).etc(""))? {
+            let file = file?;
+            fs::copy(file.path(), etc.join(file.file_name()))?;
+        }
+        Ok(())
     }
 
     /// Returns a container's OCI `namespaces` list. Unlisted namespaces are inherited from the shim, whose
