@@ -116,6 +116,15 @@ impl MasterContext {
         role.map(|role| self.assume_role_after_task(task, role)).transpose()
     }
 
+    /// Returns a session of a task's own role, if it has one that can be assumed.
+    #[must_use]
+    pub fn task_role_session(&self, task: &Task) -> Option<RoleSession> {
+        let definition =
+            self.replica().with_state(|state| state.task_definition(&task.definition).cloned())?;
+        let role = Some(task.overrides.task_role(&definition.spec)).filter(|role| !role.is_empty())?;
+        self.assume_role_after_task(task, ServiceRole::Task(role)).ok()
+    }
+
     fn profile_of(&self, task: &Task) -> Option<String> {
         let instance = task.instance.filter(|_| task.launch_type != LaunchType::Fargate);
         self.replica().with_state(|state| instance_profile::of(state, state.instance(instance?)?))

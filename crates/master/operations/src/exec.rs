@@ -24,6 +24,8 @@ pub struct ExecTarget {
     pub index: usize,
     /// The container name.
     pub container: String,
+    /// The log group for the transcript of the session, if the cluster requires one.
+    pub log_group: Option<String>,
 }
 
 impl Operations {
@@ -47,12 +49,12 @@ impl Operations {
 
         let found = self.read(Consistency::Linearizable, |state| {
             let cluster = resolve::cluster(state, self.scope(), cluster)?;
-            cluster.settings.execute_command.as_ref().map_or(Ok(()), check_supported)?;
+            let log_group = cluster.settings.execute_command.as_ref().map_or(Ok(None), log_group)?;
             let task = resolve::task(state, self.scope(), &cluster.name, task)?;
             managed::check_task(state, task)?;
-            Ok(self.task_view(state, task))
+            Ok((self.task_view(state, task), log_group))
         });
-        let view = found.await?;
+        let (view, log_group) = found.await?;
         let (index, container) = select_container(&view.task, container.filter(|name| !name.is_empty()))?;
         let accepts_commands = view.task.desired_status == DesiredStatus::Running
             && container.last_status == TaskStatus::Running
@@ -65,11 +67,11 @@ impl Operations {
             return Err(OperationError::new(ErrorKind::TargetNotConnected, message));
         }
         let container = container.name.clone();
-        Ok(ExecTarget { task: view, index, container })
+        Ok(ExecTarget { task: view, index, container, log_group })
     }
 
     /// Authorizes a command of the native API, and returns its task. Unlike `ExecuteCommand`, it can run in a task for
-    /// which commands are not enabled, if the caller may force that and could have enabled them.
+    /// which commands are not enabled, or without a required transcript, if the caller may force that and could have enabled them.
     ///
     /// # Errors
     ///
@@ -108,7 +110,7 @@ impl Operations {
 
         let settings = found.and_then(|cluster| cluster.settings.execute_command.as_ref());
         let is_refused = |task: &&Arc<Task>| {
-            !task.enable_execute_command || settings.is_some_and(|it| check_supported(it).is_err())
+            !task.enable_execute_command || settings.is_some_and(|it| !matches!(log_group(it), Ok(None)))
         };
         let Some(task) = task.filter(|task| may_force && is_refused(task)) else { return vec![execute] };
 
@@ -120,16 +122,17 @@ impl Operations {
     }
 }
 
-/// Rejects sessions if the cluster requires session logging or KMS encryption, which are not supported.
-fn check_supported(config: &ExecuteCommandConfiguration) -> Result<(), OperationError> {
-    let setting = match (config.kms_key_id.as_str(), config.logging) {
-        ("", ExecuteCommandLogging::None | ExecuteCommandLogging::Default) => return Ok(()),
-        ("", ExecuteCommandLogging::Override) => "logging=OVERRIDE",
-        _ => "kmsKeyId",
+/// Returns the log group to which a cluster's sessions must be logged. Rejects sessions that need KMS or S3.
+fn log_group(config: &ExecuteCommandConfiguration) -> Result<Option<String>, OperationError> {
+    let log = config.log.as_ref().filter(|_| config.logging == ExecuteCommandLogging::Override);
+    let setting = match log {
+        _ if !config.kms_key_id.is_empty() => "kmsKeyId",
+        Some(log) if !log.bucket.is_empty() => "s3BucketName",
+        _ => return Ok(log.map(|log| log.log_group.clone()).filter(|name| !name.is_empty())),
     };
     Err(OperationError::invalid(format!(
         "The cluster's executeCommandConfiguration requires '{setting}', which this server does not \
-         support yet. Remove it with UpdateCluster to run commands."
+         support. Remove it with UpdateCluster to run commands."
     )))
 }
 

@@ -55,7 +55,7 @@ pub fn build() -> Services {
 #[must_use]
 pub fn gateway(config: &Config, services: &Services) -> Gateway {
     let mut served = kit_services(&config.master, services);
-    served.extend(barque_ecs::services(config));
+    served.extend(barque_ecs::services(config, services));
     Gateway::new(config, served)
 }
 

@@ -18,6 +18,7 @@
 //! - Both directions are bounded. Input that does not fit in the queue is not acknowledged, so the client
 //!   retransmits it.
 //! - The command loses its terminal whenever the client disconnects, for any reason.
+//! - If the cluster logs sessions, output is queued for the transcript before the client receives it.
 //!
 //! The protocol details come from the sources of AWS's `session-manager-plugin` and `amazon-ssm-agent`.
 //!
@@ -29,7 +30,9 @@ mod delivery;
 mod frame;
 mod session;
 mod ticket;
+mod transcript;
 
+use barque_service_kit::Services;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -63,6 +66,7 @@ pub(crate) struct Sessions(Arc<Shared>);
 
 struct Shared {
     operations: Operations,
+    services: Services,
     tickets: Tickets,
     slots: CallerLimiter,
     /// Limits the connections that have not presented a ticket yet.
@@ -97,9 +101,10 @@ impl Drop for ActiveSession<'_> {
 
 impl Sessions {
     /// Creates an empty session registry.
-    pub(crate) fn new(operations: Operations, tickets: Tickets, limits: Limits) -> Self {
+    pub(crate) fn new(operations: Operations, services: Services, tickets: Tickets, limits: Limits) -> Self {
         Self(Arc::new(Shared {
             operations,
+            services,
             tickets,
             slots: CallerLimiter::new(limits.sessions_max, limits.sessions_max),
             unauthenticated: CallerLimiter::new(limits.pending_bodies_max.0, limits.pending_bodies_max.1),

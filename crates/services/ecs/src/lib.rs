@@ -50,11 +50,12 @@ pub use ssm::service as session_service;
 const TABLE: &str = include_str!("../model/ecs.json");
 
 /// Returns what a gateway serves for ECS: its API, and the Systems Manager operations on `ExecuteCommand` sessions.
+/// The transcripts of those sessions go to the Logs service among `others`.
 #[must_use]
-pub fn services(config: &Config) -> Vec<Box<dyn Service>> {
+pub fn services(config: &Config, others: &Services) -> Vec<Box<dyn Service>> {
     let operations = Operations::from(config.master.clone());
     let tickets = Tickets::new(Arc::clone(&config.credentials), Arc::clone(&config.clock));
-    let sessions = Sessions::new(operations.clone(), tickets, config.limits);
+    let sessions = Sessions::new(operations.clone(), others.clone(), tickets, config.limits);
 
     let ecs = Ecs::new(operations, Some(sessions.clone()));
     let ssm = session_service(move |id, caller| sessions.end(id, caller));

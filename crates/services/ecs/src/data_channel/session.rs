@@ -1,7 +1,11 @@
 //! Runs one session: authentication, authorization, handshake, then the command's terminal.
 
+use super::transcript::Transcript;
+use barque_operations::exec::ExecTarget;
+use bytes::Bytes;
 use std::collections::VecDeque;
 use std::time::Duration;
+use tokio::sync::mpsc::Sender;
 
 use barque_identity::{CallerPermit, ConnectionSlot};
 use barque_operations::access::Requester;
@@ -146,9 +150,8 @@ async fn run_authorized<S: AsyncRead + AsyncWrite + Unpin>(
         Ok(operations) => operations,
         Err(denial) => return Ok(End::with_message(denial.0.message)),
     };
-    let caller = Caller { principal: operations.identify(&requester.principal).0 };
     tokio::select! {
-        ended = run_session(client, ticket, &caller, sessions, end) => ended,
+        ended = run_session(client, ticket, requester, sessions, end) => ended,
         denial = operations.until_denied() => Ok(End::with_message(denial.message)),
     }
 }
@@ -176,7 +179,7 @@ async fn admit(
 async fn run_session<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     ticket: &Ticket,
-    caller: &Caller,
+    requester: &Requester,
     sessions: &Shared,
     end: &CancellationToken,
 ) -> Result<End, Disconnected> {
@@ -192,26 +195,52 @@ async fn run_session<S: AsyncRead + AsyncWrite + Unpin>(
     let complete = json!({"HandshakeTimeToComplete": took_ns, "CustomerMessage": ""});
     client.send(payload::HANDSHAKE_COMPLETE, complete.to_string().into()).await?;
 
-    let started = async {
-        let operations = &sessions.operations;
-        let cluster = Some(ticket.cluster.as_str());
-        let container = Some(ticket.container.as_str());
-        let target = operations.exec_target(cluster, &ticket.task, container).await?;
-        let exec_request = ContainerExecRequest {
-            task: target.task.task.id.to_string(),
-            container: target.container,
-            command: ticket.command.clone(),
-            tty: true,
-            // The client sends its size right after the handshake.
-            columns: 0,
-            rows: 0,
-        };
-        operations.exec(caller, &target.task.task, exec_request).await
-    };
-    match started.await {
-        Ok(stream) => relay(client, stream, end).await,
-        Err(error) => Ok(End::with_message(error.message)),
+    match start(ticket, requester, sessions).await {
+        Ok((stream, transcript)) => relay(client, stream, transcript, end).await,
+        Err(message) => Ok(End::with_message(message)),
     }
+}
+
+/// Starts the transcript, if the cluster requires one, and then the command. The error is a message for the client.
+async fn start(
+    ticket: &Ticket,
+    requester: &Requester,
+    sessions: &Shared,
+) -> Result<(AgentStream, Option<Sender<Bytes>>), String> {
+    let operations = &sessions.operations;
+    let target = operations.exec_target(Some(&ticket.cluster), &ticket.task, Some(&ticket.container));
+    let ExecTarget { task, container, log_group, .. } = target.await.map_err(|error| error.message)?;
+
+    let mut transcript = None;
+    if let Some(group) = log_group {
+        let master = operations.to_context();
+        let log = Transcript {
+            master,
+            services: sessions.services.clone(),
+            group: group.clone(),
+            stream: ticket.session.clone(),
+        };
+        let started = Box::pin(log.start(&task.task, requester, &sessions.tasks)).await;
+        transcript = Some(started.map_err(|error| {
+            format!(
+                "The cluster logs sessions to {group}, but neither the task's role nor you can write there: {}",
+                error.message
+            )
+        })?);
+    }
+
+    let request = ContainerExecRequest {
+        task: task.task.id.to_string(),
+        container,
+        command: ticket.command.clone(),
+        tty: true,
+        // The client sends its size right after the handshake.
+        columns: 0,
+        rows: 0,
+    };
+    let caller = Caller { principal: operations.identify(&requester.principal).0 };
+    let stream = operations.exec(&caller, &task.task, request).await.map_err(|error| error.message)?;
+    Ok((stream, transcript))
 }
 
 /// Builds the handshake request for an interactive session.
@@ -244,6 +273,7 @@ async fn await_handshake_response<S: AsyncRead + AsyncWrite + Unpin>(
 async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     stream: AgentStream,
+    transcript: Option<Sender<Bytes>>,
     end: &CancellationToken,
 ) -> Result<End, Disconnected> {
     let AgentStream { to_agent, mut from_agent } = stream;
@@ -272,6 +302,9 @@ async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 match agent_frame.and_then(|agent_frame| agent_frame.frame) {
                     Some(AgentFrame::Output(mut output)) => while !output.data.is_empty() {
                         let chunk = output.data.split_to(output.data.len().min(OUTPUT_BYTES_MAX));
+                        if let Some(transcript) = &transcript && transcript.send(chunk.clone()).await.is_err() {
+                            return Ok(End::with_message("The session ended because its transcript cannot be written."));
+                        }
                         client.send(payload::OUTPUT, chunk).await?;
                     },
                     Some(AgentFrame::End(end)) => {

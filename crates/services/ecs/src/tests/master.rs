@@ -69,7 +69,8 @@ impl Master {
         let key = StaticKey::new(KEY, SECRET, ACCOUNT).expect("the example secret has the right length");
         let keys = Arc::new(UserKeys::new(operations.to_context(), Some(key)));
         let config = Config { clock: Arc::new(clock), ..Config::new(operations.to_context(), keys) };
-        let gateway = Gateway::new(&config, crate::services(&config));
+        let gateway =
+            Gateway::new(&config, crate::services(&config, &barque_service_kit::Services::default()));
         let master = Self { gateway, replica, operations, _data: data };
         master
             .propose(Command::CreateCluster(barque_state::command::CreateCluster {
@@ -139,8 +140,7 @@ impl Master {
         status: TaskStatus,
         digest: &str,
     ) {
-        use barque_model::ContainerReport;
-        use barque_model::TaskReport;
+        use barque_model::{ContainerReport, TaskReport};
         use barque_state::command::ReportTasks;
         let current = self.replica.with_state(|state| state.task(task).cloned()).expect("the task exists");
         let containers = current.containers.iter().map(|container| ContainerReport {
