@@ -12,8 +12,7 @@ use tonic::{Request, Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{non_empty, parse_enum, required, tags, value};
-use crate::listed;
-use crate::view;
+use crate::{listed, view};
 
 #[tonic::async_trait]
 impl Clusters for Api {
@@ -45,6 +44,7 @@ impl Clusters for Api {
                 )?,
                 execute_command: value(execute_command)?,
                 capacity: value(capacity)?,
+                default_namespace: None,
                 verbatim: Verbatim::default(),
             };
             let updated = self.operations.update_cluster(self.caller(), non_empty(&cluster), update);

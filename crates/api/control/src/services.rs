@@ -14,8 +14,7 @@ use tonic::{Request, Response, Status};
 use crate::call::{Api, page};
 use crate::error::status;
 use crate::input::{capacity, network, non_empty, parse_enum, tags, value};
-use crate::listed;
-use crate::{service_deployments, view};
+use crate::{listed, service_deployments, view};
 
 #[tonic::async_trait]
 impl Services for Api {
@@ -55,6 +54,7 @@ impl Services for Api {
                 controller: None,
                 revision: None,
                 routing: value(request.routing)?,
+                volumes: value(request.volumes.map(|list| list.items))?,
                 verbatim: Verbatim::default(),
             };
             let caller = self.caller();
@@ -189,6 +189,7 @@ fn service(request: CreateServiceRequest) -> Result<ServiceRequest, Status> {
         settings: value(request.settings.unwrap_or_default())?,
         tags: tags(request.tags)?,
         routing: value(request.routing)?,
+        volumes: value(request.volumes)?,
         role: None,
         verbatim: Verbatim::default(),
     })

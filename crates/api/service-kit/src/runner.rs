@@ -49,8 +49,7 @@ pub async fn transact<T, E: From<StoreError>>(
             let delay_ms = rand::random_range(0..BACKOFF_MS_MAX.min(1 << attempt));
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
-        let mut transaction = Transaction::new(snapshot(master), rand::random());
-        transaction.owner.clone_from(&owner);
+        let mut transaction = Transaction::new(snapshot(master), rand::random()).charged_to(owner.clone());
         let output = mutation(&mut transaction)?;
         let Some(command) = transaction.into_command() else { return Ok(output) };
         let Err(error) = master.commit_transaction(caller, command).await else { return Ok(output) };

@@ -33,7 +33,7 @@ pub struct Transaction<'a> {
     level: u32,
     rng: StdRng,
     /// The caller that is charged for the rows which the transaction creates or enlarges.
-    pub(crate) owner: Option<String>,
+    owner: Option<String>,
 }
 
 impl std::fmt::Debug for Transaction<'_> {
@@ -60,6 +60,12 @@ impl<'a> Transaction<'a> {
         let network_changes = Vec::new();
         let rng = StdRng::from_seed(seed);
         Self { view, base, writes, network_changes, command: None, level: BASE_LEVEL, rng, owner: None }
+    }
+
+    /// Charges `owner` for the rows that the transaction creates or enlarges.
+    #[must_use]
+    pub fn charged_to(self, owner: Option<String>) -> Self {
+        Self { owner, ..self }
     }
 
     /// Creates a resource, or replaces its message and keeps its tags and secret.

@@ -44,6 +44,7 @@ impl ToProto for ClusterSettings {
             container_insights: insights_to_proto(self.container_insights),
             execute_command: self.execute_command.to_proto(),
             capacity: Some(self.capacity.to_proto()),
+            default_namespace_arn: self.default_namespace_arn.clone(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -57,6 +58,7 @@ impl FromProto for ClusterSettings {
             container_insights: insights_from_proto(&proto.container_insights)?,
             execute_command: Option::from_proto(proto.execute_command)?,
             capacity: required(proto.capacity, "capacity")?,
+            default_namespace_arn: proto.default_namespace_arn,
             verbatim: Verbatim(proto.verbatim),
         })
     }

@@ -108,6 +108,7 @@ impl ToProto for ServiceRevision {
             capacity_provider_strategy: self.capacity_provider_strategy.to_proto(),
             network: self.network.to_proto(),
             routing: self.routing.to_proto(),
+            volumes: self.volumes.to_proto(),
             image_digests: self.image_digests.clone(),
         }
     }
@@ -125,6 +126,7 @@ impl FromProto for ServiceRevision {
             capacity_provider_strategy: Vec::from_proto(proto.capacity_provider_strategy)?,
             network: Option::from_proto(proto.network)?,
             routing: FromProto::from_proto(proto.routing)?,
+            volumes: Vec::from_proto(proto.volumes)?,
             image_digests: proto.image_digests,
         })
     }

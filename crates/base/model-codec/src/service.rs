@@ -39,6 +39,7 @@ impl ToProto for Service {
             controller: self.controller.as_str().to_owned(),
             network: self.network.to_proto(),
             routing: self.routing.to_proto(),
+            volumes: self.volumes.to_proto(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -75,6 +76,7 @@ impl FromProto for Service {
             history: Vec::from_proto(proto.history)?,
             network: Option::from_proto(proto.network)?,
             routing: FromProto::from_proto(proto.routing)?,
+            volumes: Vec::from_proto(proto.volumes)?,
             verbatim: Verbatim(proto.verbatim),
         })
     }

@@ -1,4 +1,5 @@
 use barque_model::task::{ContainerOverride, NetworkBinding, TaskTimes};
+use barque_model::volume::VolumeConfiguration;
 use barque_model::{
     ContainerState, DesiredStatus, Failure, HealthStatus, LaunchType, PlacementRules, Routing, StopCode,
     Task, TaskOverride, TaskStatus, Timestamp, Verbatim,
@@ -208,6 +209,8 @@ impl ToProto for TaskOverride {
             memory_mib: self.memory_mib,
             task_role_arn: self.task_role_arn.clone(),
             execution_role_arn: self.execution_role_arn.clone(),
+            ephemeral_storage_gib: self.ephemeral_storage_gib,
+            volumes: self.volumes.to_proto(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -223,8 +226,28 @@ impl FromProto for TaskOverride {
             memory_mib: proto.memory_mib,
             task_role_arn: proto.task_role_arn,
             execution_role_arn: proto.execution_role_arn,
+            ephemeral_storage_gib: proto.ephemeral_storage_gib,
+            volumes: Vec::from_proto(proto.volumes)?,
             verbatim: Verbatim(proto.verbatim),
         })
+    }
+}
+
+impl ToProto for VolumeConfiguration {
+    type Proto = wire::VolumeConfiguration;
+
+    fn to_proto(&self) -> wire::VolumeConfiguration {
+        let Self { name, size_gib, verbatim } = self.clone();
+        wire::VolumeConfiguration { name, size_gib, verbatim }
+    }
+}
+
+impl FromProto for VolumeConfiguration {
+    type Proto = wire::VolumeConfiguration;
+
+    fn from_proto(proto: wire::VolumeConfiguration) -> Result<Self, DecodeError> {
+        let wire::VolumeConfiguration { name, size_gib, verbatim } = proto;
+        Ok(Self { name, size_gib, verbatim })
     }
 }
 

@@ -40,6 +40,12 @@ pub const SERVICE_CONNECT: &str = "ecs.capability.service-connect-v1";
 /// The host can deliver secrets as files in memory.
 pub const SECRET_FILES: &str = "barque.capability.secret-files";
 
+/// The host limits the disk space of a task.
+pub const EPHEMERAL_STORAGE: &str = "barque.capability.ephemeral-storage";
+
+/// The host provides the volumes of `volumeConfigurations`.
+pub const LAUNCH_VOLUMES: &str = "ecs.capability.storage.ebs-task-volume-attach";
+
 /// An attribute name and a predicate that returns whether it is required.
 type Requirement<T> = (&'static str, fn(&T) -> bool);
 
@@ -54,7 +60,7 @@ const TASK_REQUIREMENTS: &[Requirement<TaskDefinitionSpec>] = &[
     }),
     ("ecs.capability.aws-appmesh", |spec| spec.proxy_configuration.is_some()),
     ("ecs.capability.fault-injection", |spec| spec.enable_fault_injection == Some(true)),
-    ("barque.capability.ephemeral-storage", |spec| spec.ephemeral_storage_gib.is_some()),
+    (EPHEMERAL_STORAGE, |spec| spec.ephemeral_storage_gib.is_some()),
     ("barque.capability.isolated-sandbox", |spec| {
         spec.trusted_execution.as_ref().is_some_and(|subject| subject.isolation_mode != IsolationMode::Shared)
     }),
@@ -157,6 +163,9 @@ pub fn required_by_overrides(spec: &TaskDefinitionSpec, overrides: &TaskOverride
     if has_role && spec.network_mode == NetworkMode::Host {
         names.insert(TASK_ROLE_ON_HOST.into());
     }
+    if overrides.ephemeral_storage_gib.is_some() {
+        names.insert(EPHEMERAL_STORAGE.into());
+    }
     for container_override in &overrides.containers {
         let changed = ContainerDefinition {
             environment_files: container_override.environment_files.clone(),
@@ -182,6 +191,32 @@ pub fn must_be_advertised(attribute: &Attribute) -> bool {
         "com.amazonaws.ecs.capability.logging-driver.json-file",
     ];
     !universal.contains(&name) && !name.starts_with("com.amazonaws.ecs.capability.docker-remote-api.")
+}
+
+/// Returns what an operator can do so that an instance advertises the attribute `name`, if there is a setting for it.
+#[must_use]
+pub fn remedy(name: &str) -> Option<&'static str> {
+    Some(match name {
+        EPHEMERAL_STORAGE | LAUNCH_VOLUMES => {
+            "run an agent as root with `runtime = \"oci\"`, on a host that has loop devices and mkfs.ext4 (e2fsprogs)"
+        }
+        "ecs.capability.task-eni" | SECURITY_GROUPS | VPCS | SERVICE_CONNECT => {
+            "run an agent as root, on a host where `barque doctor` passes"
+        }
+        "com.amazonaws.ecs.capability.privileged-container" => {
+            "set `tasks.privileged = true` and `tasks.untrusted = false` on an agent that runs as root"
+        }
+        TASK_ROLE_ON_HOST => "set `tasks.host_network = true` on an agent that runs as root",
+        "ecs.capability.env-files.s3" => "set `secrets.environment_files` on an agent",
+        "barque.capability.gpu" => "join a host with a GPU",
+        attribute::CPU_ARCHITECTURE | attribute::OS_TYPE => {
+            "change `runtimePlatform`, or join a host of that platform"
+        }
+        _ if name.starts_with(LOGGING_DRIVER) => {
+            "choose another log driver, or set `runtime = \"docker\"` on an agent"
+        }
+        _ => return None,
+    })
 }
 
 fn add_required<T>(names: &mut BTreeSet<String>, needs: &[Requirement<T>], subject: &T) {
@@ -250,7 +285,7 @@ fn volume_attributes(source: &VolumeSource) -> Vec<String> {
         VolumeSource::Efs(_) => &["ecs.capability.efs"],
         VolumeSource::FsxWindows(_) => &["ecs.capability.fsxWindowsFileServer"],
         VolumeSource::S3Files(_) => &["barque.capability.s3files-volumes"],
-        VolumeSource::AtLaunch => &["ecs.capability.storage.ebs-task-volume-attach"],
+        VolumeSource::AtLaunch => &[LAUNCH_VOLUMES],
     };
     names.iter().map(|name| String::from(*name)).collect()
 }

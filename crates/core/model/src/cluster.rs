@@ -43,6 +43,8 @@ pub struct ClusterSettings {
     pub execute_command: Option<ExecuteCommandConfiguration>,
     /// Capacity providers and default strategy.
     pub capacity: ClusterCapacity,
+    /// The ARN of the Service Connect namespace for services that name none; may be empty.
+    pub default_namespace_arn: String,
     /// Request members that the AWS API returns as given.
     pub verbatim: Verbatim,
 }

@@ -84,6 +84,12 @@ impl ContainerInstance {
         crate::fargate::is_group(self.group())
     }
 
+    /// Returns whether the instance belongs to the [pool](crate::fargate) for the `FARGATE` tasks of all clusters.
+    #[must_use]
+    pub fn is_in_fargate_pool(&self) -> bool {
+        self.attribute(crate::fargate::POOL_ATTRIBUTE).is_some() && !self.is_fargate()
+    }
+
     /// Returns the maximum number of `awsvpc` tasks. A `FARGATE` instance allows one, since every `FARGATE`
     /// task has an interface and a machine of its own.
     #[must_use]

@@ -8,6 +8,7 @@ use crate::routing::Routing;
 use crate::service::DeploymentConfiguration;
 use crate::status::{LaunchType, ServiceDeploymentStatus, ThresholdType};
 use crate::time::Timestamp;
+use crate::volume::VolumeConfiguration;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -84,6 +85,8 @@ pub struct ServiceRevision {
     pub created_at: Timestamp,
     /// Load balancers, registries and Service Connect.
     pub routing: Routing,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Vec<VolumeConfiguration>,
 }
 
 /// The record of a deployment: its source and target revisions and its outcome.

@@ -1,8 +1,10 @@
 //! The `FARGATE` launch type and its predefined capacity providers.
 //!
-//! Fargate tasks still run on container instances, one task per machine of the task's size. Identical
-//! machines form an instance group, which is created for the first task that needs it, sized by managed
-//! scaling, closed to all other tasks and visible only to operators.
+//! Fargate tasks still run on container instances, in one of two ways:
+//!
+//! - Without a machine driver, the tasks of all clusters share the **pool**: the instances with [`POOL_ATTRIBUTE`].
+//! - With a driver, each task gets a machine of its size. Identical machines form an instance group, which is created
+//!   for the first task that needs it, sized by managed scaling, closed to all other tasks and visible only to operators.
 
 use crate::capacity_provider::StrategyItem;
 use crate::id::{CapacityProviderName, ClusterName, is_name};
@@ -23,6 +25,12 @@ pub const PLATFORM_VERSION: &str = "1.4.0";
 /// The `platformFamily` of all Fargate tasks.
 pub const PLATFORM_FAMILY: &str = "Linux";
 
+/// The attribute of the pool's instances. Only a host whose grant includes the role `fargate` keeps it.
+pub const POOL_ATTRIBUTE: &str = "barque.capability.fargate";
+
+/// The ephemeral storage of a task that does not specify any, in GiB.
+pub const EPHEMERAL_STORAGE_DEFAULT_GIB: u32 = 20;
+
 const GROUP_PREFIX: &str = "FARGATE-";
 /// Longer names do not fit in a group name, which is an attribute value.
 const CLUSTER_LENGTH_MAX: usize = 72;
@@ -32,6 +40,20 @@ const ZONE_LENGTH_MAX: usize = 32;
 #[must_use]
 pub fn is_provider(name: &CapacityProviderName) -> bool {
     PROVIDERS.contains(&name.as_str())
+}
+
+/// Returns the name under which the state indexes the instances of the pool, as if they formed a cluster. It is not a
+/// valid name, so no cluster has it.
+#[must_use]
+pub fn pool() -> ClusterName {
+    ClusterName::reserved("(fargate)")
+}
+
+/// Returns the name under which instances count the `FARGATE` tasks of a group. The clusters that share an instance may
+/// use the same group names, and no other task can have this one.
+#[must_use]
+pub fn placement_group(cluster: &ClusterName, group: &str) -> String {
+    format!("service:{cluster}/{group}")
 }
 
 /// A machine for one task.

@@ -17,11 +17,13 @@ pub enum HostRole {
     Ingress,
     /// The host can run the control planes and nodes of Kubernetes clusters, and then receives their keys.
     Kubernetes,
+    /// The host runs the `FARGATE` tasks of every cluster, and receives their secrets and credentials.
+    Fargate,
 }
 
 impl HostRole {
     /// All roles.
-    pub const ALL: [Self; 2] = [Self::Ingress, Self::Kubernetes];
+    pub const ALL: [Self; 3] = [Self::Ingress, Self::Kubernetes, Self::Fargate];
 
     /// Returns the name in tokens and on the command line.
     #[must_use]
@@ -29,6 +31,7 @@ impl HostRole {
         match self {
             Self::Ingress => "ingress",
             Self::Kubernetes => "kubernetes",
+            Self::Fargate => "fargate",
         }
     }
 
@@ -38,6 +41,7 @@ impl HostRole {
         match self {
             Self::Ingress => &[INGRESS_ADDRESS],
             Self::Kubernetes => &[managed::KEYS_CAPABILITY, managed::NODE_CAPABILITY],
+            Self::Fargate => &[crate::fargate::POOL_ATTRIBUTE],
         }
     }
 }
@@ -47,7 +51,9 @@ impl FromStr for HostRole {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let role = Self::ALL.into_iter().find(|role| role.as_str() == text);
-        role.ok_or_else(|| Invalid::parameter(format!("'{text}' is not a role: use ingress or kubernetes")))
+        role.ok_or_else(|| {
+            Invalid::parameter(format!("'{text}' is not a role: use ingress, kubernetes or fargate"))
+        })
     }
 }
 

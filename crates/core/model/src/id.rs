@@ -182,3 +182,10 @@ impl fmt::Display for ServiceKey {
         write!(f, "{}/{}", self.cluster, self.name)
     }
 }
+
+impl ClusterName {
+    /// Creates a name without validating it.
+    pub(crate) fn reserved(name: &str) -> Self {
+        Self(name.to_owned())
+    }
+}

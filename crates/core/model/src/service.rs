@@ -19,6 +19,7 @@ use crate::tag::Tag;
 use crate::task_set::TaskSet;
 use crate::time::Timestamp;
 use crate::verbatim::Verbatim;
+use crate::volume::VolumeConfiguration;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -73,6 +74,8 @@ pub struct Service {
     pub verbatim: Verbatim,
     /// Load balancers, registries and Service Connect of the primary deployment.
     pub routing: Routing,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Vec<VolumeConfiguration>,
 }
 
 impl Service {

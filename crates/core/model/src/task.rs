@@ -16,6 +16,8 @@ use crate::tag::Tag;
 use crate::task_definition::TaskDefinitionSpec;
 use crate::time::Timestamp;
 use crate::verbatim::Verbatim;
+use crate::volume::VolumeConfiguration;
+use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -113,6 +115,23 @@ pub struct Task {
 }
 
 impl Task {
+    /// Returns the name under which instances count the tasks of this task's group.
+    #[must_use]
+    pub fn placement_group(&self) -> Cow<'_, str> {
+        match self.launch_type {
+            LaunchType::Fargate => crate::fargate::placement_group(&self.cluster, &self.group).into(),
+            LaunchType::Ec2 | LaunchType::External => self.group.as_str().into(),
+        }
+    }
+
+    /// Returns the disk space that the task's containers share, in GiB. Only a `FARGATE` task has a default.
+    #[must_use]
+    pub fn ephemeral_storage_gib(&self, spec: &TaskDefinitionSpec) -> Option<u32> {
+        let default = (self.launch_type == LaunchType::Fargate)
+            .then_some(crate::fargate::EPHEMERAL_STORAGE_DEFAULT_GIB);
+        self.overrides.ephemeral_storage_gib.or(spec.ephemeral_storage_gib).or(default)
+    }
+
     /// Returns whether the task is STOPPED.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
@@ -247,6 +266,10 @@ pub struct TaskOverride {
     pub task_role_arn: String,
     /// Replaces the execution role; empty to keep the definition's.
     pub execution_role_arn: String,
+    /// Replaces the ephemeral storage of a `FARGATE` task, in GiB.
+    pub ephemeral_storage_gib: Option<u32>,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Vec<VolumeConfiguration>,
     /// Members of the RunTask or StartTask request that the AWS API returns as given.
     pub verbatim: Verbatim,
 }

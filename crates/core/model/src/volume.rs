@@ -101,3 +101,57 @@ pub struct S3FilesVolume {
     /// Port for encrypted traffic.
     pub transit_encryption_port: Option<u32>,
 }
+
+/// An entry of `volumeConfigurations`: an empty file system that each task gets, and that is deleted with the task.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeConfiguration {
+    /// The name of the task definition's volume that has `configuredAtLaunch`.
+    pub name: String,
+    /// The size in GiB, from 1 to 16,384.
+    pub size_gib: u32,
+    /// The AWS API's `managedEBSVolume` as JSON, which it returns as given. It has no effect.
+    pub verbatim: String,
+}
+
+impl VolumeConfiguration {
+    /// Checks that `configurations` are valid, and belong to exactly the `volumes` that are configured at launch.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidParameterException`, naming the volume.
+    pub fn validate(configurations: &[Self], volumes: &[Volume]) -> Result<(), crate::Invalid> {
+        const SIZE_GIB_MAX: u32 = 16_384;
+        // Each task of a service stores a copy.
+        const VERBATIM_BYTES_MAX: usize = 16 * 1024;
+
+        let invalid = |name: &str, fault: &str| {
+            Err(crate::Invalid::parameter(alloc::format!("The volume '{name}' {fault}.")))
+        };
+        let at_launch = || volumes.iter().filter(|volume| volume.source == VolumeSource::AtLaunch);
+
+        for Self { name, size_gib, verbatim } in configurations {
+            if !at_launch().any(|volume| volume.name == *name) {
+                return invalid(
+                    name,
+                    "is in volumeConfigurations, but the task definition does not set its configuredAtLaunch",
+                );
+            }
+            if !(1..=SIZE_GIB_MAX).contains(size_gib) {
+                return invalid(name, "needs a sizeInGiB from 1 to 16384");
+            }
+            if verbatim.len() > VERBATIM_BYTES_MAX {
+                return invalid(name, "has a configuration of more than 16 KiB");
+            }
+        }
+
+        let is_configured_once =
+            |volume: &&Volume| configurations.iter().filter(|each| each.name == volume.name).count() == 1;
+        match at_launch().find(|volume| !is_configured_once(volume)) {
+            Some(volume) => invalid(
+                &volume.name,
+                "is configured at launch, so it needs one entry in volumeConfigurations",
+            ),
+            None => Ok(()),
+        }
+    }
+}

@@ -110,6 +110,31 @@ impl FilterFailure {
         }
     }
 
+    /// Returns what would make an instance pass this filter, if a setting or another host would.
+    #[must_use]
+    pub fn remedy(&self) -> Option<&'static str> {
+        match self {
+            Self::Cpu { .. } => Some("join a host with more CPU, or raise an agent's `cpu_units`"),
+            Self::Memory { .. } => Some("join a host with more memory, or raise an agent's `memory_mib`"),
+            Self::OutsideSubnets => {
+                Some("add a subnet in a zone that has instances, or join a host with `--zone`")
+            }
+            Self::PortReserved(_) => Some("use another host port, or change an agent's `reserved_ports`"),
+            Self::Attribute(attribute) => barque_model::capability::remedy(&attribute.name),
+            Self::NotMember { .. } => {
+                Some("change the constraint, or add the attribute to an agent's `attributes`")
+            }
+            Self::NotActive(_)
+            | Self::Disconnected
+            | Self::FullDisk
+            | Self::Device { .. }
+            | Self::PortInUse(_)
+            | Self::NoInterface
+            | Self::FargateOnly
+            | Self::NotDistinct { .. } => None,
+        }
+    }
+
     /// Returns a short label for counting in a summary.
     fn label(&self) -> String {
         match self {
@@ -197,9 +222,23 @@ pub struct PlacementFailure {
     pub reasons: Vec<(InstanceId, FilterFailure)>,
     /// Why a machine that a capacity provider launches could not run the tasks either.
     pub new_machine: Option<FilterFailure>,
+    /// Whether the instances are those of the Fargate pool, whose IDs the task's owner must not see.
+    pub is_on_pool: bool,
 }
 
 impl PlacementFailure {
+    /// Returns the reason of the closest instance, the summary and the remedy, as a sentence without its period.
+    #[must_use]
+    pub fn explain(&self) -> String {
+        let closest = self.closest().map(|(_, reason)| reason).filter(|_| self.new_machine.is_none());
+        let cause = closest.map_or_else(|| self.to_string(), |reason| format!("{reason} ({self})"));
+
+        match self.new_machine.as_ref().or(closest).and_then(FilterFailure::remedy) {
+            Some(remedy) => format!("{cause}. To run the task, {remedy}"),
+            None => cause,
+        }
+    }
+
     /// Returns the instance that passed the most filters, preferring the lowest ID.
     #[must_use]
     pub fn closest(&self) -> Option<&(InstanceId, FilterFailure)> {
@@ -214,9 +253,18 @@ impl fmt::Display for PlacementFailure {
             return write!(f, "the capacity provider's machines cannot run the task: {failure}");
         }
         let total = self.reasons.len();
-        if total == 0 {
-            return f.write_str("no instances");
+        match (self.is_on_pool, total) {
+            (true, 0) => {
+                return f.write_str(
+                    "the Fargate pool has no instances: join a host with a token of `barque join-token` that grants \
+                     the role fargate, or set `machines` with `barque config set`",
+                );
+            }
+            (true, _) => f.write_str("the Fargate pool has ")?,
+            (false, 0) => return f.write_str("no instances"),
+            (false, _) => {}
         }
+
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for (_, reason) in &self.reasons {
             *counts.entry(reason.label()).or_default() += 1;

@@ -98,7 +98,7 @@ pub use devices::Devices;
 pub use failure::{FilterFailure, PlacementFailure};
 pub use filter::{admits, check};
 pub use place::{Placed, Placement, place};
-pub use request::{Request, RequiredGroups, service_strategies};
+pub use request::{Request, RequiredGroups, queries_task_groups, service_strategies};
 pub use scale_in::{Stoppable, scale_in};
 pub use view::View;
 pub use workload::Workload;

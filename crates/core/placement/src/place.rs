@@ -68,8 +68,12 @@ pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
         // Do not reveal Fargate instances that the request cannot use.
         let visible = view.in_order().filter(|candidate| is_open(request, candidate));
         let reasons = visible.filter_map(reason_for).collect();
-        placement.unplaced =
-            Some(PlacementFailure { count: request.count - placed, reasons, new_machine: None });
+        placement.unplaced = Some(PlacementFailure {
+            count: request.count - placed,
+            reasons,
+            new_machine: None,
+            is_on_pool: false,
+        });
     }
     placement
 }

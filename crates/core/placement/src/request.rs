@@ -10,7 +10,8 @@ use alloc::vec::Vec;
 use barque_model::placement::{PlacementConstraint, PlacementStrategy, SpreadField};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
-    Attribute, InstanceId, Port, Resources, Routing, TaskOverride, VpcId, attribute, capability,
+    Attribute, ClusterName, InstanceId, Port, Resources, Routing, TaskOverride, VpcId, attribute, capability,
+    fargate,
 };
 use barque_query::{Expr, ParseError};
 
@@ -164,6 +165,15 @@ impl Request {
         self
     }
 
+    /// Adapts the request to `FARGATE` tasks of `cluster` on the pool. It must have its strategies.
+    #[must_use]
+    pub fn on_fargate_pool(mut self, cluster: &ClusterName) -> Self {
+        self.group = fargate::placement_group(cluster, &self.group);
+        self.attributes.push(Attribute { name: capability::EPHEMERAL_STORAGE.into(), value: None });
+        self.strategies = service_strategies(&self.strategies);
+        self
+    }
+
     /// Sets the strategies.
     #[must_use]
     pub fn with_strategies(mut self, strategies: Vec<PlacementStrategy>) -> Self {
@@ -198,7 +208,9 @@ pub fn service_strategies(specified: &[PlacementStrategy]) -> Vec<PlacementStrat
     ]
 }
 
-fn queries_task_groups(expression: &Expr) -> bool {
+/// Returns whether an expression depends on the tasks of an instance.
+#[must_use]
+pub fn queries_task_groups(expression: &Expr) -> bool {
     use barque_query::{Test, TextField};
     match expression {
         Expr::Test(test) => matches!(test, Test::Text(TextField::TaskGroup, _)),

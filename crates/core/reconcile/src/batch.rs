@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::task::ContainerOverride;
+use barque_model::volume::VolumeConfiguration;
 use barque_model::{PlacementConstraint, Tag};
 use barque_state::command::NewTask;
 
@@ -24,7 +25,10 @@ pub fn split(tasks: impl IntoIterator<Item = NewTask>) -> Vec<Vec<NewTask>> {
     for task in tasks {
         let overrides: usize = task.overrides.containers.iter().map(override_size_bytes).sum();
         let roles = task.overrides.task_role_arn.len() + task.overrides.execution_role_arn.len();
-        let size_bytes = shared_size_bytes(&task.tags, &task.placement.constraints) + overrides + roles;
+        let size_bytes = shared_size_bytes(&task.tags, &task.placement.constraints)
+            + overrides
+            + roles
+            + volumes_size_bytes(&task.overrides.volumes);
         match batches.last_mut() {
             Some(batch) if batch.len() < TASKS_MAX && batch_bytes + size_bytes <= BYTES_MAX => {
                 batch.push(task);
@@ -46,6 +50,11 @@ pub(crate) fn shared_size_bytes(tags: &[Tag], constraints: &[PlacementConstraint
         PlacementConstraint::DistinctInstance => None,
     });
     strings_size_bytes(tags.iter().flat_map(|tag| [&tag.key, &tag.value]).chain(expressions))
+}
+
+/// Returns an upper bound for the encoded size of a task's volume configurations.
+pub(crate) fn volumes_size_bytes(volumes: &[VolumeConfiguration]) -> usize {
+    strings_size_bytes(volumes.iter().flat_map(|volume| [&volume.name, &volume.verbatim]))
 }
 
 fn override_size_bytes(container: &ContainerOverride) -> usize {

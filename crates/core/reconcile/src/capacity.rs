@@ -37,16 +37,17 @@ pub fn plan_capacity(placer: &dyn Placer, state: &State, now: Timestamp, seed: u
 
 /// Returns whether capacity must be replanned after `event`.
 #[must_use]
-pub const fn is_affected_by(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::TaskQueued(_)
-            | Event::TaskStarted(_)
-            | Event::TaskStopped(_)
-            | Event::InstanceRegistered(_)
-            | Event::InstanceUpdated(_)
-            | Event::InstanceDeregistered(_)
-            | Event::ClusterUpdated(_)
-            | Event::CapacityProviderUpdated(_)
-    )
+pub fn is_affected_by(event: &Event) -> bool {
+    event.is_fargate_pool_change()
+        || matches!(
+            event,
+            Event::TaskQueued(_)
+                | Event::TaskStarted(_)
+                | Event::TaskStopped(_)
+                | Event::InstanceRegistered(_)
+                | Event::InstanceUpdated(_)
+                | Event::InstanceDeregistered(_)
+                | Event::ClusterUpdated(_)
+                | Event::CapacityProviderUpdated(_)
+        )
 }

@@ -20,6 +20,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::{Deployment, InstanceId, Service, Task, TaskId};
 use barque_placement::Request;
+use barque_state::fargate::host_sets;
 
 /// The tasks that could not start, and which stops would unblock them.
 #[derive(Debug, Default)]
@@ -301,9 +302,15 @@ impl<'a> Launch<'_, 'a> {
                 by_instance.entry(instance).or_default().push(task);
             }
         }
-        let state = self.subject.state;
+        let &PlanContext { state, service, .. } = self.subject;
+        let (hosts, request) = view::scope(state, &service.key.cluster, service.launch_type, request.clone());
+
+        // The old tasks may have another launch type.
+        by_instance.retain(|id, _| {
+            state.instance(*id).is_some_and(|instance| host_sets(instance).any(|name| *name == hosts))
+        });
         by_instance.into_iter().filter_map(move |(id, tasks)| {
-            barque_placement::check(request, &view::candidate_without(state, id, &tasks)?)
+            barque_placement::check(&request, &view::candidate_without(state, id, &tasks)?)
                 .is_ok()
                 .then_some(id)
         })

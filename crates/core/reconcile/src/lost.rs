@@ -164,7 +164,7 @@ impl Losses {
         if service_tasks.lost.is_empty() {
             return Self::default();
         }
-        let mass = mass_loss(state, &service.key.cluster);
+        let mass = mass_loss(state, &state.hosts_for(&service.key.cluster, service.launch_type));
         let in_mass_loss = |task: &Task| mass.as_ref().is_some_and(|mass| mass.holds(state, task, now));
         let policy = OnDisconnect::from_tags(&service.tags);
         let mut frozen: Vec<&Task> = Vec::new();

@@ -20,6 +20,9 @@ const REPEAT_AFTER_MS: u64 = 5 * 60 * 1000;
 /// starts or stops.
 const DETAIL: &str = " In detail: ";
 
+const UNPLACED: &str =
+    "was unable to place a task because no container instance met all of its requirements.";
+
 /// Returns whether a message is new or old enough to repeat. Details are ignored in the comparison.
 pub(crate) fn is_new(service: &Service, message: &str, now: Timestamp) -> bool {
     let recent = |created_at: Timestamp| now.since_ms(created_at) < REPEAT_AFTER_MS;
@@ -314,21 +317,30 @@ pub(crate) fn loss_held(key: &ServiceKey, lost: u32, instances: u32) -> String {
 
 pub(crate) fn unplaced(key: &ServiceKey, failure: &PlacementFailure) -> String {
     let name = &key.name;
-    let prefix = format!(
-        "(service {name}) was unable to place a task because no container instance met all of its requirements."
-    );
+    let prefix = format!("(service {name}) {UNPLACED}");
+    let detail = failure.explain();
+
     if let Some(new_machine) = &failure.new_machine {
-        return format!("{prefix} Reason: {}.{DETAIL}{failure}.", new_machine.reason());
+        return format!("{prefix} Reason: {}.{DETAIL}{detail}.", new_machine.reason());
     }
     match failure.closest() {
+        None if failure.is_on_pool => format!("{prefix} Reason: {detail}."),
         None => format!("{prefix} Reason: No Container Instances were found in your cluster."),
-        Some((id, filter_failure)) => {
+        Some((_, reason)) if failure.is_on_pool => {
+            format!("{prefix} Reason: {}.{DETAIL}{detail}.", reason.reason())
+        }
+        Some((id, reason)) => {
             format!(
-                "{prefix} The closest matching (container-instance {id}) {}.{DETAIL}{filter_failure} ({failure}).",
-                ecs_reason(filter_failure)
+                "{prefix} The closest matching (container-instance {id}) {}.{DETAIL}{detail}.",
+                ecs_reason(reason)
             )
         }
     }
+}
+
+/// Returns whether one of the service's latest events reports an unplaced task. A deployment's event may follow it.
+pub(crate) fn has_unplaced(service: &Service) -> bool {
+    service.events.iter().take(3).any(|event| event.message.contains(UNPLACED))
 }
 
 /// Returns ECS's wording for a filter failure, which includes no amounts.

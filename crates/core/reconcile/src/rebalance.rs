@@ -139,7 +139,8 @@ pub(crate) fn begin(
         return;
     }
     let request = start::request(state, service, primary, 1);
-    let prospective = request.map(|request| prospective_instances(service, &request)).unwrap_or_default();
+    let prospective =
+        request.map(|request| prospective_instances(state, service, &request)).unwrap_or_default();
     let trial = Trial::new(state, service, spread.clone(), service_tasks, rng.next_u64());
     match find_moves(rng, (subject, &throttle), trial, (max_moves, &prospective)) {
         Attempt::Moves(start) => {

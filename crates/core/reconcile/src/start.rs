@@ -1,12 +1,11 @@
 //! Builds the commands that start the tasks of a deployment.
 
-use crate::batch;
 use crate::capacity::{BatchAssignment, ProviderShares, TaskAssignment, assign};
-use crate::message;
 use crate::plan::{Note, Plan};
 use crate::rng::Rng;
 use crate::service_tasks::{count, deployment_of, is_stopping};
 use crate::view::{Placer, SERVICE_GROUP_PREFIX};
+use crate::{batch, message};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -156,7 +155,8 @@ impl Start {
 }
 
 fn tasks_per_plan(service: &Service, tags: &[Tag]) -> u32 {
-    let size_bytes = batch::shared_size_bytes(tags, &service.placement_constraints);
+    let size_bytes = batch::shared_size_bytes(tags, &service.placement_constraints)
+        + batch::volumes_size_bytes(&service.volumes);
     u32::try_from(PLAN_BYTES_MAX / size_bytes.max(1)).unwrap_or(u32::MAX).max(1)
 }
 
@@ -232,11 +232,13 @@ fn new_task(
     assignment: &TaskAssignment,
     rng: &mut Rng,
 ) -> NewTask {
+    let volumes =
+        service.revision(deployment.id).map(|revision| revision.volumes.clone()).unwrap_or_default();
     NewTask {
         id: rng.task_id(),
         instance: assignment.instance,
         definition: deployment.definition.clone(),
-        overrides: TaskOverride::default(),
+        overrides: TaskOverride { volumes, ..TaskOverride::default() },
         group: request.group.clone(),
         started_by: deployment.id.to_string(),
         service: Some((service.key.name.clone(), deployment.id)),

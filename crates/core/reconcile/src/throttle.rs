@@ -18,7 +18,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::ServiceKey;
 use barque_model::task::VOLUME_FILLED_DISK_REASON;
-use barque_model::{Deployment, InstanceId, RolloutState, SchedulingStrategy, Service, Task, Timestamp};
+use barque_model::{
+    Deployment, InstanceId, LaunchType, RolloutState, SchedulingStrategy, Service, Task, Timestamp,
+};
 use barque_state::State;
 
 /// Number of failure rounds on one instance that makes it a suspect.
@@ -142,7 +144,9 @@ impl<'a> Throttle<'a> {
         if suspects.is_empty() {
             return;
         }
-        let instances = count(state.instances_of(&self.key.cluster).filter(|entry| entry.accepts_tasks()));
+        let launch_type = state.service(self.key).map_or(LaunchType::Ec2, |service| service.launch_type);
+        let hosts = state.hosts_for(&self.key.cluster, launch_type);
+        let instances = count(state.instances_of(&hosts).filter(|entry| entry.accepts_tasks()));
         let runs_elsewhere = successful.any(|instance| !self.by_instance.contains_key(&instance));
         let is_majority = suspects.len() > 1 && count(suspects.keys()) * 2 > instances;
         self.blames_revision = is_majority && !runs_elsewhere;

@@ -6,7 +6,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{ClusterName, InstanceId};
-use barque_model::{ContainerInstance, Port, Resources, Task};
+use barque_model::{ContainerInstance, LaunchType, Port, Resources, Task};
 use barque_placement::{
     Candidate, Devices, GroupCount, Placed, Placement, Request, RequiredGroups, View, admits, place,
 };
@@ -18,7 +18,7 @@ pub const SERVICE_GROUP_PREFIX: &str = "service:";
 
 /// Places tasks on the instances of a cluster.
 pub trait Placer {
-    /// Places the requested tasks on the cluster's instances in `state`.
+    /// Places the requested tasks on the cluster's instances in `state`. `cluster` may be the Fargate pool.
     fn place(&self, state: &State, cluster: &ClusterName, request: &Request, seed: u64) -> Placement;
 }
 
@@ -67,6 +67,18 @@ impl Placer for PlanPlacer {
             view.get_or_insert_with(|| with_all_groups(state, cluster, &DaemonReserve::of(state, cluster)));
         place(&prepare_request(state, cluster, request.clone()), view, seed)
     }
+}
+
+/// Returns the name of the instances on which a cluster's tasks are placed, and the request for those instances.
+#[must_use]
+pub fn scope(
+    state: &State,
+    cluster: &ClusterName,
+    launch_type: LaunchType,
+    request: Request,
+) -> (ClusterName, Request) {
+    let request = if state.uses_pool(launch_type) { request.on_fargate_pool(cluster) } else { request };
+    (state.hosts_for(cluster, launch_type).into_owned(), request)
 }
 
 /// Prepares a request for callers that invoke [`place`] directly.
@@ -150,7 +162,7 @@ pub(crate) fn candidate_without(state: &State, id: InstanceId, tasks: &[&Task]) 
     let instance = state.instance(id)?;
     let mut candidate = for_instance(state, &instance.cluster, id)?;
     for task in tasks {
-        release(&mut candidate, task.reserved, &task.ports, &task.group);
+        release(&mut candidate, task.reserved, &task.ports, &task.placement_group());
         for port in task.dynamic_ports() {
             candidate.used_ports.remove(&port);
         }

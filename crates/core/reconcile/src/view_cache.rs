@@ -10,9 +10,10 @@ use crate::view;
 use crate::workload::{self, with_gpu_workload};
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
-use barque_model::Timestamp;
 use barque_model::id::{ClusterName, InstanceId};
+use barque_model::{Timestamp, fargate};
 use barque_placement::{Placement, Request, View, Workload, place};
+use barque_state::fargate::host_sets;
 use barque_state::{Event, State};
 
 /// How long a placement stays charged without appearing in the state: longer than a typical proposal takes. A
@@ -43,6 +44,7 @@ struct CachedView {
 impl ViewCache {
     /// Updates the views to `state`. `events` must be all events since the previous call.
     pub fn apply_events<'e>(&mut self, state: &State, events: impl IntoIterator<Item = &'e Event>) {
+        let pool = fargate::pool();
         let mut touched = BTreeSet::new();
         let mut changed_clusters = BTreeSet::new();
         for event in events {
@@ -66,6 +68,7 @@ impl ViewCache {
                 Event::SecurityGroupChanged(_) => self.clusters.clear(),
                 Event::ServiceCreated(key) | Event::ServiceUpdated(key) | Event::ServiceDeleted(key) => {
                     changed_clusters.insert(&key.cluster);
+                    changed_clusters.insert(&pool);
                 }
                 Event::ClusterCreated(_)
                 | Event::ClusterUpdated(_)
@@ -164,13 +167,19 @@ impl ViewCache {
 
     /// Reloads an instance from the state.
     fn refresh(&mut self, state: &State, id: InstanceId) {
-        match state.instance(id) {
-            Some(instance) => {
-                if let Some(CachedView { view, daemons }) = self.clusters.get_mut(&instance.cluster) {
-                    view.put(view::candidate_with_daemon_reserve(state, instance, daemons));
-                }
+        let Some(instance) = state.instance(id) else {
+            return self.clusters.values_mut().for_each(|cached| cached.view.remove(id));
+        };
+
+        if !instance.is_in_fargate_pool()
+            && let Some(pool) = self.clusters.get_mut(&fargate::pool())
+        {
+            pool.view.remove(id);
+        }
+        for hosts in host_sets(instance) {
+            if let Some(CachedView { view, daemons }) = self.clusters.get_mut(&*hosts) {
+                view.put(view::candidate_with_daemon_reserve(state, instance, daemons));
             }
-            None => self.clusters.values_mut().for_each(|cached| cached.view.remove(id)),
         }
     }
 }

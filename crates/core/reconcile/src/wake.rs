@@ -39,6 +39,7 @@ pub(crate) fn affected(event: &Event, state: &State) -> Vec<ServiceKey> {
         Event::AlarmChanged(name) => affected_by_alarm(name, state),
         Event::SecurityGroupChanged(id) => affected_by_security_group(*id, state),
         Event::NetworkChanged => affected_by_network(state),
+        Event::ResourceChanged(_) if event.is_fargate_pool_change() => affected_by_network(state),
         Event::ServiceDeleted(_)
         | Event::TagsChanged(_)
         | Event::TaskPurged(_)

@@ -4,9 +4,11 @@
 use crate::plan::Plan;
 use crate::view::Placer;
 use crate::{idle, plan_full, wake};
+use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};
-use barque_model::id::{ClusterName, InstanceId, ServiceKey, ServiceName};
-use barque_model::{ServiceStatus, Timestamp};
+use barque_model::id::{ClusterName, InstanceId, ServiceKey};
+use barque_model::{ServiceStatus, Timestamp, fargate};
+use barque_state::fargate::host_sets;
 use barque_state::{Event, State};
 
 /// The services whose last plan may change when another instance accepts tasks. The others are idle and have
@@ -15,7 +17,8 @@ use barque_state::{Event, State};
 /// A new leader starts with an empty list, because it plans every service.
 #[derive(Debug, Default)]
 pub struct Watchlist {
-    services: BTreeMap<ClusterName, BTreeSet<ServiceName>>,
+    /// The services, by the cluster or pool whose instances they use.
+    services: BTreeMap<ClusterName, BTreeSet<ServiceKey>>,
 }
 
 impl Watchlist {
@@ -35,10 +38,10 @@ impl Watchlist {
             return Plan::default();
         };
         let idle = idle::check(state, service, now);
-        if idle.is_some_and(|idle| !idle.may_spread) {
-            self.remove(key);
-        } else {
-            self.services.entry(key.cluster.clone()).or_default().insert(key.name.clone());
+        self.remove(key);
+        if idle.is_none_or(|idle| idle.may_spread) {
+            let hosts = state.hosts_for(&key.cluster, service.launch_type);
+            self.services.entry(hosts.into_owned()).or_default().insert(key.clone());
         }
         if idle.is_some() { Plan::default() } else { plan_full(placer, state, service, now, seed) }
     }
@@ -70,33 +73,40 @@ impl Watchlist {
             services.extend(wake::affected(event, state));
         }
         // The changed instances that accept tasks, counted like `State::available_zones`.
-        let mut changed: BTreeMap<&ClusterName, BTreeMap<&str, u32>> = BTreeMap::new();
+        let mut changed: BTreeMap<Cow<'_, ClusterName>, BTreeMap<&str, u32>> = BTreeMap::new();
         for instance in instances.iter().filter_map(|id| state.instance(*id)).filter(|it| it.accepts_tasks())
         {
-            let zones = changed.entry(&instance.cluster).or_default();
-            *zones.entry(instance.zone()).or_default() += u32::from(!instance.is_fargate());
+            for hosts in host_sets(instance) {
+                let zones = changed.entry(hosts).or_default();
+                *zones.entry(instance.zone()).or_default() += u32::from(!instance.is_fargate());
+            }
         }
-        for (cluster, zones) in changed {
+
+        for (hosts, zones) in changed {
             // A zone can be new only if all of its instances have changed.
-            if state.available_zones(cluster).any(|(zone, open)| zones.get(zone) == Some(&open)) {
-                let live =
-                    state.services_of(cluster).filter(|service| service.status != ServiceStatus::Inactive);
+            if state.available_zones(&hosts).any(|(zone, open)| zones.get(zone) == Some(&open)) {
+                let all = (*hosts == fargate::pool()).then(|| state.services()).into_iter().flatten();
+                let pooled = all.filter(|service| state.uses_pool(service.launch_type));
+                let live = state
+                    .services_of(&hosts)
+                    .chain(pooled)
+                    .filter(|service| service.status != ServiceStatus::Inactive);
                 services.extend(live.map(|service| service.key.clone()));
             } else {
-                let names = self.services.get(cluster).into_iter().flatten();
-                services
-                    .extend(names.map(|name| ServiceKey { cluster: cluster.clone(), name: name.clone() }));
+                services.extend(self.services.get(&*hosts).into_iter().flatten().cloned());
             }
         }
         services
     }
 
     fn remove(&mut self, key: &ServiceKey) {
-        if let Some(names) = self.services.get_mut(&key.cluster)
-            && names.remove(&key.name)
-            && names.is_empty()
-        {
-            self.services.remove(&key.cluster);
+        for hosts in [&key.cluster, &fargate::pool()] {
+            if let Some(keys) = self.services.get_mut(hosts)
+                && keys.remove(key)
+                && keys.is_empty()
+            {
+                self.services.remove(hosts);
+            }
         }
     }
 }

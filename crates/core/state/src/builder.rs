@@ -27,10 +27,9 @@ use crate::command::{
 };
 use crate::entry::{Applied, Entry, Output, RequestId};
 use crate::state::State;
-use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 use barque_model::capacity_provider::{ManagedScaling, ProviderSettings};
 use barque_model::container_definition::PortMapping;
 use barque_model::id::ServiceKey;
@@ -241,6 +240,7 @@ impl Builder {
             created_by: String::from("test"),
             token: None,
             routing: Routing::default(),
+            volumes: Vec::new(),
             verbatim: Verbatim::default(),
         }
     }
@@ -263,6 +263,7 @@ impl Builder {
         let mut capacity = existing.unwrap_or_default();
         capacity.providers.push(name.clone());
         self.accept(Command::UpdateCluster(UpdateCluster {
+            default_namespace_arn: None,
             name: self.cluster.clone(),
             container_insights: None,
             execute_command: None,

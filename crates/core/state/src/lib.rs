@@ -75,6 +75,7 @@ pub mod command;
 mod digest;
 pub mod entry;
 pub mod event;
+pub mod fargate;
 mod grant;
 pub mod health;
 pub mod iam;

@@ -279,19 +279,20 @@ impl State {
     }
 
     /// Returns the availability zones that a service's tasks may use, each with its number of instances that
-    /// accept tasks. The count is 0 for `FARGATE`, whose instances are launched on demand.
+    /// accept tasks. The count is 0 for `FARGATE` machines, which are launched on demand.
     pub fn available_zones_of<'a>(&'a self, service: &Service) -> impl Iterator<Item = (&'a str, u32)> {
         let network = service.network.as_ref();
         let allowed = self.network.zones(network);
-        let is_fargate = service.launch_type == LaunchType::Fargate;
+        let is_on_demand = service.launch_type == LaunchType::Fargate && !self.uses_pool(service.launch_type);
         let mut on_demand: Vec<&str> = Vec::new();
         let vpc = self.network.vpc_of(network);
-        for subnet in is_fargate.then(|| self.network.subnets_of(vpc)).into_iter().flatten() {
+        for subnet in is_on_demand.then(|| self.network.subnets_of(vpc)).into_iter().flatten() {
             if !on_demand.contains(&subnet.zone.as_str()) {
                 on_demand.push(&subnet.zone);
             }
         }
-        let available = self.instances.available_zones(&service.key.cluster).filter(move |_| !is_fargate);
+        let hosts = self.hosts_for(&service.key.cluster, service.launch_type);
+        let available = self.instances.available_zones(&hosts).filter(move |_| !is_on_demand);
         let zones = on_demand.into_iter().map(|zone| (zone, 0)).chain(available);
         zones.filter(move |(zone, _)| {
             allowed.as_ref().is_none_or(|zones| zones.iter().any(|each| each == zone))

@@ -241,6 +241,7 @@ fn next_command(state: &State) -> Option<Command> {
             token: None,
             verbatim: Verbatim::default(),
             routing: Routing::default(),
+            volumes: Vec::new(),
         }));
     }
     change(state, key, definition, desired_count)

@@ -11,18 +11,14 @@ use crate::error::AgentError;
 use crate::host_shutdown::HostShutdown;
 use crate::introspection::{self, Introspection};
 use crate::log_delivery::{self, LogDeliveries};
-use crate::machine;
 use crate::names::{self, Names};
-use crate::naming;
 use crate::origin::{self, Origin};
 use crate::proxy::ProxySync;
-use crate::security_groups;
 use crate::session::{self, MasterList, Session};
 use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
 use crate::task_client::TaskClient;
-use crate::task_network;
-use crate::usage;
+use crate::{machine, naming, security_groups, task_network, usage};
 use barque_host::metadata_listener::HostMetadataListener;
 use barque_model::ClusterName;
 use barque_model_codec::ToProto;
@@ -308,6 +304,7 @@ impl Components {
             session: Arc::clone(session),
             zone: config.zone.clone(),
             roles: config.roles.clone(),
+            pool: crate::pool::Pool::new(config),
             credential_cache: endpoint::CredentialCache::default(),
             rate: config.metadata_rate,
             log_deliveries: Arc::clone(&shared.log_deliveries),

@@ -35,7 +35,7 @@ mod tags;
 mod webhook;
 
 pub(crate) use listeners::serve;
-pub(crate) use locator::EndpointLocator;
+pub(crate) use locator::{EndpointLocator, Issuer};
 pub(crate) use metadata_file::MetadataFiles;
 pub use offline::OfflineRouters;
 pub(crate) use relay::connect_for_calls;

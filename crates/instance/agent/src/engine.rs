@@ -30,15 +30,16 @@ use crate::builtin_registry::BuiltinRegistry;
 use crate::checkpoint::{Checkpoint, StateLocation, TaskState};
 use crate::clock::{Clock, LastContact};
 use crate::config::{AgentConfig, AwsLogs};
-use crate::endpoint::{EndpointLocator, MetadataFiles};
+use crate::endpoint::{EndpointLocator, Issuer, MetadataFiles};
 use crate::firelens::LogRouters;
 use crate::function::Functions;
 use crate::gpu::Gpu;
 use crate::log_delivery::{LogClient, LogDeliveries, is_agent_driver, transport_driver};
 use crate::outbox::Outbox;
 use crate::policy::TaskPolicy;
+use crate::pool::Pool;
 use crate::registry::RegistryAuth;
-use crate::role::RoleCredentials;
+use crate::role::{RoleCredentials, static_credentials};
 use crate::secret_files::SecretFiles;
 use crate::task_client::TaskClient;
 use crate::task_secrets::TaskSecrets;
@@ -85,7 +86,12 @@ pub(crate) struct Shared {
     /// The GPUs available to tasks.
     pub(crate) gpus: Vec<Gpu>,
     /// The host's restrictions on tasks.
-    pub(crate) policy: Arc<TaskPolicy>,
+    policy: Arc<TaskPolicy>,
+    /// The restrictions on the tasks of the Fargate pool.
+    pool_policy: Arc<TaskPolicy>,
+    pub(crate) pool: Pool,
+    /// Whether the runtime can limit the disk space of a task.
+    limits_storage: bool,
     pub(crate) secrets: TaskSecrets,
     secret_files: SecretFiles,
     /// Held exclusively while a shared volume is deleted, and shared while a container that may mount one is
@@ -163,7 +169,7 @@ impl Shared {
             },
             cleanup_jitter_ms: ms(config.cleanup.task_wait_jitter),
             pull_behavior: config.pull_behavior,
-            task_pids_max: policy.pids_max(config.task_pids_max),
+            task_pids_max: config.task_pids_max,
             pulls: pulls::PullLimiter::new(config.pulls_max),
             starts: Semaphore::new(config.starts_max.max(1)),
             reservations: watch::Sender::new(Reservations::new(crate::machine::resources(config))),
@@ -173,10 +179,15 @@ impl Shared {
             metadata_files,
             gpus: config.gpus.clone(),
             log_access: policy.log_access(&config.outbound_networks, &config.outbound_sockets),
+            pool_policy: Arc::new(policy.for_pool()),
             policy: Arc::new(policy),
+            pool: Pool::new(config),
+            limits_storage: capabilities
+                .iter()
+                .any(|name| name == barque_model::capability::EPHEMERAL_STORAGE),
             log_client: LogClient::new(masters.clone()),
             builtin_registry: BuiltinRegistry::new(masters.clone(), stop.clone()),
-            secrets: TaskSecrets::new(config.secrets.clone(), masters),
+            secrets: TaskSecrets::new(config.secrets.clone(), Pool::new(config), masters),
             secret_files,
             shared_volumes: RwLock::new(()),
             stopped_tasks_max: config.stopped_tasks_max,
@@ -196,6 +207,11 @@ impl Shared {
             admitted: CancellationToken::new(),
             stop,
         }
+    }
+
+    /// Returns the restrictions on a task.
+    fn policy_for(&self, state: &TaskState) -> &Arc<TaskPolicy> {
+        if self.pool.includes(&state.task) { &self.pool_policy } else { &self.policy }
     }
 
     /// Returns the settings for a task. The cleanup jitter is derived from the random task ID, so it is
@@ -229,7 +245,11 @@ impl Shared {
     ) {
         if let Some(locator) = &self.locator {
             let role = state.task.overrides.task_role(&state.definition.spec);
-            locator.add_to(environment, (state, container), &self.scope.lock(), !role.is_empty());
+            let issuer = match static_credentials(&self.roles, role, self.pool.includes(&state.task)) {
+                Some(_) => Some(Issuer::Configuration),
+                None => (!role.is_empty()).then_some(Issuer::Masters),
+            };
+            locator.add_to(environment, (state, container), &self.scope.lock(), issuer);
         }
     }
 }

@@ -91,7 +91,6 @@ impl Functions {
             ("AWS_LAMBDA_LOG_STREAM_NAME", stream),
             ("AWS_EXECUTION_ENV", "AWS_Lambda_Image".to_owned()),
             // The role's credentials are valid only at the masters, to which the agent relays calls.
-            ("AWS_ENDPOINT_URL", format!("http://{METADATA_ADDR}")),
         ];
         container.environment.extend(own.map(|(name, value)| (name.to_owned(), value)));
         container.secret_names.extend(variables.keys().cloned());

@@ -64,6 +64,7 @@ mod operator;
 mod origin;
 mod outbox;
 mod policy;
+mod pool;
 mod proxy;
 mod readiness;
 mod registry;

@@ -93,6 +93,8 @@ pub(crate) fn attributes(
             tracing::warn!("Kubernetes nodes are allowed, but the runtime cannot run privileged containers");
         }
     }
+    // The masters remove this unless the grant includes the role.
+    capabilities.push(barque_model::fargate::POOL_ATTRIBUTE.to_owned());
     if SecretFiles::detect().root().is_some() {
         capabilities.extend([capability::SECRET_FILES, managed::KEYS_CAPABILITY].map(str::to_owned));
     }

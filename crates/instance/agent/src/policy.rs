@@ -61,6 +61,10 @@ pub struct TaskPolicy {
     pub allowed_read_only_paths: Vec<PathBuf>,
     /// Restricts mounts to `allowed_paths` and `allowed_read_only_paths`.
     pub only_allowed_paths: bool,
+    /// Whether `untrusted` also allows what Fargate does. It is not a setting.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub has_fargate_exceptions: bool,
 }
 
 impl Default for TaskPolicy {
@@ -78,11 +82,17 @@ impl Default for TaskPolicy {
             allowed_paths: Vec::new(),
             allowed_read_only_paths: Vec::new(),
             only_allowed_paths: false,
+            has_fargate_exceptions: false,
         }
     }
 }
 
 impl TaskPolicy {
+    /// Returns the policy for the tasks of the Fargate pool, which any cluster can send to this host.
+    pub(crate) fn for_pool(&self) -> Self {
+        Self { untrusted: true, has_fargate_exceptions: !self.untrusted, ..self.clone() }
+    }
+
     /// Whether containers may be privileged.
     pub(crate) fn allows_privileged(&self) -> bool {
         self.privileged && !self.untrusted

@@ -26,10 +26,15 @@ impl fmt::Debug for RoleCredentials {
     }
 }
 
-/// Returns the static credentials for a role ARN.
+/// Returns the static credentials for a role ARN. The wildcard does not apply to the tasks of the Fargate pool.
 pub(crate) fn static_credentials<'a>(
     roles: &'a BTreeMap<String, RoleCredentials>,
     role: &str,
+    is_pool_task: bool,
 ) -> Option<&'a RoleCredentials> {
-    if role.is_empty() { None } else { roles.get(role).or_else(|| roles.get(ANY_ROLE)) }
+    if role.is_empty() {
+        None
+    } else {
+        roles.get(role).or_else(|| roles.get(ANY_ROLE).filter(|_| !is_pool_task))
+    }
 }

@@ -68,7 +68,7 @@ impl SecretFiles {
                 };
                 self.create_root().map_err(failed)?;
                 if !path.is_file() {
-                    write(&path, &secrets.bytes(task, &secret.value_from).await?).map_err(failed)?;
+                    write(&path, &secrets.bytes(&state.task, &secret.value_from).await?).map_err(failed)?;
                 }
             }
         }

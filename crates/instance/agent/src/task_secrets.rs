@@ -1,13 +1,14 @@
 //! The secrets of each task, read once and held only in memory.
 //!
 //! A secret that this host's configuration defines ([`Secrets`]) takes precedence, so that no user can replace
-//! it by creating a parameter. A master reads all others with the task's execution role.
+//! it by creating a parameter. A master reads all others, and all those of the Fargate pool, with the task's execution role.
 
 use crate::checkpoint::TaskState;
+use crate::pool::Pool;
 use crate::secret::Secrets;
 use crate::task_client::{InitializationError, TaskClient};
 use barque_model::container_definition::Secret;
-use barque_model::{ContainerDefinition, TaskId};
+use barque_model::{ContainerDefinition, Task, TaskId};
 use barque_proto::agent::v1::{GetTaskSecretsResponse, TaskSecret};
 use barque_runtime::RegistryCredentials;
 use bytes::Bytes;
@@ -22,23 +23,24 @@ type Delivery = Result<GetTaskSecretsResponse, InitializationError>;
 /// Resolves the secrets of all tasks of an agent.
 pub(crate) struct TaskSecrets {
     pub(crate) host: Secrets,
+    pool: Pool,
     pub(crate) masters: TaskClient,
     /// A master's response for each task that has needed one.
     deliveries: Mutex<BTreeMap<TaskId, Arc<OnceCell<Arc<Delivery>>>>>,
 }
 
 impl TaskSecrets {
-    pub(crate) fn new(host: Secrets, masters: TaskClient) -> Self {
-        Self { host, masters, deliveries: Mutex::default() }
+    pub(crate) fn new(host: Secrets, pool: Pool, masters: TaskClient) -> Self {
+        Self { host, pool, masters, deliveries: Mutex::default() }
     }
 
     /// Checks that the task's roles can be assumed and that all its secrets can be read, so that no container
     /// starts otherwise.
     pub(crate) async fn check(&self, state: &TaskState) -> Result<(), InitializationError> {
         let spec = &state.definition.spec;
-        let task = state.task.id;
+        let task = &state.task;
         if !state.task.overrides.task_role(spec).is_empty() || !state.execution_role().is_empty() {
-            accepted(&*self.delivery(task).await?)?;
+            accepted(&*self.delivery(task.id).await?)?;
         }
         for container in &spec.containers {
             self.variables(task, container).await?;
@@ -51,7 +53,7 @@ impl TaskSecrets {
     /// Returns the values of a container's `secrets` that are environment variables, by name.
     pub(crate) async fn variables(
         &self,
-        task: TaskId,
+        task: &Task,
         container: &ContainerDefinition,
     ) -> Result<BTreeMap<String, String>, InitializationError> {
         let variables: Vec<Secret> =
@@ -60,14 +62,14 @@ impl TaskSecrets {
     }
 
     /// Returns the contents of a secret file.
-    pub(crate) async fn bytes(&self, task: TaskId, reference: &str) -> Result<Bytes, InitializationError> {
+    pub(crate) async fn bytes(&self, task: &Task, reference: &str) -> Result<Bytes, InitializationError> {
         let secret = self.value(task, reference, |response| &response.secrets).await?;
         Ok(if secret.binary_value.is_empty() { secret.value.into() } else { secret.binary_value })
     }
 
     async fn values(
         &self,
-        task: TaskId,
+        task: &Task,
         secrets: &[Secret],
     ) -> Result<BTreeMap<String, String>, InitializationError> {
         let mut values = BTreeMap::new();
@@ -81,7 +83,7 @@ impl TaskSecrets {
     /// Returns the values of a container's `secretOptions` by name.
     pub(crate) async fn log_options(
         &self,
-        task: TaskId,
+        task: &Task,
         container: &ContainerDefinition,
     ) -> Result<BTreeMap<String, String>, InitializationError> {
         let log = container.log_configuration.as_ref();
@@ -91,7 +93,7 @@ impl TaskSecrets {
     /// Returns a container's `repositoryCredentials`, if it has any.
     pub(crate) async fn registry_credentials(
         &self,
-        task: TaskId,
+        task: &Task,
         container: &ContainerDefinition,
     ) -> Result<Option<RegistryCredentials>, InitializationError> {
         let reference = &container.repository_credentials;
@@ -116,15 +118,17 @@ impl TaskSecrets {
 
     async fn value(
         &self,
-        task: TaskId,
+        task: &Task,
         reference: &str,
         select: fn(&GetTaskSecretsResponse) -> &BTreeMap<String, TaskSecret>,
     ) -> Lookup {
         let unusable = |cause: String| InitializationError::Unusable(cause);
-        if let Some(value) = self.host.value(reference).map_err(|error| unusable(error.to_string()))? {
+        if !self.pool.includes(task)
+            && let Some(value) = self.host.value(reference).map_err(|error| unusable(error.to_string()))?
+        {
             return Ok(TaskSecret { value, ..TaskSecret::default() });
         }
-        let delivery = self.delivery(task).await?;
+        let delivery = self.delivery(task.id).await?;
         match select(accepted(&delivery)?).get(reference) {
             Some(secret) if secret.failure_reason.is_empty() => Ok(secret.clone()),
             Some(secret) => Err(InitializationError::Refused(secret.failure_reason.clone())),

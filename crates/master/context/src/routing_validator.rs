@@ -6,6 +6,7 @@ use barque_model::id::ServiceKey;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{NetworkConfiguration, Routing, Scope, SecurityGroupId};
 use barque_state::State;
+use barque_state::store::Commit;
 use std::sync::Arc;
 
 /// What a routing configuration is validated against.
@@ -50,6 +51,20 @@ pub trait RoutingValidator: Send + Sync + 'static {
     /// Returns the ARN of the Cloud Map namespace with this name or ARN, if it exists.
     fn namespace_arn(&self, _state: &State, _scope: &Scope, _namespace: &str) -> Option<String> {
         None
+    }
+
+    /// Returns the ARN of a new HTTP namespace and the commit that creates it, or `None` if `name` is not a valid name.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a quota is exceeded.
+    fn new_namespace(
+        &self,
+        _state: &State,
+        _master: &MasterContext,
+        _name: &str,
+    ) -> Result<Option<(String, Commit)>, OperationError> {
+        Ok(None)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::periodic::Periodic;
 use crate::reconciler::Leader;
 use barque_model::fargate::Machine;
 use barque_model::id::InstanceId;
-use barque_model::{InstanceStatus, Timestamp};
+use barque_model::{InstanceStatus, LaunchType, Timestamp};
 use barque_reconcile::capacity::{has_scaling_group, instances_to_deregister};
 use barque_state::command::DeregisterInstance;
 use barque_state::{Command, State};
@@ -63,6 +63,9 @@ pub trait MachineProvisioner: Debug + Send + Sync + 'static {
 pub struct Fleets {
     /// Starts and stops machines. Without it, managed scaling decides sizes but nothing applies them.
     pub machines: Option<Arc<dyn MachineProvisioner>>,
+    /// Whether `FARGATE` tasks run on the pool. A driver that is configured but unusable does not enable it, because the
+    /// operator expects a machine per task.
+    pub has_fargate_pool: bool,
     /// How long an instance may be silent before it is forcibly deregistered; `None` means never.
     pub deregister_after: Option<Duration>,
 }
@@ -83,6 +86,12 @@ impl Periodic for Fleets {
     }
 
     async fn run(&self, leader: &Leader, completed: &mut Self::Memory) -> Result<(), ProviderError> {
+        if leader.replica.with_state(|state| state.uses_pool(LaunchType::Fargate)) != self.has_fargate_pool {
+            leader
+                .propose(PRINCIPAL, Command::Commit(State::set_fargate_pool(self.has_fargate_pool)))
+                .await?;
+        }
+
         let mut outcome = Ok(());
         for (order, leaving) in leader.replica.with_state(orders) {
             let now = leader.now();

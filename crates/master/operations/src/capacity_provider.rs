@@ -277,6 +277,9 @@ impl Operations {
                     |instance: &&Arc<ContainerInstance>| instance.group() == provider.group_name();
                 state.instances_of(cluster).filter(is_member).count()
             }
+            None if is_fargate && state.uses_pool(barque_model::LaunchType::Fargate) => {
+                state.instance_count(&fargate::pool())
+            }
             None if is_fargate => state.instances().filter(|instance| instance.is_fargate()).count(),
             None => 0,
         };

@@ -6,17 +6,16 @@ use crate::error::OperationError;
 use crate::page::{Page, Paged};
 use crate::{Caller, Described, Failure, Operations};
 use barque_context::access::{Permission, ResourceType};
-use barque_model::Scope;
 use barque_model::capacity_provider::validate_strategy;
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::status::ExecuteCommandLogging;
 use barque_model::{
     AccountSettingName, CapacityProvider, Cluster, ClusterCapacity, ClusterName, ContainerInsights,
-    LaunchType, ServiceStatus, Tag, Verbatim, fargate, limits, tag,
+    LaunchType, Scope, ServiceStatus, Tag, Verbatim, fargate, limits, tag,
 };
 use barque_reconcile::{Reservation, reservation};
 use barque_replica::Consistency;
-use barque_state::command::{CreateCluster, DeleteCluster, UpdateCluster};
+use barque_state::command::{CommitWith, CreateCluster, DeleteCluster, UpdateCluster};
 use barque_state::{CapacityRejection, Command, Rejection, State};
 use std::sync::Arc;
 
@@ -71,16 +70,20 @@ pub struct ClusterUpdate {
     pub execute_command: Option<ExecuteCommandConfiguration>,
     /// The capacity providers and default strategy.
     pub capacity: Option<ClusterCapacity>,
+    /// The name or ARN of the default Service Connect namespace. An unknown name creates one, and an empty value
+    /// removes the default.
+    pub default_namespace: Option<String>,
     /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
     pub verbatim: Verbatim,
 }
 
 impl ClusterUpdate {
-    /// Adds the capacity providers that the update associates with the cluster.
+    /// Adds the capacity providers and the namespace that the update associates with the cluster.
     fn with_providers(&self, scope: &Scope, permission: Permission) -> Permission {
         let providers = self.capacity.iter().flat_map(|capacity| &capacity.providers);
         let arns: Vec<String> = providers.map(|name| scope.capacity_provider(name)).collect();
-        permission.key_values("ecs:capacity-provider", &arns).refers_to(arns)
+        let namespace = self.default_namespace.clone().filter(|text| text.starts_with("arn:"));
+        permission.key_values("ecs:capacity-provider", &arns).refers_to(arns.into_iter().chain(namespace))
     }
 
     fn validate(&self) -> Result<(), OperationError> {
@@ -143,6 +146,9 @@ impl Operations {
                     return Err(Rejection::from(CapacityRejection::ProviderNotFound(provider.clone())).into());
                 }
             }
+            if let Some(text) = &update.default_namespace {
+                self.default_namespace(state, text)?;
+            }
             Ok(state.cluster(&key).is_some_and(|cluster| cluster.active))
         });
         let exists = exists.await?;
@@ -167,7 +173,9 @@ impl Operations {
         cluster: Option<&str>,
         update: ClusterUpdate,
     ) -> Result<ClusterView, OperationError> {
-        let has_settings = update.container_insights.is_some() || update.execute_command.is_some();
+        let has_settings = update.container_insights.is_some()
+            || update.execute_command.is_some()
+            || update.default_namespace.is_some();
         let actions = [
             ("ecs:UpdateCluster", has_settings),
             ("ecs:PutClusterCapacityProviders", update.capacity.is_some()),
@@ -178,10 +186,28 @@ impl Operations {
 
         let name = self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?;
         update.validate()?;
-        let ClusterUpdate { container_insights, execute_command, capacity, verbatim } = update;
-        let command =
-            UpdateCluster { name: name.clone(), container_insights, execute_command, capacity, verbatim };
-        self.change_cluster(caller, &name, Command::UpdateCluster(command)).await
+        let ClusterUpdate { container_insights, execute_command, capacity, default_namespace, verbatim } =
+            update;
+        let resolved = self.read(Consistency::Linearizable, |state| {
+            default_namespace.as_deref().map(|text| self.default_namespace(state, text)).transpose()
+        });
+        let (default_namespace_arn, creation) = resolved.await?.unzip();
+
+        let command = UpdateCluster {
+            name: name.clone(),
+            container_insights,
+            execute_command,
+            capacity,
+            default_namespace_arn,
+            verbatim,
+        };
+        let command = match creation.flatten() {
+            Some(commit) => {
+                Command::CommitWith(CommitWith { commit, command: Command::UpdateCluster(command).into() })
+            }
+            None => Command::UpdateCluster(command),
+        };
+        self.change_cluster(caller, &name, command).await
     }
 
     /// Changes only the Container Insights setting of a cluster, for which AWS has an action of its own.
@@ -327,14 +353,22 @@ fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> Clust
         instances += 1;
         fargate_counts.instances += u32::from(instance.is_fargate());
         if let Some(usage) = state.usage(instance.id) {
-            running += usage.running_tasks;
-            pending += usage.pending_tasks;
-            if instance.is_fargate() {
-                fargate_counts.running_tasks += usage.running_tasks;
-                fargate_counts.pending_tasks += usage.pending_tasks;
-            }
+            running +=
+                usage.running_tasks - usage.fargate_tasks.values().map(|(running, _)| running).sum::<u32>();
+            pending +=
+                usage.pending_tasks - usage.fargate_tasks.values().map(|(_, pending)| pending).sum::<u32>();
         }
     }
+
+    // A host may have left the pool with its tasks, so all instances are visited.
+    let usages = state.instances().filter_map(|instance| state.usage(instance.id));
+    for (running_tasks, pending_tasks) in usages.filter_map(|usage| usage.fargate_tasks.get(&cluster.name)) {
+        fargate_counts.running_tasks += running_tasks;
+        fargate_counts.pending_tasks += pending_tasks;
+    }
+    running += fargate_counts.running_tasks;
+    pending += fargate_counts.pending_tasks;
+
     for task in state.waiting_tasks().filter(|task| task.cluster == cluster.name) {
         pending += 1;
         fargate_counts.pending_tasks += u32::from(task.launch_type == LaunchType::Fargate);

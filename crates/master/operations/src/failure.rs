@@ -18,6 +18,11 @@ pub(crate) fn from_placement_failure(
     cluster: &ClusterName,
     failure: &PlacementFailure,
 ) -> Vec<Failure> {
+    if failure.is_on_pool {
+        let reason = failure.closest().map_or("RESOURCE:FARGATE", |(_, cause)| cause.reason());
+        return vec![Failure { arn: String::new(), reason: reason.into(), detail: failure.explain() }];
+    }
+
     let mut evaluations: Vec<&(InstanceId, FilterFailure)> = failure.reasons.iter().collect();
     if evaluations.len() > FAILURES_MAX {
         evaluations.sort_by(|(_, a), (_, b)| b.cmp(a));

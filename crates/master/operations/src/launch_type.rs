@@ -41,8 +41,13 @@ pub(crate) fn check_scheduling(
     Ok(())
 }
 
-/// Checks that `FARGATE` tasks have a supported size after overrides are applied.
+/// Checks that `FARGATE` tasks have a supported size after overrides are applied, and that only they have ephemeral
+/// storage.
 pub(crate) fn check_size(definition: &TaskDefinition, launch: &Launch) -> Result<(), OperationError> {
+    if launch.launch_type != LaunchType::Fargate && launch.overrides.ephemeral_storage_gib.is_some() {
+        return Err(OperationError::invalid("overrides.ephemeralStorage requires the FARGATE launch type."));
+    }
+
     let Resources { cpu_units, memory_mib } = definition.spec.reserved_with(&launch.overrides);
     if launch.launch_type == LaunchType::Fargate && !is_fargate_size(cpu_units, memory_mib) {
         return Err(OperationError::client(format!(

@@ -138,9 +138,11 @@ impl Operations {
         check_placement(&plan.placement_constraints, &plan.placement_strategy)?;
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
-            let (request, is_fargate) = self.request(state, cluster, plan)?;
-            let request = view::prepare_request(state, cluster, request);
-            let mut view = view::for_cluster(state, cluster, &request);
+            let (request, launch_type) = self.request(state, cluster, plan)?;
+            let is_on_pool = state.uses_pool(launch_type);
+            let (hosts, request) = view::scope(state, cluster, launch_type, request);
+            let request = view::prepare_request(state, &hosts, request);
+            let mut view = view::for_cluster(state, &hosts, &request);
             let before: Vec<(Candidate, Option<FilterFailure>)> = view
                 .in_order()
                 .map(|candidate| (candidate.clone(), check(&request, candidate.eventual()).err()))
@@ -152,7 +154,7 @@ impl Operations {
             }
             let evaluate =
                 |(candidate, ineligibility): (Candidate, Option<FilterFailure>)| InstanceEvaluation {
-                    arn: self.scope().instance(cluster, candidate.instance.id),
+                    arn: self.scope().instance(&candidate.instance.cluster, candidate.instance.id),
                     tasks: tasks.get(&candidate.instance.id).copied().unwrap_or_default(),
                     instance: candidate.instance,
                     ineligibility,
@@ -160,7 +162,9 @@ impl Operations {
             let placements = placed.iter().filter_map(|placed| state.instance(placed.instance).cloned());
             let mut placements: Vec<Arc<ContainerInstance>> = placements.collect();
             let mut evaluations: Vec<InstanceEvaluation> = before.into_iter().map(evaluate).collect();
-            if let Some(failure) = unplaced.as_mut().filter(|_| is_fargate) {
+            if let Some(failure) = unplaced.as_mut().filter(|_| is_on_pool) {
+                failure.is_on_pool = true;
+            } else if let Some(failure) = unplaced.as_mut().filter(|_| launch_type == LaunchType::Fargate) {
                 let instance = Arc::new(prospective_instance(cluster, &request));
                 failure.new_machine = new_machine_failure(state, cluster, &instance.name, &request);
                 let ineligibility = failure.new_machine.clone();
@@ -189,14 +193,13 @@ impl Operations {
         .await
     }
 
-    /// Builds the placement request. The flag is true for `FARGATE` services, whose instances are provisioned
-    /// on demand.
+    /// Builds the placement request, and returns it with the launch type of its tasks.
     fn request(
         &self,
         state: &State,
         cluster: &ClusterName,
         plan: &PlanRequest,
-    ) -> Result<(Request, bool), OperationError> {
+    ) -> Result<(Request, LaunchType), OperationError> {
         let service = plan.service.as_deref();
         let service = service.map(|text| resolve::service(state, self.scope(), cluster, text)).transpose()?;
         let definition: &Arc<TaskDefinition> = match (&plan.task_definition, service) {
@@ -243,11 +246,11 @@ impl Operations {
             .with_security_group_filter(state.restricts_traffic(network))
             .with_strategies(strategies);
         let mut request = request.with_overrides(&definition.spec, &plan.overrides);
-        let is_fargate = service.is_some_and(|service| service.launch_type == LaunchType::Fargate);
-        if is_fargate {
+        let launch_type = service.map_or(LaunchType::Ec2, |service| service.launch_type);
+        if launch_type == LaunchType::Fargate && !state.uses_pool(launch_type) {
             let group = Some(prospective_instance(cluster, &request).name);
             request.attributes.push(Attribute { name: attribute::INSTANCE_GROUP.into(), value: group });
         }
-        Ok((request, is_fargate))
+        Ok((request, launch_type))
     }
 }

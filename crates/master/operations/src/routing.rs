@@ -5,11 +5,13 @@ use crate::routing_validator::RoutingRequest;
 use crate::service::ServiceUpdate;
 use crate::{Consistency, Operations, Page, Paged};
 use barque_context::access::Permission;
+use barque_model::routing::ServiceConnect;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{
     DeploymentController, DeploymentStrategy, Routing, RoutingChange, Service, ServiceStatus,
 };
 use barque_state::State;
+use barque_state::store::Commit;
 
 impl Operations {
     /// Lists the ARNs of the active services of all clusters that use Service Connect in a namespace.
@@ -43,6 +45,49 @@ impl Operations {
             Ok(Paged::take_page(arns.into_iter(), page, Clone::clone))
         })
         .await
+    }
+
+    /// Resolves the namespace of `serviceConnectDefaults` to its ARN. As on ECS, an unknown name gets a new HTTP
+    /// namespace, which the returned commit creates.
+    pub(crate) fn default_namespace(
+        &self,
+        state: &State,
+        text: &str,
+    ) -> Result<(String, Option<Commit>), OperationError> {
+        if text.is_empty() {
+            return Ok((String::new(), None));
+        }
+
+        let missing = || {
+            OperationError::new(ErrorKind::InvalidParameter, format!("The namespace {text} was not found."))
+        };
+        let validator = self.routing_validator().ok_or_else(missing)?;
+        if let Some(arn) = validator.namespace_arn(state, self.scope(), text) {
+            return Ok((arn, None));
+        }
+
+        let (arn, commit) = validator.new_namespace(state, self, text)?.ok_or_else(missing)?;
+        Ok((arn, Some(commit)))
+    }
+
+    /// Gives a configuration without a namespace the default of its cluster. This precedes authorization, so that policies
+    /// see the namespace that takes effect.
+    pub(crate) async fn use_default_namespace(
+        &self,
+        cluster: Option<&str>,
+        connect: Option<&mut ServiceConnect>,
+    ) -> Result<(), OperationError> {
+        let Some(connect) = connect.filter(|connect| connect.enabled && connect.namespace.is_empty()) else {
+            return Ok(());
+        };
+        self.ready(Consistency::Linearizable).await?;
+
+        self.replica().with_state(|state| {
+            if let Ok(cluster) = crate::resolve::cluster(state, self.scope(), cluster) {
+                connect.namespace.clone_from(&cluster.settings.default_namespace_arn);
+            }
+        });
+        Ok(())
     }
 
     /// Validates a configuration and returns it with the members that masters set.

@@ -457,8 +457,9 @@ impl Operations {
             match unplaced {
                 None if conflicts == 0 => return Ok(Outcome::Started { started, token_task_count }),
                 Some(failure) if conflicts == 0 => {
-                    if failure.reasons.is_empty() && failure.new_machine.is_none() && started.tasks.is_empty()
-                    {
+                    let is_explained =
+                        !failure.reasons.is_empty() || failure.new_machine.is_some() || failure.is_on_pool;
+                    if !is_explained && started.tasks.is_empty() {
                         return Err(OperationError::invalid(NO_INSTANCES));
                     }
                     let failures = from_placement_failure(self.scope(), &resolved.cluster, &failure);

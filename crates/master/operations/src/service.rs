@@ -9,16 +9,16 @@ use crate::task_definition::validate_constraints;
 use crate::task_set::TaskSetView;
 use crate::{Caller, Consistency, Described, Failure, Operations, launch_type, network, resolve, token};
 use barque_context::access::{Permission, ResourceType};
-use barque_model::TaskOverride;
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{ClusterName, DeploymentId, ServiceKey, ServiceName, TaskDefinitionId};
 use barque_model::placement::BinpackField;
 use barque_model::task_definition::NetworkMode;
+use barque_model::volume::VolumeConfiguration;
 use barque_model::{
     DeploymentConfiguration, DeploymentConfigurationChange, DeploymentController, DeploymentStrategy,
     LaunchType, NetworkConfiguration, PlacementConstraint, PlacementStrategy, Routing, RoutingChange,
     SchedulingStrategy, Service, ServiceSettings, ServiceSettingsChange, ServiceStatus, Tag, TaskDefinition,
-    Verbatim, fargate, limits, rebalancing, tag,
+    TaskOverride, Verbatim, fargate, limits, rebalancing, tag,
 };
 use barque_reconcile::task_counts;
 use barque_state::command::{ClientToken, CreateService, DeleteService, ServiceChanges, UpdateService};
@@ -81,6 +81,8 @@ pub struct ServiceRequest {
     pub verbatim: Verbatim,
     /// Load balancers, registries and Service Connect.
     pub routing: Routing,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Vec<VolumeConfiguration>,
     /// The role for load balancers. Barque needs none, but as on AWS the caller must be allowed to pass it.
     pub role: Option<String>,
 }
@@ -114,6 +116,8 @@ pub struct ServiceUpdate {
     pub verbatim: Verbatim,
     /// Changes to load balancers, registries and Service Connect.
     pub routing: RoutingChange,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Option<Vec<VolumeConfiguration>>,
 }
 
 /// Filter for listing services.
@@ -143,9 +147,11 @@ impl Operations {
         &self,
         caller: &Caller,
         cluster: Option<&str>,
-        request: ServiceRequest,
+        mut request: ServiceRequest,
         client_token: Option<&str>,
     ) -> Result<ServiceView, OperationError> {
+        self.use_default_namespace(cluster, request.routing.service_connect.as_mut()).await?;
+
         let required = |state: &State| {
             let create = Permission::new("ecs:CreateService")
                 .on(ResourceType::Service, [&request.name])
@@ -207,6 +213,7 @@ impl Operations {
             created_by: caller.principal.clone(),
             token,
             verbatim: request.verbatim,
+            volumes: request.volumes,
             routing,
         });
         let output =
@@ -260,8 +267,10 @@ impl Operations {
         caller: &Caller,
         cluster: Option<&str>,
         service: &str,
-        update: ServiceUpdate,
+        mut update: ServiceUpdate,
     ) -> Result<ServiceView, OperationError> {
+        self.use_default_namespace(cluster, update.routing.service_connect.as_mut()).await?;
+
         let required = |state: &State| self.update_permission(state, cluster, service, &update);
         self.authorize_all(Consistency::Linearizable, required).await?;
 
@@ -314,6 +323,7 @@ impl Operations {
             force_new_deployment: update.force_new_deployment,
             revision: update.revision,
             verbatim: update.verbatim,
+            volumes: update.volumes,
             routing,
         };
         let deployment = DeploymentId::from_entropy(rand::random());
@@ -592,6 +602,11 @@ fn initial_external_count(request: &ServiceRequest) -> Result<u32, OperationErro
     if request.scheduling_strategy == SchedulingStrategy::Daemon {
         return Err(OperationError::invalid(
             "The EXTERNAL deployment controller does not support the DAEMON scheduling strategy.",
+        ));
+    }
+    if !request.volumes.is_empty() {
+        return Err(OperationError::invalid(
+            "The EXTERNAL deployment controller does not support volumeConfigurations.",
         ));
     }
     if !request.task_definition.is_empty() {

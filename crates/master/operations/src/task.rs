@@ -279,7 +279,12 @@ fn candidates<'s>(
     let is_after_token = move |task: &&Arc<Task>| after.is_none_or(|after| task.id > after);
     match (service, instance) {
         (Some(key), _) => Box::new(state.tasks_of_service_after(key, after)),
-        (None, Some(instance)) => Box::new(state.tasks_on(instance).filter(is_after_token)),
+        (None, Some(instance)) => {
+            // An instance of the Fargate pool also runs the tasks of other clusters.
+            Box::new(
+                state.tasks_on(instance).filter(move |task| task.cluster == *cluster).filter(is_after_token),
+            )
+        }
         (None, None) => Box::new(state.tasks_of_after(cluster, after)),
     }
 }

@@ -10,8 +10,8 @@ pub struct GrantOptions {
     /// [default: the cluster `default`, with all roles]
     #[arg(long, value_name = "NAME", conflicts_with = "master")]
     cluster: Option<String>,
-    /// Roles of the agents: `ingress` hosts load balancers and receives their TLS keys, and `kubernetes` runs
-    /// Kubernetes nodes
+    /// Roles of the agents: `ingress` hosts load balancers and receives their TLS keys, `kubernetes` runs
+    /// Kubernetes nodes, and `fargate` runs the Fargate tasks of every cluster and receives their secrets
     #[arg(long = "role", value_name = "ROLE", value_delimiter = ',', conflicts_with = "master")]
     roles: Vec<HostRole>,
     /// Instance group of which the agents are members, as a capacity provider names it

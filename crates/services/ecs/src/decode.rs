@@ -20,4 +20,4 @@ pub(super) mod service;
 pub(super) mod tag;
 pub(super) mod task_definition;
 pub(super) mod task_set;
-mod volume;
+pub(crate) mod volume;

@@ -1,14 +1,15 @@
 //! Checks the routing of a service or task set against the load balancers and namespaces that exist.
 
 use barque_context::routing_validator::{RoutingRequest, RoutingValidator};
-use barque_context::{ErrorKind, OperationError};
+use barque_context::{ErrorKind, MasterContext, OperationError};
 use barque_model::routing::{self, AdvancedConfiguration, Routing};
 use barque_model::task_definition::NetworkMode;
 use barque_model::{Scope, SecurityGroupId};
 use barque_routing::cloud_map;
 use barque_routing::elb::{LoadBalancer, Rule, TargetGroup, TargetType};
-use barque_service_kit::{Resource, View};
+use barque_service_kit::{Resource, Transaction, View};
 use barque_state::State;
+use barque_state::store::Commit;
 
 use crate::shift::{find_group, find_rule};
 
@@ -38,6 +39,12 @@ impl RoutingValidator for Validator {
                 routing::TargetGroup::Classic(name) => check_classic(&view, name)?,
                 routing::TargetGroup::Arn(arn) => {
                     let primary = check_group(&view, request, arn)?;
+                    // Of a pair, one group suffices, because a deployment adds the other to the rules.
+                    if balancer.advanced.is_none() && primary.load_balancer(&view)?.is_none() {
+                        return Err(OperationError::invalid(format!(
+                            "The target group with targetGroupArn {arn} does not have an associated load balancer."
+                        )));
+                    }
                     if let Some(advanced) = &balancer.advanced
                         && is_alternate_active(&view, request, (arn, &primary), advanced)?
                     {
@@ -53,6 +60,31 @@ impl RoutingValidator for Validator {
         let found =
             cloud_map::Namespace::named(&View::new(state, state.now(), scope, None), namespace).ok()??;
         Some(cloud_map::Namespace::arn_of(scope, &found.id))
+    }
+
+    fn new_namespace(
+        &self,
+        state: &State,
+        master: &MasterContext,
+        name: &str,
+    ) -> Result<Option<(String, Commit)>, OperationError> {
+        if !cloud_map::Namespace::is_http_name(name) {
+            return Ok(None);
+        }
+
+        let view = View::new(state, master.replica().now(), master.scope(), None);
+        let mut tx = Transaction::new(view, rand::random()).charged_to(master.current_owner());
+        let namespace = cloud_map::Namespace {
+            id: format!("ns-{}", tx.random_string(b"abcdefghijklmnopqrstuvwxyz234567", 16)),
+            name: name.to_owned(),
+            http_name: name.to_owned(),
+            created_at_ms: tx.now().0,
+            ..cloud_map::Namespace::default()
+        };
+        tx.put(&namespace)?;
+
+        let arn = cloud_map::Namespace::arn_of(master.scope(), &namespace.id);
+        Ok(tx.into_commit().map(|commit| (arn, commit)))
     }
 }
 
@@ -70,11 +102,6 @@ fn check_group(
 ) -> Result<TargetGroup, OperationError> {
     let missing = || OperationError::invalid(format!("The target group {arn} does not exist."));
     let group = find_group(view, arn)?.ok_or_else(missing)?;
-    if group.load_balancer(view)?.is_none() {
-        return Err(OperationError::invalid(format!(
-            "The target group with targetGroupArn {arn} does not have an associated load balancer."
-        )));
-    }
     let Some(mode) = request.definition.map(|definition| definition.network_mode) else { return Ok(group) };
     let is_ip = group.target_type() == TargetType::Ip;
     let is_awsvpc = mode == NetworkMode::Awsvpc;
@@ -121,9 +148,10 @@ fn is_alternate_active(
     };
     let rules = || [&production].into_iter().chain(&test);
     for (arn, group) in [(primary_arn, primary), (alternate_arn, &alternate)] {
-        if rules().all(|rule| weight(rule, group).is_none()) {
+        if group.load_balancer(view)?.is_some() && rules().all(|rule| weight(rule, group).is_none()) {
             return Err(OperationError::invalid(format!(
-                "The target group {arn} must be associated with the productionListenerRule or the testListenerRule."
+                "The target group {arn} must be associated with the productionListenerRule or the testListenerRule, \
+                 or with no load balancer."
             )));
         }
     }

@@ -32,6 +32,7 @@ impl ToProto<Replicated> for UpdateCluster {
             container_insights: insights_to_proto(self.container_insights),
             execute_command: self.execute_command.to_proto(),
             capacity: self.capacity.to_proto(),
+            default_namespace_arn: self.default_namespace_arn.clone(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -46,6 +47,7 @@ impl FromProto<Replicated> for UpdateCluster {
             container_insights: insights_from_proto(&proto.container_insights)?,
             execute_command: Option::from_proto(proto.execute_command)?,
             capacity: Option::from_proto(proto.capacity)?,
+            default_namespace_arn: proto.default_namespace_arn,
             verbatim: Verbatim(proto.verbatim),
         })
     }

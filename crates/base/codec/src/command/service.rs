@@ -2,6 +2,7 @@ use barque_model::{DeploymentId, LaunchType, SchedulingStrategy, Verbatim};
 use barque_model_codec::convert::{parse_enum, required};
 use barque_model_codec::{DecodeError, FromProto, ToProto, id};
 use barque_proto::log::v1 as log;
+use barque_proto::types::v1::VolumeConfigurations;
 use barque_state::command::{
     AdvanceDeployment, CloseService, CreateService, DeleteService, RecordServiceEvents, ServiceChanges,
     UpdateService,
@@ -33,6 +34,7 @@ impl ToProto<Replicated> for CreateService {
             settings: Some(self.settings.to_proto()),
             network: self.network.to_proto(),
             routing: self.routing.to_proto(),
+            volumes: self.volumes.to_proto(),
             verbatim: self.verbatim.0.clone(),
         }
     }
@@ -63,6 +65,7 @@ impl FromProto<Replicated> for CreateService {
             settings: required(proto.settings, "settings")?,
             network: Option::from_proto(proto.network)?,
             routing: FromProto::from_proto(proto.routing)?,
+            volumes: Vec::from_proto(proto.volumes)?,
             verbatim: Verbatim(proto.verbatim),
         })
     }
@@ -91,6 +94,7 @@ impl ToProto<Replicated> for UpdateService {
             settings: Some(changes.settings.to_proto()),
             network: changes.network.to_proto(),
             routing: changes.routing.to_proto(),
+            volumes: changes.volumes.as_ref().map(|items| VolumeConfigurations { items: items.to_proto() }),
             former_revision: changes.revision.map(|revision| revision.0),
             verbatim: changes.verbatim.0.clone(),
         }
@@ -126,6 +130,7 @@ impl FromProto<Replicated> for UpdateService {
                 settings: required(proto.settings, "settings")?,
                 network: Option::from_proto(proto.network)?,
                 routing: FromProto::from_proto(proto.routing)?,
+                volumes: Option::from_proto(proto.volumes.map(|list| list.items))?,
                 force_new_deployment: proto.force_new_deployment,
                 revision: proto.former_revision.map(DeploymentId),
                 verbatim: Verbatim(proto.verbatim),

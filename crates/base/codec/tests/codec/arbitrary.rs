@@ -130,6 +130,7 @@ fn cluster_settings() -> impl Strategy<Value = ClusterSettings> {
             execute_command,
             capacity,
             verbatim: Verbatim::default(),
+            default_namespace_arn: String::new(),
         },
     )
 }
@@ -196,6 +197,7 @@ fn capacity_command() -> impl Strategy<Value = Command> {
                     execute_command,
                     capacity,
                     verbatim: Verbatim::default(),
+                    default_namespace_arn: None,
                 })
             }
         ),
@@ -321,6 +323,8 @@ fn overrides() -> impl Strategy<Value = TaskOverride> {
             task_role_arn,
             execution_role_arn,
             verbatim: Verbatim::default(),
+            ephemeral_storage_gib: None,
+            volumes: Vec::new(),
         },
     )
 }
@@ -748,6 +752,7 @@ fn revision() -> impl Strategy<Value = ServiceRevision> {
                     image_digests,
                     created_at,
                     routing: Routing::default(),
+                    volumes: Vec::new(),
                 }
             },
         )
@@ -884,7 +889,7 @@ fn create_service() -> impl Strategy<Value = CreateService> {
                 deployment,
                 created_by,
                 token,
-                verbatim: Verbatim::default(), routing: Routing::default()
+                verbatim: Verbatim::default(), routing: Routing::default(), volumes: Vec::new(),
             }
         })
 }
@@ -925,6 +930,7 @@ fn service() -> impl Strategy<Value = Service> {
                     created_by: new.created_by,
                     verbatim: new.verbatim,
                     routing: Routing::default(),
+                    volumes: Vec::new(),
                 }
             },
         )
@@ -1050,6 +1056,7 @@ fn changes() -> impl Strategy<Value = ServiceChanges> {
                     revision,
                     verbatim: Verbatim::default(),
                     routing: RoutingChange::default(),
+                    volumes: None,
                 }
             },
         )

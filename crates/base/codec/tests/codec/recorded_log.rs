@@ -259,6 +259,7 @@ fn create_service() -> Command {
         token: Some(ClientToken { token: "service".into(), parameters_digest: 1 }),
         verbatim: Verbatim::default(),
         routing: Routing::default(),
+        volumes: Vec::new(),
     })
 }
 
@@ -312,6 +313,7 @@ fn setup() -> Vec<Command> {
                 default_strategy: Vec::new(),
             }),
             verbatim: Verbatim::default(),
+            default_namespace_arn: None,
         }),
         start(vec![waiting(30), waiting(31)], None),
         place(30, 3),

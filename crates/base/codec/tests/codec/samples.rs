@@ -139,6 +139,8 @@ fn new_task() -> NewTask {
             task_role_arn: "arn:aws:iam::000000000000:role/task".into(),
             execution_role_arn: "arn:aws:iam::000000000000:role/execution".into(),
             verbatim: Verbatim::default(),
+            ephemeral_storage_gib: None,
+            volumes: Vec::new(),
         },
         group: "service:front".into(),
         started_by: DEPLOYMENT.to_string(),
@@ -314,6 +316,7 @@ fn create_service() -> CreateService {
         token: Some(token()),
         verbatim: Verbatim::default(),
         routing: Routing::default(),
+        volumes: Vec::new(),
     }
 }
 
@@ -374,6 +377,7 @@ fn service_commands() -> Vec<(&'static str, Command)> {
         revision: None,
         verbatim: Verbatim::default(),
         routing: RoutingChange::default(),
+        volumes: None,
     };
     let early_success =
         EarlySuccess { enable: true, healthy_percent: 80, cleanup: RevisionCleanup::Deferred };
@@ -575,6 +579,7 @@ fn capacity_commands() -> Vec<(&'static str, Command)> {
                 execute_command: Some(execute_command()),
                 capacity: Some(capacity()),
                 verbatim: Verbatim::default(),
+                default_namespace_arn: None,
             }),
         ),
         (
@@ -876,6 +881,7 @@ fn service() -> Service {
             image_digests: BTreeMap::new(),
             created_at: Timestamp(1_700_000_000_000),
             routing: Routing::default(),
+            volumes: Vec::new(),
         }],
         history: vec![ServiceDeployment {
             id: DEPLOYMENT,
@@ -918,6 +924,7 @@ fn service() -> Service {
         created_by: new.created_by,
         verbatim: Verbatim::default(),
         routing: Routing::default(),
+        volumes: Vec::new(),
     }
 }
 
@@ -1030,6 +1037,7 @@ pub(crate) fn parts() -> StateParts {
                 execute_command: Some(execute_command()),
                 capacity: capacity(),
                 verbatim: Verbatim::default(),
+                default_namespace_arn: String::new(),
             },
         })],
         capacity_providers: vec![Arc::new(known_provider())],

@@ -159,7 +159,7 @@ fn validate_service_connect(
     }
     require!(
         !connect.namespace.is_empty(),
-        "Namespace is missing. Specify the namespace of Service Connect."
+        "Namespace is missing. Specify the namespace of Service Connect, or the cluster's serviceConnectDefaults."
     );
     let Some(spec) = spec else {
         return Err(Invalid::parameter("Service Connect requires the ECS deployment controller."));

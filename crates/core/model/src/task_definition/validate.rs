@@ -70,6 +70,9 @@ pub fn validate(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
 /// Returns `InvalidParameterException` for an unknown container, or the error that [`validate`] returns for
 /// the same value in a definition.
 pub fn validate_overrides(spec: &TaskDefinitionSpec, overrides: &TaskOverride) -> Result<(), Invalid> {
+    fargate::check_ephemeral_storage(overrides.ephemeral_storage_gib)?;
+    crate::volume::VolumeConfiguration::validate(&overrides.volumes, &spec.volumes)?;
+
     overrides.verbatim.validate()?;
     for container_override in &overrides.containers {
         if spec.container(&container_override.name).is_none() {

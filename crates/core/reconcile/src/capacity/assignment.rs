@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{CapacityProviderName, ClusterName, InstanceId};
-use barque_model::{Attribute, LaunchType, NetworkConfiguration, Subnet, SubnetId, attribute};
+use barque_model::{Attribute, LaunchType, NetworkConfiguration, Subnet, SubnetId, attribute, fargate};
 use barque_placement::{Placement, PlacementFailure, Request};
 use barque_state::State;
 
@@ -64,7 +64,7 @@ pub struct BatchAssignment {
 /// The capacity that a batch may use.
 #[derive(Debug, Clone, Copy)]
 pub struct ProviderShares<'a> {
-    /// Launch type. `FARGATE` needs dedicated machines, with or without a strategy.
+    /// Launch type. `FARGATE` needs the pool or dedicated machines, with or without a strategy.
     pub launch_type: LaunchType,
     /// Capacity provider strategy.
     pub strategy: &'a [StrategyItem],
@@ -76,7 +76,7 @@ pub struct ProviderShares<'a> {
 ///
 /// Without a strategy, any instance may be used. With one, each provider gets its share, counting the
 /// existing tasks, on its own instances; tasks that do not fit wait if managed scaling is on. `FARGATE` tasks
-/// that do not fit wait for a machine. A task that a new machine could not run never waits.
+/// are placed on the pool if it is enabled, and otherwise wait for a machine. A task that a new machine could not run never waits.
 #[must_use]
 pub fn assign(
     placer: &dyn Placer,
@@ -90,23 +90,16 @@ pub fn assign(
     let parts = distribute(strategy, present, request.count).into_iter();
     let mut batch = BatchAssignment::default();
     if launch_type == LaunchType::Fargate {
-        let group = machine_for(request).group(cluster);
-        let Placement { placed, unplaced } =
-            place_in_group(placer, state, cluster, (request, request.count), &group, seed);
-        // The instances are not visible to users, so their reasons are omitted.
-        batch.unplaced = unplaced.and_then(|PlacementFailure { count, .. }| {
-            let new_machine = Some(new_machine_failure(state, cluster, &group, request)?);
-            Some(PlacementFailure { count, reasons: Vec::new(), new_machine })
-        });
-        let accepted = request.count - batch.unplaced.as_ref().map_or(0, |failure| failure.count);
-        let subnet = match request.zones.as_deref() {
-            Some([only]) => Some(SubnetId::of(only)),
-            _ => None,
+        batch = if state.uses_pool(launch_type) {
+            let Placement { placed, unplaced } = place_on_pool(placer, state, cluster, request, seed);
+            BatchAssignment {
+                assignments: placed.iter().map(|placed| TaskAssignment::on(placed.instance)).collect(),
+                unplaced,
+            }
+        } else {
+            assign_machines(placer, state, cluster, request, seed)
         };
-        let waiting =
-            (placed.len()..accepted as usize).map(|_| TaskAssignment { subnet, ..TaskAssignment::default() });
-        batch.assignments =
-            placed.iter().map(|placed| TaskAssignment::on(placed.instance)).chain(waiting).collect();
+
         let providers = parts.flat_map(|(name, count)| (0..count).map(move |_| name.clone()));
         for (seat, provider) in batch.assignments.iter_mut().zip(providers) {
             seat.provider = Some(provider);
@@ -144,6 +137,52 @@ pub fn assign(
         }
     }
     batch
+}
+
+/// Places `FARGATE` tasks on the pool.
+pub(super) fn place_on_pool(
+    placer: &dyn Placer,
+    state: &State,
+    cluster: &ClusterName,
+    request: &Request,
+    seed: u64,
+) -> Placement {
+    let mut placement =
+        placer.place(state, &fargate::pool(), &request.clone().on_fargate_pool(cluster), seed);
+    if let Some(failure) = &mut placement.unplaced {
+        failure.is_on_pool = true;
+    }
+    placement
+}
+
+/// Assigns `FARGATE` tasks to idle machines of their size. The others wait for new ones.
+fn assign_machines(
+    placer: &dyn Placer,
+    state: &State,
+    cluster: &ClusterName,
+    request: &Request,
+    seed: u64,
+) -> BatchAssignment {
+    let group = machine_for(request).group(cluster);
+    let Placement { placed, unplaced } =
+        place_in_group(placer, state, cluster, (request, request.count), &group, seed);
+
+    // The instances are not visible to users, so their reasons are omitted.
+    let unplaced = unplaced.and_then(|failure| {
+        let new_machine = Some(new_machine_failure(state, cluster, &group, request)?);
+        Some(PlacementFailure { reasons: Vec::new(), new_machine, ..failure })
+    });
+    let accepted = request.count - unplaced.as_ref().map_or(0, |failure| failure.count);
+
+    let subnet = match request.zones.as_deref() {
+        Some([only]) => Some(SubnetId::of(only)),
+        _ => None,
+    };
+    let waiting =
+        (placed.len()..accepted as usize).map(|_| TaskAssignment { subnet, ..TaskAssignment::default() });
+    let assignments =
+        placed.iter().map(|placed| TaskAssignment::on(placed.instance)).chain(waiting).collect();
+    BatchAssignment { assignments, unplaced }
 }
 
 /// Places `count` tasks of a request on the instances of a group. Failure reasons are reported only for those

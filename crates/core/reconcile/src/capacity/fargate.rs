@@ -9,6 +9,7 @@ use barque_model::{
     Attribute, ContainerInstance, InstanceStatus, LaunchType, Service, Timestamp, Verbatim, attribute,
 };
 use barque_placement::Request;
+use barque_state::State;
 
 /// Returns the machine that a task of this request needs.
 pub(super) fn machine_for(request: &Request) -> Machine {
@@ -44,9 +45,14 @@ pub fn prospective_instance(cluster: &ClusterName, request: &Request) -> Contain
 }
 
 /// Returns the instances that could be launched for one more task of a service, one per zone of its subnets.
-/// Empty for launch types other than `FARGATE`.
-pub(crate) fn prospective_instances(service: &Service, request: &Request) -> Vec<Arc<ContainerInstance>> {
-    let zones = request.zones.iter().flatten().filter(|_| service.launch_type == LaunchType::Fargate);
+/// Empty for the pool, and for launch types other than `FARGATE`.
+pub(crate) fn prospective_instances(
+    state: &State,
+    service: &Service,
+    request: &Request,
+) -> Vec<Arc<ContainerInstance>> {
+    let has_machines = service.launch_type == LaunchType::Fargate && !state.uses_pool(service.launch_type);
+    let zones = request.zones.iter().flatten().filter(|_| has_machines);
     let machine = |(number, zone): (u128, &String)| {
         let request = Request { zones: Some(Vec::from([zone.clone()])), ..request.clone() };
         let machine = prospective_instance(&service.key.cluster, &request);

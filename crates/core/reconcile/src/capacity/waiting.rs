@@ -1,7 +1,7 @@
 //! Tasks that wait for capacity: placed when it becomes available, and stopped after a timeout or as soon as
 //! it is known that the machines cannot run them.
 
-use super::assignment::place_in_group;
+use super::assignment::{place_in_group, place_on_pool};
 use super::launchable::new_machine_failure;
 use crate::plan::{Note, Plan};
 use crate::service_tasks::count;
@@ -43,6 +43,7 @@ impl Batch<'_> {
                 && first.placement == task.placement
                 && first.overrides.task_role_arn == task.overrides.task_role_arn
                 && override_requirements(first).eq(override_requirements(task))
+                && first.overrides.ephemeral_storage_gib == task.overrides.ephemeral_storage_gib
                 && first.network == task.network
         })
     }
@@ -107,8 +108,12 @@ fn group_of(state: &State, task: &Task) -> String {
 fn place_batch(placer: &dyn Placer, state: &State, plan: &mut Plan, batch: &Batch<'_>, seed: u64) -> usize {
     let Some(request) = request(state, batch) else { return 0 };
     let Some(first) = batch.tasks.first() else { return 0 };
-    let batch_request = (&request, request.count);
-    let placement = place_in_group(placer, state, &first.cluster, batch_request, &batch.group, seed);
+    // A `FARGATE` task may have begun to wait before the machine driver was removed.
+    let placement = if state.uses_pool(first.launch_type) {
+        place_on_pool(placer, state, &first.cluster, &request, seed)
+    } else {
+        place_in_group(placer, state, &first.cluster, (&request, request.count), &batch.group, seed)
+    };
     if placement.placed.is_empty() {
         return 0;
     }
@@ -148,7 +153,8 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
 /// Stops the batch if a new machine could not run its tasks, and returns whether it did.
 fn stop_unlaunchable(state: &State, plan: &mut Plan, batch: &Batch<'_>) -> bool {
     let Some((first, request)) = batch.tasks.first().zip(request(state, batch)) else { return false };
-    let Some(failure) = new_machine_failure(state, &first.cluster, &batch.group, &request) else {
+    let failure = new_machine_failure(state, &first.cluster, &batch.group, &request);
+    let Some(failure) = failure.filter(|_| !state.uses_pool(first.launch_type)) else {
         return false;
     };
     let code = failure.reason();

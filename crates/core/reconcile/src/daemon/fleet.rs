@@ -1,7 +1,6 @@
 //! The instances that should run a daemon task.
 
-use crate::start;
-use crate::view;
+use crate::{start, view};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use barque_model::{InstanceId, Resources, Service, Task};
@@ -73,6 +72,7 @@ impl Fleet {
             count: crate::service_tasks::count(failures.iter()),
             reasons: failures,
             new_machine: None,
+            is_on_pool: false,
         })
     }
 }

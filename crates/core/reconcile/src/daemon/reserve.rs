@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{ClusterName, ServiceKey, TaskDefinitionId};
 use barque_model::{
-    NetworkConfiguration, PlacementConstraint, SchedulingStrategy, Service, ServiceStatus, Task,
+    NetworkConfiguration, PlacementConstraint, SchedulingStrategy, Service, ServiceStatus, Task, fargate,
 };
 use barque_placement::{Candidate, Request};
 use barque_state::{GroupUsage, State};
@@ -16,19 +16,19 @@ use barque_state::{GroupUsage, State};
 pub(crate) struct DaemonReserve {
     /// The services from which the reserve was computed.
     services: Vec<Arc<Service>>,
-    requests: Vec<(Request, Eligibility)>,
+    requests: Vec<(ClusterName, Request, Eligibility)>,
 }
 
 impl DaemonReserve {
     /// Computes the reserve for a cluster.
     pub(crate) fn of(state: &State, cluster: &ClusterName) -> Self {
         let services: Vec<Arc<Service>> = active(state, cluster).cloned().collect();
-        let request = |service: &Service| start::request(state, service, service.primary()?, 1);
-        let with_eligibility = |request| {
+        let request = |service: &Arc<Service>| {
+            let request = start::request(state, service, service.primary()?, 1)?;
             let eligibility = Eligibility::of(&request);
-            (request, eligibility)
+            Some((service.key.cluster.clone(), request, eligibility))
         };
-        let requests = services.iter().filter_map(|service| request(service)).map(with_eligibility).collect();
+        let requests = services.iter().filter_map(request).collect();
         Self { services, requests }
     }
 
@@ -50,11 +50,15 @@ impl DaemonReserve {
     }
 
     fn subtract_unless(&self, state: &State, candidate: &mut Candidate, is_charged: fn(&GroupUsage) -> bool) {
-        for (daemon, eligibility) in &self.requests {
+        for (cluster, daemon, eligibility) in &self.requests {
             let usage = state.usage(candidate.instance.id);
             let is_present = usage.and_then(|usage| usage.groups.get(&daemon.group)).is_some_and(is_charged);
             let is_too_small = candidate.instance.registered.checked_sub(daemon.resources).is_none();
-            if is_present || is_too_small || !eligibility.is_met_by(candidate) {
+            if *cluster != candidate.instance.cluster
+                || is_present
+                || is_too_small
+                || !eligibility.is_met_by(candidate)
+            {
                 continue;
             }
             candidate.free = candidate.free.checked_sub(daemon.resources).unwrap_or_default();
@@ -65,8 +69,11 @@ impl DaemonReserve {
     }
 }
 
+/// Returns the ACTIVE daemons of a cluster. The instances of the Fargate pool may run those of any cluster.
 fn active<'a>(state: &'a State, cluster: &'a ClusterName) -> impl Iterator<Item = &'a Arc<Service>> {
-    state.daemons_of(cluster).filter(|service| service.status == ServiceStatus::Active)
+    let others = (*cluster == fargate::pool()).then(|| state.clusters()).into_iter().flatten();
+    let clusters = others.map(|cluster| &cluster.name).chain([cluster]);
+    clusters.flat_map(|name| state.daemons_of(name)).filter(|service| service.status == ServiceStatus::Active)
 }
 
 /// The fields of a DAEMON service that determine its reserve.

@@ -41,9 +41,10 @@ pub fn moves(state: &State, key: &ServiceKey, now: Timestamp, seed: u64) -> Vec<
     let Some(request) = start::request(state, service, primary, 1) else { return moves };
     let service_tasks = ServiceTasks::for_service(state, service, now);
     let spread = Spread::of(state, service, service_tasks.members.iter().filter(|member| member.retained));
-    let prospective = prospective_instances(service, &request);
+    let prospective = prospective_instances(state, service, &request);
     let mut trial = Trial::new(state, service, spread, &service_tasks, seed);
-    let mut view = view::for_cluster(state, &key.cluster, &request);
+    let (hosts, request) = view::scope(state, &key.cluster, service.launch_type, request);
+    let mut view = view::for_cluster(state, &hosts, &request);
     while moves.len() < PREVIEW_MOVES_MAX {
         let next = if prospective.is_empty() {
             trial.spread.uneven_scopes().into_iter().find_map(|zone| {

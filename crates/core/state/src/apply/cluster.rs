@@ -41,6 +41,9 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateCluster) -> Result
         capacity_provider::check(change.state, cluster, capacity)?;
         settings.capacity = capacity.clone();
     }
+    if let Some(arn) = &command.default_namespace_arn {
+        settings.default_namespace_arn.clone_from(arn);
+    }
     settings.verbatim.update(&command.verbatim);
     settings.verbatim.validate()?;
     if next != *cluster {

@@ -10,6 +10,7 @@ use crate::event::Event;
 use crate::grant;
 use crate::rejection::Rejection;
 use crate::state::State;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
@@ -52,14 +53,18 @@ pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> R
     change.emit(Event::InstanceRegistered(command.id));
 
     if instance.attribute(attribute::SHUTDOWN) == Some(attribute::STOP_TASKS) {
-        let live = change.state.tasks.on_instance(command.id).filter(|task| !task.is_stopped());
-        let stop = StopTasks {
-            cluster: command.cluster.clone(),
-            tasks: live.map(|task| task.id).collect(),
-            stop_code: StopCode::TerminationNotice,
-            reason: attribute::SHUTDOWN_REASON.into(),
-        };
-        task::stop(change, &stop)?;
+        let mut by_cluster: BTreeMap<ClusterName, Vec<TaskId>> = BTreeMap::new();
+        for task in change.state.tasks.on_instance(command.id).filter(|task| !task.is_stopped()) {
+            by_cluster.entry(task.cluster.clone()).or_default().push(task.id);
+        }
+
+        for (cluster, tasks) in by_cluster {
+            let stop_code = StopCode::TerminationNotice;
+            task::stop(
+                change,
+                &StopTasks { cluster, tasks, stop_code, reason: attribute::SHUTDOWN_REASON.into() },
+            )?;
+        }
     }
 
     Ok(Output::Instance(instance))

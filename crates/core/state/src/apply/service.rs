@@ -27,6 +27,7 @@ use crate::state::State;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
+use barque_model::volume::VolumeConfiguration;
 use barque_model::{
     Deployment, DeploymentController, DeploymentStatus, Invalid, NetworkConfiguration, Routing,
     SchedulingStrategy, Service, ServiceDeploymentStatus, ServiceRevision, ServiceStatus, Timestamp, fargate,
@@ -57,7 +58,8 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
     // one.
     let version = previous.map_or(1, |previous| previous.version + 1);
     if let Some(definition) = &command.definition {
-        task_definition::find_active(change.state, definition)?;
+        let definition = task_definition::find_active(change.state, definition)?;
+        VolumeConfiguration::validate(&command.volumes, &definition.spec.volumes)?;
     } else if command.scheduling_strategy != SchedulingStrategy::Replica {
         return Err(Invalid::parameter(EXTERNAL_DAEMON).into());
     }
@@ -95,6 +97,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateService) -> Result
         created_by: command.created_by.clone(),
         verbatim: command.verbatim.clone(),
         routing: command.routing.clone(),
+        volumes: command.volumes.clone(),
     };
     history::begin(&mut service, None, now);
     history::record_preexisting_alarms(&mut service, change.state);
@@ -133,6 +136,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     let requests_deployment = changes.definition.is_some()
         || changes.revision.is_some()
         || changes.force_new_deployment
+        || changes.volumes.as_ref().is_some_and(|volumes| !volumes.is_empty())
         || !changes.routing.is_empty();
     if !is_ecs_controlled && (requests_deployment || changes.capacity_provider_strategy.is_some()) {
         return Err(Invalid::parameter(EXTERNAL_UPDATE).into());
@@ -158,6 +162,9 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     desired
         .routing
         .validate(definition.map(|definition| &definition.spec), configuration.rollout.strategy)?;
+    if let Some(definition) = definition.filter(|_| differs) {
+        VolumeConfiguration::validate(desired.volumes, &definition.spec.volumes)?;
+    }
 
     let now = change.now();
     let mut next = Service::clone(service);
@@ -166,6 +173,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateService) -> Result
     next.verbatim.update(&changes.verbatim);
     next.verbatim.validate()?;
     next.network = desired.network.cloned();
+    next.volumes = desired.volumes.to_vec();
     if let Some(strategy) = &changes.capacity_provider_strategy {
         next.launch_type = fargate::launch_type(next.launch_type, strategy);
         next.capacity_provider_strategy.clone_from(strategy);
@@ -196,6 +204,7 @@ struct DesiredWorkload<'a> {
     definition: Option<&'a TaskDefinitionId>,
     network: Option<&'a NetworkConfiguration>,
     routing: Routing,
+    volumes: &'a [VolumeConfiguration],
     /// The revision to roll back to.
     previous: Option<&'a ServiceRevision>,
 }
@@ -222,8 +231,10 @@ impl<'a> DesiredWorkload<'a> {
             Some(previous) => previous.routing.clone(),
             None => changes.routing.applied_to(&service.routing),
         };
+        let volumes = previous.map(|previous| &previous.volumes).or(changes.volumes.as_ref());
         Ok(Self {
             definition,
+            volumes: volumes.unwrap_or(&service.volumes),
             network: network.filter(|network| !network.is_unspecified()),
             routing,
             previous,
@@ -233,6 +244,7 @@ impl<'a> DesiredWorkload<'a> {
     fn differs_from(&self, service: &Service) -> bool {
         self.definition != service.definition.as_ref()
             || self.network != service.network.as_ref()
+            || self.volumes != service.volumes
             || !self.routing.has_same_members(&service.routing)
             || self.previous.is_some_and(|previous| previous.launch_type != service.launch_type)
     }

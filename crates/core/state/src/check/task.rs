@@ -56,7 +56,10 @@ fn reference_violation(state: &State, task: &Task) -> Option<&'static str> {
         if task.last_status != TaskStatus::Provisioning || !has_capacity_source {
             return Some("is unplaced, but is not PROVISIONING or has no capacity provider");
         }
-    } else if state.instance_of(task).is_none_or(|instance| instance.cluster != task.cluster) {
+    } else if state
+        .instance_of(task)
+        .is_none_or(|instance| instance.cluster != task.cluster && task.launch_type != LaunchType::Fargate)
+    {
         return Some("its instance is missing");
     }
     if task.desired_status == DesiredStatus::Stopped {

@@ -1,5 +1,6 @@
 //! Cluster commands.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::cluster::ExecuteCommandConfiguration;
 use barque_model::{ClusterCapacity, ClusterName, ContainerInsights, Tag, Verbatim};
@@ -24,6 +25,8 @@ pub struct UpdateCluster {
     pub execute_command: Option<ExecuteCommandConfiguration>,
     /// Capacity providers and default strategy. A provider that is in use cannot be omitted.
     pub capacity: Option<ClusterCapacity>,
+    /// The ARN of the default Service Connect namespace. An empty value removes it.
+    pub default_namespace_arn: Option<String>,
     /// Changes to the members that the AWS API returns as given. See [`Verbatim::update`].
     pub verbatim: Verbatim,
 }

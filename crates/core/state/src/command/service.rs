@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::capacity_provider::StrategyItem;
 use barque_model::id::{DeploymentId, ServiceKey, TaskDefinitionId};
+use barque_model::volume::VolumeConfiguration;
 use barque_model::{
     DeploymentConfiguration, DeploymentConfigurationChange, FailureCause, LaunchType, LifecycleStage,
     NetworkConfiguration, PlacementConstraint, PlacementStrategy, Routing, RoutingChange, SchedulingStrategy,
@@ -49,6 +50,8 @@ pub struct CreateService {
     pub verbatim: Verbatim,
     /// Load balancers, registries and Service Connect.
     pub routing: Routing,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Vec<VolumeConfiguration>,
 }
 
 /// Updates a service. As in ECS's UpdateService, only a new task definition, a network or routing change
@@ -91,6 +94,8 @@ pub struct ServiceChanges {
     pub verbatim: Verbatim,
     /// Changes to load balancers, registries and Service Connect.
     pub routing: RoutingChange,
+    /// The sizes of the volumes that are configured at launch.
+    pub volumes: Option<Vec<VolumeConfiguration>>,
 }
 
 /// Deletes a service, setting it to DRAINING with a desired count of 0. Without `force`, rejected if the

@@ -1,8 +1,9 @@
 //! Container instances by ID, with indexes by cluster and name, and counts of those that accept tasks or are
-//! disconnected.
+//! disconnected. The Fargate pool is indexed and counted like a cluster.
 //! Deregistered instances are retained separately for a while so that they can be described.
 
 use super::summary::{InstanceSummary, zone_key};
+use crate::fargate::host_sets;
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -93,7 +94,10 @@ impl Instances {
     }
 
     /// Returns the zones of a cluster that have non-Fargate instances accepting tasks, with their counts.
-    pub(crate) fn available_zones(&self, cluster: &ClusterName) -> impl Iterator<Item = (&str, u32)> {
+    pub(crate) fn available_zones(
+        &self,
+        cluster: &ClusterName,
+    ) -> impl Iterator<Item = (&str, u32)> + use<'_> {
         self.open.of(cluster).map(|(zone, instances)| (zone.as_str(), instances))
     }
 
@@ -112,16 +116,27 @@ impl Instances {
         if let Some(before) = &before {
             uncount(&mut self.open, &mut self.disconnected, before);
             self.by_name.remove(&(before.name.clone(), before.id));
+            self.unindex(before);
         }
         count(&mut self.open, &mut self.disconnected, &instance);
         self.by_name.insert((instance.name.clone(), instance.id));
         self.summaries.insert(instance.id, InstanceSummary::of(&instance));
-        if before.is_none_or(|before| before.cluster != instance.cluster) {
-            self.by_cluster.entry(instance.cluster.clone()).or_default().insert(instance.id);
+        for hosts in host_sets(&instance) {
+            self.by_cluster.entry(hosts.into_owned()).or_default().insert(instance.id);
         }
     }
 
-    /// Mutates an instance in place. The ID, name and cluster must not change.
+    fn unindex(&mut self, instance: &ContainerInstance) {
+        for hosts in host_sets(instance) {
+            let Some(ids) = self.by_cluster.get_mut(&*hosts) else { continue };
+            ids.remove(&instance.id);
+            if ids.is_empty() {
+                self.by_cluster.remove(&*hosts);
+            }
+        }
+    }
+
+    /// Mutates an instance in place. The ID, name, cluster and built-in attributes must not change.
     pub(crate) fn change(
         &mut self,
         id: InstanceId,
@@ -140,12 +155,7 @@ impl Instances {
         uncount(&mut self.open, &mut self.disconnected, &instance);
         self.by_name.remove(&(instance.name.clone(), id));
         self.summaries.remove(&id);
-        if let Some(ids) = self.by_cluster.get_mut(&instance.cluster) {
-            ids.remove(&id);
-            if ids.is_empty() {
-                self.by_cluster.remove(&instance.cluster);
-            }
-        }
+        self.unindex(&instance);
         Some(instance)
     }
 }
@@ -161,10 +171,12 @@ fn count(
     disconnected: &mut Counts<(Timestamp, u64)>,
     instance: &ContainerInstance,
 ) {
-    if is_available(instance) {
-        open.add(&instance.cluster, instance.zone().to_owned());
-    } else if !instance.connected {
-        disconnected.add(&instance.cluster, (instance.connectivity_changed_at, zone_key(instance.zone())));
+    for hosts in host_sets(instance) {
+        if is_available(instance) {
+            open.add(&hosts, instance.zone().to_owned());
+        } else if !instance.connected {
+            disconnected.add(&hosts, (instance.connectivity_changed_at, zone_key(instance.zone())));
+        }
     }
 }
 
@@ -174,11 +186,12 @@ fn uncount(
     disconnected: &mut Counts<(Timestamp, u64)>,
     instance: &ContainerInstance,
 ) {
-    if is_available(instance) {
-        open.remove(&instance.cluster, &instance.zone().to_owned());
-    } else if !instance.connected {
-        disconnected
-            .remove(&instance.cluster, &(instance.connectivity_changed_at, zone_key(instance.zone())));
+    for hosts in host_sets(instance) {
+        if is_available(instance) {
+            open.remove(&hosts, &instance.zone().to_owned());
+        } else if !instance.connected {
+            disconnected.remove(&hosts, &(instance.connectivity_changed_at, zone_key(instance.zone())));
+        }
     }
 }
 
@@ -187,7 +200,7 @@ fn uncount(
 struct Counts<K>(BTreeMap<ClusterName, BTreeMap<K, u32>>);
 
 impl<K: Ord> Counts<K> {
-    fn of(&self, cluster: &ClusterName) -> impl Iterator<Item = (&K, u32)> {
+    fn of(&self, cluster: &ClusterName) -> impl Iterator<Item = (&K, u32)> + use<'_, K> {
         self.0.get(cluster).into_iter().flatten().map(|(key, instances)| (key, *instances))
     }
 

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::device::Device;
-use barque_model::{Port, Resources, Task, TaskStatus};
+use barque_model::{ClusterName, LaunchType, Port, Resources, Task, TaskStatus};
 
 /// The totals over all tasks of an instance that are not STOPPED.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -19,7 +19,7 @@ pub struct Usage {
     pub dynamic_ports: BTreeMap<Port, u32>,
     /// Allocation of each device, in thousandths.
     pub devices: BTreeMap<Device, u32>,
-    /// Task counts by group.
+    /// Task counts by [`Task::placement_group`].
     pub groups: BTreeMap<String, GroupUsage>,
     /// All tasks.
     pub tasks: u32,
@@ -31,6 +31,8 @@ pub struct Usage {
     pub pending_tasks: u32,
     /// Tasks with their own network interface.
     pub interfaces: u32,
+    /// The RUNNING and the pending `FARGATE` tasks of each cluster that has any.
+    pub fargate_tasks: BTreeMap<ClusterName, (u32, u32)>,
 }
 
 /// Counts of a group's tasks on an instance that are not STOPPED.
@@ -66,10 +68,11 @@ impl Usage {
         for share in &task.devices {
             *self.devices.entry(share.device.clone()).or_default() += share.thousandths;
         }
-        if !self.groups.contains_key(&task.group) {
-            self.groups.insert(task.group.clone(), GroupUsage::default());
+        let name = task.placement_group();
+        if !self.groups.contains_key(&*name) {
+            self.groups.insert(name.as_ref().into(), GroupUsage::default());
         }
-        if let Some(group) = self.groups.get_mut(&task.group) {
+        if let Some(group) = self.groups.get_mut(&*name) {
             group.present += 1;
             group.terminating += u32::from(task.is_terminating());
         }
@@ -81,24 +84,24 @@ impl Usage {
     pub(super) fn remove(&mut self, task: &Task, before: &PreviousUsage) {
         self.release(task);
         unbind(&mut self.dynamic_ports, &before.dynamic_ports);
-        if let Some(group) = self.groups.get_mut(&task.group) {
+        if let Some(group) = self.groups.get_mut(&*task.placement_group()) {
             group.present = group.present.saturating_sub(1);
             group.terminating = group.terminating.saturating_sub(u32::from(before.is_terminating));
             if group.present == 0 {
-                self.groups.remove(&task.group);
+                self.groups.remove(&*task.placement_group());
             }
         }
         self.interfaces = self.interfaces.saturating_sub(u32::from(task.interface.is_some()));
-        self.discount(before);
+        self.discount(task, before);
     }
 
     /// Updates the counts after a task changed between two states that are not STOPPED.
     pub(super) fn recount(&mut self, task: &Task, before: &PreviousUsage) {
-        if let Some(group) = self.groups.get_mut(&task.group) {
+        if let Some(group) = self.groups.get_mut(&*task.placement_group()) {
             group.terminating = group.terminating.saturating_sub(u32::from(before.is_terminating));
             group.terminating += u32::from(task.is_terminating());
         }
-        self.discount(before);
+        self.discount(task, before);
         self.count(task);
     }
 
@@ -121,14 +124,30 @@ impl Usage {
         self.terminating_tasks += u32::from(task.is_terminating());
         self.running_tasks += u32::from(task.last_status == TaskStatus::Running);
         self.pending_tasks += u32::from(task.last_status < TaskStatus::Running);
+
+        if task.launch_type == LaunchType::Fargate && task.last_status <= TaskStatus::Running {
+            let (running, pending) = self.fargate_tasks.entry(task.cluster.clone()).or_default();
+            *running += u32::from(task.last_status == TaskStatus::Running);
+            *pending += u32::from(task.last_status < TaskStatus::Running);
+        }
     }
 
-    fn discount(&mut self, before: &PreviousUsage) {
+    fn discount(&mut self, task: &Task, before: &PreviousUsage) {
         let decrement = |count: &mut u32, applies: bool| *count = count.saturating_sub(u32::from(applies));
         decrement(&mut self.tasks, true);
         decrement(&mut self.terminating_tasks, before.is_terminating);
         decrement(&mut self.running_tasks, before.last_status == TaskStatus::Running);
         decrement(&mut self.pending_tasks, before.last_status < TaskStatus::Running);
+
+        if task.launch_type == LaunchType::Fargate
+            && let Some((running, pending)) = self.fargate_tasks.get_mut(&task.cluster)
+        {
+            decrement(running, before.last_status == TaskStatus::Running);
+            decrement(pending, before.last_status < TaskStatus::Running);
+            if *running == 0 && *pending == 0 {
+                self.fargate_tasks.remove(&task.cluster);
+            }
+        }
     }
 
     /// Returns the totals without the CPU, memory, static ports and devices of the given tasks.

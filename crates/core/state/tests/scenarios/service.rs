@@ -39,6 +39,7 @@ fn create(definition: &TaskDefinitionId, token: Option<(&str, u128)>) -> Command
         token,
         verbatim: Verbatim::default(),
         routing: Routing::default(),
+        volumes: Vec::new(),
     })
 }
 

@@ -212,6 +212,7 @@ fn capacity(cluster: &str, providers: Vec<CapacityProviderName>) -> Command {
         execute_command: None,
         capacity: Some(ClusterCapacity { providers, default_strategy: Vec::new() }),
         verbatim: Verbatim::default(),
+        default_namespace_arn: None,
     })
 }
 
@@ -536,6 +537,7 @@ fn create_service(
         created_by: "test".into(),
         token,
         verbatim: Verbatim::default(),
+        volumes: Vec::new(),
         routing: Routing::default(),
     })
 }

@@ -70,7 +70,7 @@ pub(super) async fn get(listener: &Arc<ActiveListener>, version: u8, id: &str) -
     if role.is_empty() {
         return Err(not_found());
     }
-    let given = match static_credentials(roles, role) {
+    let given = match static_credentials(roles, role, listener.endpoint.pool.includes(&state.task)) {
         Some(configured) => GetRoleCredentialsResponse {
             role_arn: role.to_owned(),
             access_key_id: configured.access_key_id.clone(),

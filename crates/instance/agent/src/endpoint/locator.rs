@@ -11,6 +11,19 @@ use barque_proto::agent::v1::MetadataListenerRecord;
 use barque_runtime::METADATA_ADDR;
 use std::collections::BTreeMap;
 
+/// The services that masters serve besides ECS, by the suffixes of their SDK variables `AWS_ENDPOINT_URL_*`. The
+/// general variable would also redirect S3 and every other service that is elsewhere.
+const SERVICES: &str = "ACM APPLICATION_AUTO_SCALING AUTO_SCALING CLOUDWATCH CLOUDWATCH_EVENTS CLOUDWATCH_LOGS EC2 ECR EKS \
+    ELASTIC_LOAD_BALANCING ELASTIC_LOAD_BALANCING_V2 EVENTBRIDGE IAM LAMBDA SCHEDULER SECRETS_MANAGER SERVICEDISCOVERY SSM STS";
+
+/// The issuer of a task's credentials.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Issuer {
+    Masters,
+    /// The agent's configuration, whose credentials are for some other server.
+    Configuration,
+}
+
 /// The addresses of the metadata endpoint and the secret from which container path IDs are derived. Both must
 /// remain stable while containers run.
 pub(crate) struct EndpointLocator {
@@ -92,7 +105,7 @@ impl EndpointLocator {
         environment: &mut BTreeMap<String, String>,
         (state, container): (&TaskState, &str),
         scope: &Scope,
-        has_role: bool,
+        issuer: Option<Issuer>,
     ) {
         let is_host_network = state.definition.spec.network_mode == NetworkMode::Host;
         let address = if is_host_network { self.host } else { Some(self.namespaced) };
@@ -111,8 +124,10 @@ impl EndpointLocator {
         set("AWS_EXECUTION_ENV", execution.to_owned());
         let credentials = format!("/v2/credentials/{id}");
         match address {
-            Address::WellKnown if has_role => set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", credentials),
-            Address::At(_) if has_role => {
+            Address::WellKnown if issuer.is_some() => {
+                set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", credentials)
+            }
+            Address::At(_) if issuer.is_some() => {
                 set("AWS_CONTAINER_CREDENTIALS_FULL_URI", format!("{url}{credentials}"));
             }
             Address::WellKnown | Address::At(_) => {}
@@ -124,6 +139,11 @@ impl EndpointLocator {
             ("AWS_ENDPOINT_URL_ECS", &url),
         ] {
             environment.entry(name.to_owned()).or_insert_with(|| value.clone());
+        }
+
+        // A task without credentials of the masters may have its own for AWS.
+        for service in SERVICES.split_whitespace().filter(|_| issuer == Some(Issuer::Masters)) {
+            environment.entry(format!("AWS_ENDPOINT_URL_{service}")).or_insert_with(|| url.clone());
         }
     }
 }

@@ -55,6 +55,7 @@ impl OfflineRouters {
             zone: config.zone,
             tags: Vec::new(),
             roles: BTreeMap::from([("*".to_owned(), credentials)]),
+            pool: crate::pool::Pool::default(),
             credential_cache: CredentialCache::default(),
             rate: UNLIMITED,
             names: Arc::default(),

@@ -5,6 +5,7 @@ use super::caller::Caller;
 use super::document::{DocumentBuilder, Version};
 use super::state::ActiveListener;
 use super::{credentials, protection, relay, runtime_api, stats, tags, webhook};
+use crate::engine::container_id;
 use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{self, Next};
@@ -156,7 +157,7 @@ async fn serve(caller: &Caller, version: Version, resource: Resource<'_>) -> Res
         Resource::Container => Json(documents.container(name).ok_or_else(failed)?).into_response(),
         Resource::Task | Resource::TaskWithTags => {
             let tags = if resource == Resource::Task { None } else { Some(tags::fetch(caller).await) };
-            Json(documents.task(tags, dedicated_disk(caller).await.as_ref())).into_response()
+            Json(documents.task(tags, ephemeral_storage(caller).await.as_ref())).into_response()
         }
         Resource::ContainerStats => {
             Json(stats::of_container(caller, version, name).await.ok_or_else(failed)?).into_response()
@@ -174,12 +175,22 @@ async fn serve(caller: &Caller, version: Version, resource: Resource<'_>) -> Res
     })
 }
 
-/// Returns the disk that the task's containers write to, if the task has a dedicated host.
-async fn dedicated_disk(caller: &Caller) -> Option<Disk> {
-    if caller.view.state.task.launch_type != LaunchType::Fargate {
+/// Returns the size and the use of a `FARGATE` task's ephemeral storage.
+async fn ephemeral_storage(caller: &Caller) -> Option<Disk> {
+    let state = &caller.view.state;
+    if state.task.launch_type != LaunchType::Fargate {
         return None;
     }
-    caller.listener.endpoint.runtime.disks().await.ok()?.into_iter().next()
+
+    let runtime = &caller.listener.endpoint.runtime;
+    let containers = state.definition.spec.containers.iter();
+    let containers: Vec<_> =
+        containers.map(|container| container_id(state.task.id, &container.name)).collect();
+    let written_bytes = runtime.written_bytes(&containers).await.ok()?;
+
+    let total_bytes = u64::from(state.task.ephemeral_storage_gib(&state.definition.spec)?) << 30;
+    let host = runtime.disks().await.ok()?.into_iter().next()?;
+    Some(Disk { total_bytes, free_bytes: total_bytes.saturating_sub(written_bytes), ..host })
 }
 
 /// Returns the error for a path ID that identifies no container on this listener.

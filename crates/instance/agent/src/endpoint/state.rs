@@ -138,6 +138,7 @@ pub(crate) struct Endpoint {
     pub(crate) tags: Vec<Tag>,
     /// Credentials by role.
     pub(crate) roles: BTreeMap<String, RoleCredentials>,
+    pub(crate) pool: crate::pool::Pool,
     pub(crate) credential_cache: CredentialCache,
     /// The request rate limit per container.
     pub(crate) rate: RequestRate,

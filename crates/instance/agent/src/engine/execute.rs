@@ -7,6 +7,7 @@ use crate::checkpoint::TaskState;
 use crate::environment_file::Reader;
 use crate::gpu;
 use crate::log_delivery::{self, DRAIN_TIMEOUT};
+use crate::policy::TaskPolicy;
 use crate::role::static_credentials;
 use crate::secret::add_file_variables;
 use crate::task_client::InitializationError;
@@ -14,7 +15,7 @@ use barque_log_driver::redact;
 use barque_model::{ContainerDefinition, TaskId, Timestamp};
 use barque_runtime::{
     ContainerSpec, ContainerState, ExecOutput, ExecSpec, Mount, MountSource, ObservedContainer, RuntimeError,
-    RuntimeErrorKind, TaskKey,
+    RuntimeErrorKind, SandboxSpec, TaskKey,
 };
 use barque_task_engine::action::SIGTERM;
 use barque_task_engine::{Action, Fact, Failure, FailureKind, Observed, ObservedState, Started};
@@ -61,12 +62,7 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
     let id = state.task.id;
     match action {
         Action::CreateSandbox => {
-            let scope = shared.scope.lock().clone();
-            let mut sandbox = spec::sandbox(&scope, state.generation, &state.task, &state.definition)?;
-            sandbox.limits.pids_max = shared.task_pids_max;
-            shared.policy.admit_task(&state.definition, &state.task.overrides)?;
-            shared.policy.admit_sandbox(&sandbox)?;
-            shared.policy.admit_definition(&state.definition)?;
+            let sandbox = admit_sandbox(shared, state)?;
             Box::pin(shared.secrets.check(state)).await?;
             write_secret_files(shared, state).await?;
             let _permit = shared.starts.acquire().await;
@@ -120,6 +116,26 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
     }
 }
 
+/// Builds the spec of a task's sandbox, unless the host's policy rejects the task.
+fn admit_sandbox(shared: &Shared, state: &TaskState) -> Result<SandboxSpec, RuntimeError> {
+    let scope = shared.scope.lock().clone();
+    let policy = shared.policy_for(state);
+    let is_pool_task = shared.pool.includes(&state.task);
+
+    let mut sandbox = spec::sandbox(&scope, state.generation, &state.task, &state.definition)?;
+    sandbox.limits.pids_max = policy.pids_max(shared.task_pids_max);
+    sandbox.blocks_link_local = is_pool_task;
+    // On a dedicated machine, the machine's own disk is the default limit.
+    if !shared.limits_storage && !is_pool_task {
+        sandbox.ephemeral_storage_gib = None;
+    }
+
+    policy.admit_task(&state.definition, &state.task.overrides)?;
+    policy.admit_sandbox(&sandbox)?;
+    policy.admit_definition(&state.definition)?;
+    Ok(sandbox)
+}
+
 /// Waits for a task's last lines, unless the instance needs the space that the task takes.
 async fn drain_logs(shared: &Shared, state: &TaskState) {
     let id = state.task.id;
@@ -155,13 +171,14 @@ async fn drain_logs(shared: &Shared, state: &TaskState) {
 async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Result<Fact, ActionError> {
     let definition = definition(state, container)?;
     let mut container_spec =
-        apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
+        apply_policy(shared.policy_for(state), spec::container(&state.task, &state.definition, definition)?)
+            .await?;
     // The policy limits what users request. The operator has allowed nodes separately, and the files are the agent's.
-    container_spec.privileged |= shared.policy.admit_node(&state.definition, definition)?;
+    container_spec.privileged |= shared.policy_for(state).admit_node(&state.definition, definition)?;
     write_secret_files(shared, state).await?;
     container_spec.mounts.extend(shared.secret_files.mounts(state.task.id, definition)?);
     // The task's overrides take precedence over secrets, and both over environment files.
-    for (name, value) in shared.secrets.variables(state.task.id, definition).await? {
+    for (name, value) in shared.secrets.variables(&state.task, definition).await? {
         if let Entry::Vacant(variable) = container_spec.environment.entry(name) {
             container_spec.secret_names.push(variable.key().clone());
             variable.insert(value);
@@ -169,7 +186,7 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     }
     let files = environment_files(shared, state, state.task.overrides.environment_files(definition)).await?;
     add_file_variables(&mut container_spec.environment, &files);
-    let secret_options = shared.secrets.log_options(state.task.id, definition).await?;
+    let secret_options = shared.secrets.log_options(&state.task, definition).await?;
     let secrets: Vec<String> = secret_options.values().cloned().collect();
     // Errors quote invalid log options.
     let redacted = |error: RuntimeError| RuntimeError::new(error.kind, redact(error.message, &secrets));
@@ -222,7 +239,7 @@ async fn start(
     drop(permit);
     let started = match started {
         Err(error) if error.kind == RuntimeErrorKind::SecretsRequired => {
-            let secrets = shared.secrets.variables(state.task.id, definition(state, container)?);
+            let secrets = shared.secrets.variables(&state.task, definition(state, container)?);
             let secrets = Box::pin(secrets).await?;
             let _permit = shared.starts.acquire().await;
             shared.runtime.restart_with_secrets(&id, &secrets).await?
@@ -293,10 +310,14 @@ async fn environment_files(
         return Ok(Vec::new());
     }
     let region = shared.scope.lock().region.clone();
+    let is_pool_task = shared.pool.includes(&state.task);
+
+    // A server authorizes the task's role, but a directory is open to every task.
+    let location = shared.secrets.host.environment_files.as_deref();
     let reader = Reader {
-        location: shared.secrets.host.environment_files.as_deref(),
+        location: location.filter(|location| !is_pool_task || location.contains("://")),
         region: &region,
-        credentials: static_credentials(&shared.roles, state.execution_role()),
+        credentials: static_credentials(&shared.roles, state.execution_role(), is_pool_task),
     };
     reader.read_all(arns).await
 }
@@ -305,7 +326,7 @@ async fn environment_files(
 /// have placed symlinks there, and a Docker Engine in its own mount namespace follows them.
 async fn recheck_policy(shared: &Shared, state: &TaskState, container: &str) -> Result<(), RuntimeError> {
     // The agent may have restarted with a stricter policy since it created the sandbox.
-    shared.policy.admit_task(&state.definition, &state.task.overrides)?;
+    shared.policy_for(state).admit_task(&state.definition, &state.task.overrides)?;
 
     let mut sources = vec![container];
     let mut index = 0;
@@ -319,15 +340,22 @@ async fn recheck_policy(shared: &Shared, state: &TaskState, container: &str) -> 
         }
         let has_devices = definition.linux_parameters.as_ref().is_some_and(|linux| !linux.devices.is_empty());
         if has_devices || !definition.mount_points.is_empty() {
-            apply_policy(shared, spec::container(&state.task, &state.definition, definition)?).await?;
+            apply_policy(
+                shared.policy_for(state),
+                spec::container(&state.task, &state.definition, definition)?,
+            )
+            .await?;
         }
     }
     Ok(())
 }
 
 /// Applies the host's task policy to the container.
-async fn apply_policy(shared: &Shared, mut container: ContainerSpec) -> Result<ContainerSpec, RuntimeError> {
-    let policy = Arc::clone(&shared.policy);
+async fn apply_policy(
+    policy: &Arc<TaskPolicy>,
+    mut container: ContainerSpec,
+) -> Result<ContainerSpec, RuntimeError> {
+    let policy = Arc::clone(policy);
     let touches_host = |mount: &Mount| match &mount.source {
         MountSource::Host(_) => true,
         // Volume options can bind a host directory.

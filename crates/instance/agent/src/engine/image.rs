@@ -5,7 +5,7 @@ use super::execute::ActionError;
 use crate::builtin_registry::Image;
 use crate::checkpoint::TaskState;
 use barque_model::{ContainerDefinition, TaskId};
-use barque_runtime::{ImageInfo, RuntimeError};
+use barque_runtime::{ImageInfo, PullBehavior, RegistryCredentials, RuntimeError};
 
 /// Maximum number of attempts at a pull from the built-in registry that changes of master interrupt.
 const ATTEMPTS_MAX: u32 = 3;
@@ -20,11 +20,33 @@ pub(super) async fn pull(
         return Ok(pull_builtin(shared, state.task.id, &image).await?.1);
     }
     let credentials = match container_with_secret(state, reference) {
-        Some(container) => shared.secrets.registry_credentials(state.task.id, &container).await?,
-        None => shared.registry_auth.for_image(reference).cloned(),
+        Some(container) => shared.secrets.registry_credentials(&state.task, &container).await?,
+        None => host_credentials(shared, state, reference).cloned(),
     };
+
     let _permit = shared.pulls.permit(reference).await;
-    Ok(shared.runtime.pull(reference, shared.pull_behavior, credentials.as_ref()).await?)
+    let pull = |behavior| shared.runtime.pull(reference, behavior, credentials.as_ref());
+    if !shared.pool.includes(&state.task) {
+        return Ok(pull(shared.pull_behavior).await?);
+    }
+
+    // A cached image may be the private one of another cluster. Only an image that an operator loaded is for all.
+    match pull(PullBehavior::Always).await {
+        Ok(pulled) => Ok(pulled),
+        Err(error) => Ok(pull(PullBehavior::PreferCached)
+            .await
+            .ok()
+            .filter(|image| image.digest.is_empty())
+            .ok_or(error)?),
+    }
+}
+
+fn host_credentials<'a>(
+    shared: &'a Shared,
+    state: &TaskState,
+    reference: &str,
+) -> Option<&'a RegistryCredentials> {
+    shared.registry_auth.for_image(reference).filter(|_| !shared.pool.includes(&state.task))
 }
 
 /// Returns the runtime's name of a container's image.
@@ -46,7 +68,7 @@ pub(super) async fn local_name(
 /// contacted directly: it may be Amazon ECR itself.
 fn builtin<'a>(shared: &Shared, state: &TaskState, reference: &'a str) -> Option<Image<'a>> {
     let has_credentials = || {
-        shared.registry_auth.for_image(reference).is_some()
+        host_credentials(shared, state, reference).is_some()
             || container_with_secret(state, reference).is_some()
     };
     shared.builtin_registry.find(reference).filter(|image| image.names_relay() || !has_credentials())

@@ -57,7 +57,15 @@ pub(super) fn sandbox(
         uses_service_discovery: !uses_dns_port(definition),
         // A function's runtime exits if its first request to the Runtime API fails.
         needs_early_listener: barque_model::function::is_function_task(task, definition),
-        ..SandboxSpec::default()
+        ephemeral_storage_gib: task.ephemeral_storage_gib(&definition.spec),
+        volume_sizes_gib: task
+            .overrides
+            .volumes
+            .iter()
+            .map(|volume| (volume.name.clone(), volume.size_gib))
+            .collect(),
+        // Filled in later, because it depends on the host.
+        blocks_link_local: false,
     })
 }
 

@@ -150,8 +150,9 @@ fn configuration<'a>(state: &'a TaskState, container: &str) -> Option<&'a LogCon
 
 /// Returns CloudWatch settings with the execution role's credentials, falling back to the host's.
 fn cloud_watch(shared: &Shared, state: &TaskState) -> Option<CloudWatch> {
-    let credentials =
-        static_credentials(&shared.roles, state.execution_role()).or(shared.aws_logs.credentials.as_ref())?;
+    let is_pool_task = shared.pool.includes(&state.task);
+    let of_host = shared.aws_logs.credentials.as_ref().filter(|_| !is_pool_task);
+    let credentials = static_credentials(&shared.roles, state.execution_role(), is_pool_task).or(of_host)?;
     Some(CloudWatch {
         endpoint: shared.aws_logs.endpoint.clone(),
         access_key_id: credentials.access_key_id.clone(),

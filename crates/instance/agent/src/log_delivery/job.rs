@@ -73,7 +73,7 @@ impl Job {
             return Ok(BTreeMap::new());
         };
         loop {
-            match shared.secrets.log_options(self.state.task.id, container).await {
+            match shared.secrets.log_options(&self.state.task, container).await {
                 Err(InitializationError::Unreachable(_)) => {}
                 options => return options,
             }

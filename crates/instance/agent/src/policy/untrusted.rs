@@ -26,12 +26,12 @@ impl TaskPolicy {
         if !self.untrusted {
             return Ok(());
         }
-        admit_spec(&definition.spec, is_managed_definition(definition))?;
+        admit_spec(&definition.spec, is_managed_definition(definition), self.has_fargate_exceptions)?;
         admit_overrides(overrides)
     }
 }
 
-fn admit_spec(spec: &TaskDefinitionSpec, is_managed: bool) -> Result<(), RuntimeError> {
+fn admit_spec(spec: &TaskDefinitionSpec, is_managed: bool, is_fargate: bool) -> Result<(), RuntimeError> {
     let TaskDefinitionSpec {
         containers,
         network_mode,
@@ -67,13 +67,13 @@ fn admit_spec(spec: &TaskDefinitionSpec, is_managed: bool) -> Result<(), Runtime
     allow(*enable_fault_injection != Some(true), "enableFaultInjection")?;
 
     volumes.iter().try_for_each(|volume| admit_volume(volume, is_managed))?;
-    containers.iter().try_for_each(container::admit)
+    containers.iter().try_for_each(|container| container::admit(container, is_fargate))
 }
 
 fn admit_volume(Volume { name, source }: &Volume, is_managed: bool) -> Result<(), RuntimeError> {
     match source {
         // `TaskPolicy::admit` allows only the host paths that the operator has listed.
-        VolumeSource::Scratch | VolumeSource::Host(_) => Ok(()),
+        VolumeSource::Scratch | VolumeSource::AtLaunch | VolumeSource::Host(_) => Ok(()),
         VolumeSource::Docker(DockerVolume { scope, driver, driver_options, autoprovision: _, labels: _ }) => {
             let is_local = matches!(driver.as_str(), "" | "local") && driver_options.is_empty();
             allow(is_local, &format!("a driver or driver options for the volume {name}"))?;
@@ -84,10 +84,9 @@ fn admit_volume(Volume { name, source }: &Volume, is_managed: bool) -> Result<()
                 &format!("the shared volume {name}"),
             )
         }
-        VolumeSource::Efs(_)
-        | VolumeSource::FsxWindows(_)
-        | VolumeSource::S3Files(_)
-        | VolumeSource::AtLaunch => allow(false, &format!("the type of the volume {name}")),
+        VolumeSource::Efs(_) | VolumeSource::FsxWindows(_) | VolumeSource::S3Files(_) => {
+            allow(false, &format!("the type of the volume {name}"))
+        }
     }
 }
 
@@ -98,6 +97,8 @@ fn admit_overrides(overrides: &TaskOverride) -> Result<(), RuntimeError> {
         memory_mib: _,
         task_role_arn: _,
         execution_role_arn: _,
+        ephemeral_storage_gib: _,
+        volumes: _,
         verbatim: _,
     } = overrides;
 
@@ -117,6 +118,10 @@ fn admit_overrides(overrides: &TaskOverride) -> Result<(), RuntimeError> {
 }
 
 fn allow(is_allowed: bool, feature: &str) -> Result<(), RuntimeError> {
-    let violation = || policy_violation(&format!("with `tasks.untrusted`, tasks may not use {feature}"));
+    let violation = || {
+        policy_violation(&format!(
+            "with `tasks.untrusted` or on the Fargate pool, tasks may not use {feature}"
+        ))
+    };
     is_allowed.then_some(()).ok_or_else(violation)
 }

@@ -6,6 +6,7 @@
 use super::{check_service, check_task, definition_of, denied, unreserved};
 use crate::OperationError;
 use barque_model::capability::SECRET_FILES;
+use barque_model::fargate::POOL_ATTRIBUTE;
 use barque_model::id::ServiceKey;
 use barque_model::managed::{self, NAME_PREFIX, NODE_CAPABILITY, NODE_LABEL, SECRET_PREFIX};
 use barque_model::task_definition::TaskDefinitionSpec;
@@ -111,13 +112,19 @@ fn new_definition(state: &State, spec: &TaskDefinitionSpec) -> Checked {
     Ok(())
 }
 
-/// Checks a registration through the AWS API. It must neither attract managed tasks nor redefine their instance.
+/// Checks a registration through the AWS API. It must neither attract the tasks of EKS or of other clusters, nor
+/// redefine their instance.
 fn registration(state: &State, register: &RegisterInstance) -> Checked {
     let mut names = register.attributes.iter().map(|attribute| attribute.name.as_str());
-    if let Some(name) =
-        names.find(|name| [managed::KEYS_CAPABILITY, NODE_CAPABILITY, SECRET_FILES].contains(name))
+    if let Some(name) = names
+        .find(|name| [managed::KEYS_CAPABILITY, NODE_CAPABILITY, SECRET_FILES, POOL_ATTRIBUTE].contains(name))
     {
         return Err(OperationError::invalid(format!("Only Barque's agent can set the attribute '{name}'.")));
+    }
+    if state.instance(register.id).is_some_and(|instance| instance.is_in_fargate_pool()) {
+        return Err(OperationError::invalid(
+            "The container instance belongs to the Fargate pool. Only its agent can register it.",
+        ));
     }
     state.tasks_on(register.id).filter(|task| !task.is_stopped()).try_for_each(|task| check_task(state, task))
 }

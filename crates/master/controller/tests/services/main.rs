@@ -1,7 +1,8 @@
 //! Tests of masters that reconcile services, with simulated agents that comply immediately.
 
-use barque_controller::{AlarmSource, Controller, NoAlarms, NoLoadBalancer, Retention, Traffic};
-use barque_controller::{FetchAlarms, ProviderError};
+use barque_controller::{
+    AlarmSource, Controller, FetchAlarms, NoAlarms, NoLoadBalancer, ProviderError, Retention, Traffic,
+};
 use barque_model::id::{ServiceKey, ServiceName};
 use barque_model::{
     Alarm, AlarmGuard, AlarmState, DeploymentConfiguration, DeploymentConfigurationChange, DeploymentId,
@@ -47,6 +48,7 @@ fn create_service(definition: &TaskDefinitionId, desired_count: u32) -> Command 
         token: None,
         verbatim: Verbatim::default(),
         routing: Routing::default(),
+        volumes: Vec::new(),
     })
 }
 

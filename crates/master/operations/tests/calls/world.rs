@@ -142,6 +142,7 @@ pub(crate) fn service(name: &str, desired_count: u32) -> ServiceRequest {
         tags: Vec::new(),
         verbatim: Verbatim::default(),
         routing: Routing::default(),
+        volumes: Vec::new(),
     }
 }
 

@@ -2,8 +2,11 @@
 
 use crate::alarms::AlarmKind;
 use barque_model::attribute::LOW_RESOURCES;
-use barque_model::{ClusterName, ContainerInstance, DesiredStatus, InstanceStatus, Timestamp};
-use barque_reconcile::mass_loss;
+use barque_model::id::ServiceKey;
+use barque_model::{
+    ClusterName, ContainerInstance, DesiredStatus, InstanceStatus, Service, Task, Timestamp, fargate,
+};
+use barque_reconcile::{mass_loss, misfit};
 use barque_state::State;
 use std::sync::Arc;
 
@@ -15,13 +18,32 @@ pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<(AlarmKind, String)> 
     let disconnected = describe(state, "agent", "disconnected", |instance| !instance.connected);
     let full =
         describe(state, "disk", "nearly full", |instance| instance.connected && instance.has_full_disk());
-    let held = state.clusters().filter_map(|cluster| held_replacements(state, &cluster.name, now));
+    let pool = fargate::pool();
+    let hosts = state.clusters().map(|cluster| &cluster.name).chain([&pool]);
+    let held = hosts.filter_map(|name| held_replacements(state, name, now));
 
     let mut alarms: Vec<_> = held.map(|message| (AlarmKind::ReplacementsHeld, message)).collect();
     alarms.extend(disconnected.map(|message| (AlarmKind::AgentsDisconnected, message)));
     alarms.extend(full.map(|message| (AlarmKind::InstanceDiskFull, message)));
     alarms.extend(state.instances().filter_map(low_resources).take(NAMES_MAX));
+    alarms.extend(state.services().filter_map(|service| unplaceable(state, service)).take(NAMES_MAX));
     alarms
+}
+
+fn unplaceable(state: &State, service: &Service) -> Option<(AlarmKind, String)> {
+    let failure = misfit(state, service)?;
+    let ServiceKey { cluster, name } = &service.key;
+
+    let has_no_instances = failure.reasons.is_empty() && failure.new_machine.is_none() && !failure.is_on_pool;
+    let cause = if has_no_instances {
+        format!("there are none; join a host with a token of `barque join-token --cluster {cluster}`")
+    } else {
+        failure.explain()
+    };
+    Some((
+        AlarmKind::ServiceLacksTasks,
+        format!("no instance can run service {name} of cluster {cluster}: {cause}"),
+    ))
 }
 
 fn low_resources(instance: &Arc<ContainerInstance>) -> Option<(AlarmKind, String)> {
@@ -55,20 +77,22 @@ fn describe(
 fn held_replacements(state: &State, cluster: &ClusterName, now: Timestamp) -> Option<String> {
     let loss = mass_loss(state, cluster)?;
 
-    let lost = state.instances_of(cluster).filter(|instance| loss.holds_tasks_of(instance, now));
-    let assigned = lost.flat_map(|instance| state.assigned_to(instance.id));
-    let is_held = assigned.filter_map(|(id, _)| state.task(id)).any(|task| {
+    let is_held = |task: &Task| {
         task.service.is_some()
             && task.desired_status == DesiredStatus::Running
+            && *state.hosts_for(&task.cluster, task.launch_type) == *cluster
             && loss.holds(state, task, now)
-    });
+    };
+    let mut lost = state.instances_of(cluster).filter(|instance| loss.holds_tasks_of(instance, now));
+    let holder = lost.find(|instance| state.tasks_on(instance.id).any(|task| is_held(task)))?;
 
-    is_held.then(|| {
-        format!(
-            "lost tasks of cluster {cluster} are not replaced yet, because many instances went silent at once; if \
-             their hosts are gone, run `barque instance prune --force --cluster {cluster}`"
-        )
-    })
+    let owner =
+        if *cluster == holder.cluster { format!("cluster {cluster}") } else { "the Fargate pool".to_owned() };
+    Some(format!(
+        "lost tasks of {owner} are not replaced yet, because many instances went silent at once; if their hosts are \
+         gone, run `barque instance prune --force --cluster {}`",
+        holder.cluster
+    ))
 }
 
 #[cfg(test)]

@@ -81,7 +81,11 @@ impl LeaderTasks {
         loops.extend([
             repeat(
                 replica,
-                Fleets { machines, deregister_after: config.deregister_after_s.map(Duration::from_secs) },
+                Fleets {
+                    machines,
+                    has_fargate_pool: config.machines.is_none(),
+                    deregister_after: config.deregister_after_s.map(Duration::from_secs),
+                },
             ),
             repeat(replica, Autopilot { replace_after: config.replace_masters_after() }),
         ]);

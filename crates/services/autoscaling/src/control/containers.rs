@@ -63,7 +63,7 @@ fn drain(state: &State, container: &ContainerInstance) -> Option<Command> {
     }
     let is_replica = |task: &Task| {
         let key = |(name, _): &(_, _)| barque_model::id::ServiceKey {
-            cluster: cluster.clone(),
+            cluster: task.cluster.clone(),
             name: Clone::clone(name),
         };
         let service = task.service.as_ref().and_then(|service| state.service(&key(service)));
@@ -77,12 +77,12 @@ fn drain(state: &State, container: &ContainerInstance) -> Option<Command> {
         running().filter(|task| task.service.is_none() && task.desired_status == DesiredStatus::Running);
     // EKS evicts the pods of a Kubernetes node before it stops the task.
     let standalone = standalone.filter(|task| barque_context::managed::definition_of(state, task).is_none());
-    let tasks = Vec::from_iter(standalone.map(|task| task.id).take(STOPS_MAX));
+
+    // An instance of the Fargate pool runs the tasks of several clusters, and a command concerns one.
+    let mut standalone = standalone.peekable();
+    let cluster = standalone.peek()?.cluster.clone();
+    let tasks =
+        Vec::from_iter(standalone.filter(|task| task.cluster == cluster).map(|task| task.id).take(STOPS_MAX));
     let reason = format!("The Auto Scaling group is terminating the instance {}.", container.name);
-    (!tasks.is_empty()).then_some(Command::StopTasks(StopTasks {
-        cluster,
-        tasks,
-        stop_code: StopCode::TerminationNotice,
-        reason,
-    }))
+    Some(Command::StopTasks(StopTasks { cluster, tasks, stop_code: StopCode::TerminationNotice, reason }))
 }

@@ -59,7 +59,7 @@ impl Mutation for op::CreateHttpNamespace {
         input: &CreateHttpNamespaceRequest,
     ) -> Result<CreateHttpNamespaceResponse, Error> {
         let name = &input.name;
-        if name.is_empty() || name.starts_with("arn:") || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+        if !Namespace::is_http_name(name) {
             return Err(Error::invalid(
                 "The Name of a namespace must consist of visible ASCII characters, and must not be an ARN.",
             ));

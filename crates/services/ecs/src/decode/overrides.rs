@@ -11,6 +11,7 @@ use crate::shapes;
 /// Decodes task overrides. As in ECS, the size limit applies to their JSON encoding.
 pub(crate) fn overrides(
     input: Option<shapes::TaskOverride>,
+    volumes: Option<Vec<shapes::TaskVolumeConfiguration>>,
     verbatim: Verbatim,
 ) -> Result<TaskOverride, ApiError> {
     let input = input.unwrap_or_default();
@@ -20,12 +21,15 @@ pub(crate) fn overrides(
         return Err(Invalid::parameter(message).into());
     }
     let containers = input.container_overrides.unwrap_or_default();
+    let storage_gib = input.ephemeral_storage.and_then(|storage| storage.size_in_gi_b);
     Ok(TaskOverride {
         containers: containers.into_iter().map(container).collect::<Result<_, _>>()?,
         cpu_units: input.cpu.as_deref().map(number::cpu_units).transpose()?,
         memory_mib: input.memory.as_deref().map(number::memory_mib).transpose()?,
         task_role_arn: input.task_role_arn.unwrap_or_default(),
         execution_role_arn: input.execution_role_arn.unwrap_or_default(),
+        ephemeral_storage_gib: number::optional("ephemeralStorage.sizeInGiB", storage_gib)?,
+        volumes: super::volume::configurations(volumes)?.unwrap_or_default(),
         verbatim,
     })
 }

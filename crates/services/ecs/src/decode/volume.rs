@@ -2,7 +2,8 @@
 
 use barque_model::Invalid;
 use barque_model::volume::{
-    DockerVolume, EfsVolume, FsxWindowsVolume, S3FilesVolume, Volume, VolumeScope, VolumeSource,
+    DockerVolume, EfsVolume, FsxWindowsVolume, S3FilesVolume, Volume, VolumeConfiguration, VolumeScope,
+    VolumeSource,
 };
 
 use super::number;
@@ -77,4 +78,26 @@ fn s3_files(input: shapes::S3FilesVolumeConfiguration) -> Result<S3FilesVolume, 
 
 fn port(input: Option<i32>) -> Result<Option<u32>, Invalid> {
     input.map(|number| number::port("transitEncryptionPort", number).map(u32::from)).transpose()
+}
+
+/// Decodes the `volumeConfigurations` of a task or a service.
+pub(crate) fn configurations(
+    input: Option<Vec<impl serde::Serialize>>,
+) -> Result<Option<Vec<VolumeConfiguration>>, Invalid> {
+    let decode = |entry: &_| {
+        let entry = serde_json::to_value(entry).unwrap_or_default();
+        let volume = &entry["managedEBSVolume"];
+        if volume["terminationPolicy"]["deleteOnTermination"] == false {
+            return Err(Invalid::parameter(
+                "A volume is always deleted with its task. Omit deleteOnTermination.",
+            ));
+        }
+
+        Ok(VolumeConfiguration {
+            name: entry["name"].as_str().unwrap_or_default().to_owned(),
+            size_gib: volume["sizeInGiB"].as_u64().and_then(|size| size.try_into().ok()).unwrap_or_default(),
+            verbatim: volume.to_string(),
+        })
+    };
+    input.map(|entries| entries.iter().map(decode).collect()).transpose()
 }

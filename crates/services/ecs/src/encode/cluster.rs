@@ -41,11 +41,12 @@ pub(crate) fn cluster(view: &ClusterView, include: Include) -> shapes::Cluster {
         tags: Some(tags(&view.cluster.tags, include.tags).unwrap_or_default()),
         settings: Some(if include.settings { settings(config) } else { Vec::new() }),
         configuration: config.execute_command.as_ref().filter(|_| include.configurations).map(configuration),
+        service_connect_defaults: text(&config.default_namespace_arn)
+            .map(|arn| shapes::ClusterServiceConnectDefaults { namespace: Some(arn) }),
         capacity_providers: Some(config.capacity.providers.iter().map(ToString::to_string).collect()),
         default_capacity_provider_strategy: Some(strategy(&config.capacity.default_strategy)),
         attachments: include.attachments.then(|| cluster_attachment::attachments(view)),
         attachments_status: cluster_attachment::status(view).filter(|_| include.attachments),
-        ..Default::default()
     };
     if include.configurations { restore(shape, &config.verbatim) } else { shape }
 }

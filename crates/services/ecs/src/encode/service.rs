@@ -164,6 +164,9 @@ fn deployment_shape(
         service_connect_resources: service
             .routing_of(deployment.id)
             .and_then(routing::service_connect_resources),
+        volume_configurations: service
+            .revision(deployment.id)
+            .and_then(|revision| super::volume::configurations(&revision.volumes)),
         rollout_state: Some(deployment.rollout_state.to_string()),
         rollout_state_reason: text(&deployment.rollout_state_reason),
         ..Default::default()

@@ -138,6 +138,7 @@ pub(crate) fn revision(view: &ServiceRevisionView, scope: &Scope) -> shapes::Ser
         load_balancers: Some(routing::load_balancers(&revision.routing)),
         resolved_configuration: routing::resolved(&revision.routing),
         service_registries: Some(routing::registries(&revision.routing)),
+        volume_configurations: super::volume::configurations(&revision.volumes),
         guard_duty_enabled: Some(false),
         monitoring: view.monitoring.map(monitoring),
         service_connect_configuration: routing::service_connect(&revision.routing).or_else(|| {

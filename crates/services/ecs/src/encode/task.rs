@@ -20,9 +20,6 @@ use super::scalar::{count, tags, text, texts, time, version};
 use crate::shapes;
 use crate::verbatim::restore;
 
-/// The ephemeral storage of a Fargate task whose definition does not specify any, in GiB.
-const EPHEMERAL_STORAGE_DEFAULT_GIB: u32 = 20;
-
 /// Encodes tasks for `DescribeTasks` and similar responses, adding details from their definitions and
 /// instances.
 pub(crate) fn tasks(operations: &Operations, views: &[TaskView], include_tags: bool) -> Vec<shapes::Task> {
@@ -68,8 +65,9 @@ impl TaskContext<'_> {
         let is_fargate = task.launch_type == LaunchType::Fargate;
         let instance = task.instance.filter(|_| !is_fargate);
         let spec = self.definition.map(|definition| &definition.spec);
-        let storage_gib = spec.and_then(|spec| spec.ephemeral_storage_gib);
-        let storage_gib = is_fargate.then(|| count(storage_gib.unwrap_or(EPHEMERAL_STORAGE_DEFAULT_GIB)));
+        let storage_gib = spec.and_then(|spec| task.ephemeral_storage_gib(spec));
+        let storage_gib =
+            is_fargate.then(|| count(storage_gib.unwrap_or(fargate::EPHEMERAL_STORAGE_DEFAULT_GIB)));
         let mut shape = shapes::Task {
             task_arn: Some(view.arn.clone()),
             cluster_arn: Some(scope.cluster(&task.cluster)),
@@ -241,6 +239,8 @@ fn overrides(task: &Task) -> shapes::TaskOverride {
         memory_mib,
         task_role_arn,
         execution_role_arn,
+        ephemeral_storage_gib,
+        volumes: _,
         verbatim: _,
     } = &task.overrides;
     let unchanged = task
@@ -254,11 +254,12 @@ fn overrides(task: &Task) -> shapes::TaskOverride {
     shapes::TaskOverride {
         container_overrides: Some(overridden.iter().map(container_override).chain(unchanged).collect()),
         inference_accelerator_overrides: Some(Vec::new()),
+        ephemeral_storage: ephemeral_storage_gib
+            .map(|size| shapes::EphemeralStorage { size_in_gi_b: count(size) }),
         cpu: cpu_units.map(|units| units.to_string()),
         memory: memory_mib.map(|mib| mib.to_string()),
         task_role_arn: text(task_role_arn),
         execution_role_arn: text(execution_role_arn),
-        ..Default::default()
     }
 }
 

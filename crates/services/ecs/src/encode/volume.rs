@@ -1,6 +1,8 @@
 //! Encodes the volumes of task definitions.
 
-use barque_model::volume::{DockerVolume, EfsVolume, FsxWindowsVolume, S3FilesVolume, Volume, VolumeSource};
+use barque_model::volume::{
+    DockerVolume, EfsVolume, FsxWindowsVolume, S3FilesVolume, Volume, VolumeConfiguration, VolumeSource,
+};
 
 use super::scalar::{count, text};
 use crate::shapes;
@@ -72,4 +74,18 @@ fn s3_files(files: &S3FilesVolume) -> shapes::S3FilesVolumeConfiguration {
         access_point_arn: text(&files.access_point_arn),
         transit_encryption_port: files.transit_encryption_port.and_then(count),
     }
+}
+
+/// Encodes the `volumeConfigurations` of a service revision, unless it has none.
+pub(crate) fn configurations(
+    volumes: &[VolumeConfiguration],
+) -> Option<Vec<shapes::ServiceVolumeConfiguration>> {
+    let encode = |volume: &VolumeConfiguration| shapes::ServiceVolumeConfiguration {
+        name: Some(volume.name.clone()),
+        managed_ebs_volume: Some(shapes::ServiceManagedEBSVolumeConfiguration {
+            size_in_gi_b: volume.size_gib.try_into().ok(),
+            ..serde_json::from_str(&volume.verbatim).unwrap_or_default()
+        }),
+    };
+    (!volumes.is_empty()).then(|| volumes.iter().map(encode).collect())
 }

@@ -23,6 +23,7 @@ operation!(
         "configuration.executeCommandConfiguration",
         "capacityProviders",
         "defaultCapacityProviderStrategy",
+        "serviceConnectDefaults",
     ]
 );
 
@@ -42,6 +43,7 @@ async fn run(
         container_insights: insights(input.settings)?,
         execute_command: execute_command(input.configuration)?,
         capacity: Some(capacity).filter(|capacity| *capacity != ClusterCapacity::default()),
+        default_namespace: input.service_connect_defaults.and_then(|defaults| defaults.namespace),
         verbatim,
     };
     let caller = principal(caller);
@@ -65,6 +67,13 @@ fn differing_member(cluster: &Cluster, tags: &[Tag], request: &ClusterUpdate) ->
     let insights = settings.container_insights.unwrap_or(ContainerInsights::Disabled);
     let members = [
         ("tags", tags.iter().any(|tag| !cluster.tags.contains(tag))),
+        (
+            "serviceConnectDefaults",
+            request
+                .default_namespace
+                .as_ref()
+                .is_some_and(|given| given.is_empty() != settings.default_namespace_arn.is_empty()),
+        ),
         ("settings", request.container_insights.is_some_and(|given| given != insights)),
         (
             "executeCommandConfiguration settings",

@@ -59,6 +59,18 @@ operation!(
         "serviceConnectConfiguration.services.clientAliases.dnsName",
         "serviceConnectConfiguration.services.timeout",
         "serviceConnectConfiguration.logConfiguration",
+        "volumeConfigurations.name",
+        "volumeConfigurations.managedEBSVolume.sizeInGiB",
+        "volumeConfigurations.managedEBSVolume.roleArn",
+        "volumeConfigurations.managedEBSVolume.volumeType",
+        "volumeConfigurations.managedEBSVolume.iops",
+        "volumeConfigurations.managedEBSVolume.throughput",
+        "volumeConfigurations.managedEBSVolume.encrypted",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext3",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext4",
+        "volumeConfigurations.managedEBSVolume.filesystemType=xfs",
+        "volumeConfigurations.managedEBSVolume.tagSpecifications",
+        "volumeConfigurations.managedEBSVolume.volumeInitializationRate",
     ]
 );
 
@@ -106,6 +118,7 @@ async fn run(
         tags: tag::tags(input.tags),
         routing: routing.applied_to(&Routing::default()),
         role: input.role,
+        volumes: crate::decode::volume::configurations(input.volume_configurations)?.unwrap_or_default(),
         verbatim,
     };
     let cluster = input.cluster.as_deref();

@@ -48,6 +48,20 @@ operation!(
         "enableECSManagedTags",
         "enableExecuteCommand",
         "referenceId",
+        "volumeConfigurations.name",
+        "volumeConfigurations.managedEBSVolume.sizeInGiB",
+        "volumeConfigurations.managedEBSVolume.roleArn",
+        "volumeConfigurations.managedEBSVolume.volumeType",
+        "volumeConfigurations.managedEBSVolume.iops",
+        "volumeConfigurations.managedEBSVolume.throughput",
+        "volumeConfigurations.managedEBSVolume.encrypted",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext3",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext4",
+        "volumeConfigurations.managedEBSVolume.filesystemType=xfs",
+        "volumeConfigurations.managedEBSVolume.tagSpecifications",
+        "volumeConfigurations.managedEBSVolume.volumeInitializationRate",
+        "volumeConfigurations.managedEBSVolume.terminationPolicy",
+        "overrides.ephemeralStorage",
     ]
 );
 
@@ -62,7 +76,7 @@ async fn run(ecs: &Ecs, input: RunTaskRequest, caller: Caller) -> Result<RunTask
         placement_strategy: placement::strategies(input.placement_strategy.unwrap_or_default())?,
         capacity: capacity(&ecs.operations, input.launch_type.as_deref(), input.capacity_provider_strategy)?,
         launch: Launch {
-            overrides: overrides(input.overrides, verbatim)?,
+            overrides: overrides(input.overrides, input.volume_configurations, verbatim)?,
             group: input.group.filter(|group| !group.is_empty()),
             started_by: input.started_by.filter(|started_by| !started_by.is_empty()),
             launch_type: launch::launch_type(input.launch_type.as_deref())?.unwrap_or(LaunchType::Ec2),

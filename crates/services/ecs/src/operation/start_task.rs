@@ -40,6 +40,19 @@ operation!(
         "enableECSManagedTags",
         "enableExecuteCommand",
         "referenceId",
+        "volumeConfigurations.name",
+        "volumeConfigurations.managedEBSVolume.sizeInGiB",
+        "volumeConfigurations.managedEBSVolume.roleArn",
+        "volumeConfigurations.managedEBSVolume.volumeType",
+        "volumeConfigurations.managedEBSVolume.iops",
+        "volumeConfigurations.managedEBSVolume.throughput",
+        "volumeConfigurations.managedEBSVolume.encrypted",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext3",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext4",
+        "volumeConfigurations.managedEBSVolume.filesystemType=xfs",
+        "volumeConfigurations.managedEBSVolume.tagSpecifications",
+        "volumeConfigurations.managedEBSVolume.volumeInitializationRate",
+        "volumeConfigurations.managedEBSVolume.terminationPolicy",
     ]
 );
 
@@ -47,7 +60,7 @@ async fn run(ecs: &Ecs, input: StartTaskRequest, caller: Caller) -> Result<Start
     let verbatim = capture(&input);
     launch::check_reference_id(input.reference_id.as_deref())?;
     let launch = Launch {
-        overrides: overrides(input.overrides, verbatim)?,
+        overrides: overrides(input.overrides, input.volume_configurations, verbatim)?,
         group: input.group.filter(|group| !group.is_empty()),
         started_by: input.started_by.filter(|started_by| !started_by.is_empty()),
         launch_type: LaunchType::Ec2,

@@ -11,7 +11,10 @@ use crate::error::ApiError;
 use crate::shapes::{UpdateClusterRequest, UpdateClusterResponse};
 use crate::verbatim::capture_update;
 
-operation!("UpdateCluster", ["cluster", "settings", "configuration.executeCommandConfiguration"]);
+operation!(
+    "UpdateCluster",
+    ["cluster", "settings", "configuration.executeCommandConfiguration", "serviceConnectDefaults"]
+);
 
 async fn run(
     ecs: &Ecs,
@@ -23,6 +26,7 @@ async fn run(
         container_insights: insights(input.settings)?,
         execute_command: execute_command(input.configuration)?,
         capacity: None,
+        default_namespace: input.service_connect_defaults.and_then(|defaults| defaults.namespace),
         verbatim,
     };
     let caller = principal(caller);

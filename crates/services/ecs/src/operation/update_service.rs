@@ -53,6 +53,18 @@ operation!(
         "serviceConnectConfiguration.services.clientAliases.dnsName",
         "serviceConnectConfiguration.services.timeout",
         "serviceConnectConfiguration.logConfiguration",
+        "volumeConfigurations.name",
+        "volumeConfigurations.managedEBSVolume.sizeInGiB",
+        "volumeConfigurations.managedEBSVolume.roleArn",
+        "volumeConfigurations.managedEBSVolume.volumeType",
+        "volumeConfigurations.managedEBSVolume.iops",
+        "volumeConfigurations.managedEBSVolume.throughput",
+        "volumeConfigurations.managedEBSVolume.encrypted",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext3",
+        "volumeConfigurations.managedEBSVolume.filesystemType=ext4",
+        "volumeConfigurations.managedEBSVolume.filesystemType=xfs",
+        "volumeConfigurations.managedEBSVolume.tagSpecifications",
+        "volumeConfigurations.managedEBSVolume.volumeInitializationRate",
     ]
 );
 
@@ -91,6 +103,7 @@ async fn run(
             input.service_registries,
             input.service_connect_configuration,
         )?,
+        volumes: crate::decode::volume::configurations(input.volume_configurations)?,
         verbatim,
     };
     let view = ecs.operations.update_service(&principal(caller), cluster, &name, update).await?;

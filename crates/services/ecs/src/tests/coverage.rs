@@ -28,12 +28,9 @@ const NEVER_PRODUCED: &[(&str, &[&str])] = &[
     (
         "the request member that enables the feature is rejected",
         &[
-            "Cluster.serviceConnectDefaults",
-            "Deployment.volumeConfigurations",
             "Deployment.vpcLatticeConfigurations",
             "ResolvedConfiguration.vpcLatticeConfigurations",
             "ServiceRevision.gatewayConnectors",
-            "ServiceRevision.volumeConfigurations",
             "ServiceRevision.vpcLatticeConfigurations",
             "TaskSet.startedBy",
         ],

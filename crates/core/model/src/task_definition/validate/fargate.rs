@@ -50,15 +50,7 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
             "Tasks using the Fargate launch type do not support pidMode 'host'. The supported value for pidMode is 'task'.",
         ));
     }
-    match spec.ephemeral_storage_gib {
-        Some(size) if size < 21 => {
-            return Err(Invalid::client("EphemeralStorage size should be at least 21."));
-        }
-        Some(size) if size > 200 => {
-            return Err(Invalid::client("EphemeralStorage size should be at most 200."));
-        }
-        _ => {}
-    }
+    check_ephemeral_storage(spec.ephemeral_storage_gib)?;
     let is_host = |source: &VolumeSource| matches!(source, VolumeSource::Host(_));
     let is_docker = |source: &VolumeSource| matches!(source, VolumeSource::Docker(_));
     reject_unsupported(&[
@@ -68,6 +60,14 @@ pub(super) fn check(spec: &TaskDefinitionSpec) -> Result<(), Invalid> {
         (spec.volumes.iter().any(|volume| is_docker(&volume.source)), "dockerVolumeConfiguration"),
     ])?;
     spec.containers.iter().try_for_each(|container| check_container(spec, container))
+}
+
+pub(super) fn check_ephemeral_storage(size_gib: Option<u32>) -> Result<(), Invalid> {
+    match size_gib {
+        Some(..21) => Err(Invalid::client("EphemeralStorage size should be at least 21.")),
+        Some(201..) => Err(Invalid::client("EphemeralStorage size should be at most 200.")),
+        _ => Ok(()),
+    }
 }
 
 fn reject_unsupported(fields: &[(bool, &str)]) -> Result<(), Invalid> {

@@ -91,6 +91,7 @@ pub(super) fn restore(
     service.definition = Some(revision.definition.clone());
     service.network.clone_from(&revision.network);
     service.routing.clone_from(&revision.routing);
+    service.volumes.clone_from(&revision.volumes);
     // A change of capacity providers alone is not part of a deployment and is kept, unless the revision has a
     // different launch type.
     if service.launch_type != revision.launch_type {

@@ -30,6 +30,7 @@ pub(super) fn begin(service: &mut Service, base: Option<DeploymentId>, now: Time
         capacity_provider_strategy: service.capacity_provider_strategy.clone(),
         network: service.network.clone(),
         routing: service.routing.clone(),
+        volumes: service.volumes.clone(),
         image_digests: BTreeMap::new(),
         created_at: now,
     };

@@ -43,6 +43,9 @@ pub(super) fn begin(service: &Service, base: Option<DeploymentId>, now: Timestam
         !last.is_traffic_shifted
             || is_side_by_side && (last.production, last.test) != (Share::ZERO, Share::ZERO)
     });
+    // The first shift adds the idle group of a pair to the rules, without which its targets are never checked.
+    let has_pair =
+        base.is_some() && service.routing.load_balancers.iter().any(|balancer| balancer.advanced.is_some());
     let share = if base.is_some() { Share::ZERO } else { Share::WHOLE };
     let mut progress = Progress {
         stage: LifecycleStage::CleanUp,
@@ -50,7 +53,7 @@ pub(super) fn begin(service: &Service, base: Option<DeploymentId>, now: Timestam
         base,
         production: share,
         test: share,
-        is_traffic_shifted: !is_split,
+        is_traffic_shifted: !is_split && !has_pair,
         pauses: Vec::new(),
     };
     if base.is_none() {

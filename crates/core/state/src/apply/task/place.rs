@@ -64,7 +64,7 @@ fn check_placement(
         required: task.reserved,
         ports: &task.ports,
     };
-    let instance = find_available_instance(state, cluster, instance)?;
+    let instance = find_available_instance(state, cluster, task.launch_type, instance)?;
     let definition = task_definition::find(state, &task.definition)?;
     check_launch_type(state, instance, task.launch_type, task.reserved)?;
     check_attributes(instance, definition, &task.overrides)?;

@@ -106,7 +106,7 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
         }
     }
     let instance = match new.instance {
-        Some(id) => Some(find_available_instance(state, cluster, id)?),
+        Some(id) => Some(find_available_instance(state, cluster, new.launch_type, id)?),
         None if new.capacity_provider.is_some() || new.launch_type == LaunchType::Fargate => None,
         None => return Err(Invalid::parameter("An unplaced task requires a capacity provider.").into()),
     };
@@ -140,13 +140,22 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
     Ok(Admitted { definition: Arc::clone(definition), reserved, ports, devices, interface })
 }
 
-/// Checks that `FARGATE` tasks run only on Fargate instances of their size, and that other tasks do not.
+/// Checks that `FARGATE` tasks run only where their disk space is limited or on Fargate instances of their size, and
+/// that other tasks do not run on those.
 pub(super) fn check_launch_type(
     state: &State,
     instance: &ContainerInstance,
     launch_type: LaunchType,
     size: Resources,
 ) -> Result<(), Rejection> {
+    if state.uses_pool(launch_type) {
+        let attribute = Attribute { name: capability::EPHEMERAL_STORAGE.into(), value: None };
+        if instance.has_attribute(&attribute) {
+            return Ok(());
+        }
+        return Err(Rejection::AttributeMissing { instance: instance.id, attribute });
+    }
+
     let is_compatible = match launch_type {
         LaunchType::Fargate => {
             let provider = CapacityProviderName::new(instance.group()).ok();
@@ -182,13 +191,21 @@ pub(super) fn check_attributes(
     }
 }
 
-/// Returns the instance if it is ACTIVE and connected.
+/// Returns the instance if it serves such tasks of the cluster, and is ACTIVE and connected.
 pub(super) fn find_available_instance<'a>(
     state: &'a State,
     cluster: &ClusterName,
+    launch_type: LaunchType,
     id: InstanceId,
 ) -> Result<&'a ContainerInstance, Rejection> {
-    let instance = instance::find(state, cluster, id)?;
+    let instance = if state.uses_pool(launch_type) {
+        state
+            .instance(id)
+            .filter(|instance| instance.is_in_fargate_pool())
+            .ok_or(Rejection::InstanceNotFound(id))?
+    } else {
+        instance::find(state, cluster, id)?
+    };
     if instance.effective_status() != InstanceStatus::Active {
         return Err(Rejection::InstanceNotActive(id));
     }

@@ -31,15 +31,13 @@ pub(super) fn mounts(
 
 fn source(volume: &volume::Volume) -> Option<MountSource> {
     match &volume.source {
-        VolumeSource::Scratch => {
+        // The sandbox has the size of a volume that is configured at launch.
+        VolumeSource::Scratch | VolumeSource::AtLaunch => {
             Some(MountSource::Volume(Volume { name: volume.name.clone(), ..Volume::default() }))
         }
         VolumeSource::Host(path) => Some(MountSource::Host(path.into())),
         VolumeSource::Docker(docker) => Some(MountSource::Volume(docker_volume(&volume.name, docker))),
-        VolumeSource::Efs(_)
-        | VolumeSource::FsxWindows(_)
-        | VolumeSource::S3Files(_)
-        | VolumeSource::AtLaunch => None,
+        VolumeSource::Efs(_) | VolumeSource::FsxWindows(_) | VolumeSource::S3Files(_) => None,
     }
 }
 

@@ -26,7 +26,9 @@ const ULIMITS: &str = "core cpu data fsize locks memlock msgqueue nofile nproc r
 const TMPFS_OPTIONS: &str = "defaults ro rw suid nosuid nodev exec noexec sync async dirsync atime noatime diratime \
     nodiratime relatime norelatime strictatime nostrictatime mode uid gid nr_inodes";
 
-pub(super) fn admit(container: &ContainerDefinition) -> Result<(), RuntimeError> {
+/// With `is_fargate`, this also allows `SYS_PTRACE` and the network parameters, as Fargate does. Both stay within the
+/// task's namespaces.
+pub(super) fn admit(container: &ContainerDefinition, is_fargate: bool) -> Result<(), RuntimeError> {
     let ContainerDefinition {
         privileged,
         docker_security_options,
@@ -85,10 +87,15 @@ pub(super) fn admit(container: &ContainerDefinition) -> Result<(), RuntimeError>
         allow_listed(ULIMITS, "ulimit", name.as_str())?;
     }
     for SystemControl { namespace, value: _ } in system_controls {
-        allow_listed(SYSTEM_CONTROLS, "kernel parameter", namespace)?;
+        let is_network = ["net.core.", "net.ipv4.", "net.ipv6.", "net.unix."]
+            .iter()
+            .any(|prefix| namespace.starts_with(prefix));
+        if !(is_fargate && is_network) {
+            allow_listed(SYSTEM_CONTROLS, "kernel parameter", namespace)?;
+        }
     }
 
-    linux_parameters.iter().try_for_each(admit_linux)?;
+    linux_parameters.iter().try_for_each(|linux| admit_linux(linux, is_fargate))?;
     log_configuration.iter().try_for_each(admit_log)?;
     resource_requirements.iter().try_for_each(admit_resource)
 }
@@ -116,7 +123,7 @@ fn classify_nested(container: &ContainerDefinition) {
     let (None | Some(FirelensConfiguration { kind: _, options: _ })) = &container.firelens_configuration;
 }
 
-fn admit_linux(linux: &LinuxParameters) -> Result<(), RuntimeError> {
+fn admit_linux(linux: &LinuxParameters, is_fargate: bool) -> Result<(), RuntimeError> {
     let LinuxParameters {
         capabilities_add,
         devices,
@@ -129,7 +136,7 @@ fn admit_linux(linux: &LinuxParameters) -> Result<(), RuntimeError> {
     } = linux;
 
     allow(devices.is_empty(), "devices")?;
-    for name in capabilities_add {
+    for name in capabilities_add.iter().filter(|name| !(is_fargate && *name == "SYS_PTRACE")) {
         allow_listed(CAPABILITIES, "capability", name.to_ascii_uppercase().trim_start_matches("CAP_"))?;
     }
 

@@ -70,7 +70,7 @@ fn rejects_access_beyond_the_task() {
     for (expected, request) in requests {
         let mut spec = spec();
         request(&mut spec);
-        let error = admit_spec(&spec, false).unwrap_err().to_string();
+        let error = admit_spec(&spec, false, false).unwrap_err().to_string();
         assert!(error.contains(expected) && error.contains("tasks.untrusted"), "{error}");
     }
 }
@@ -81,10 +81,10 @@ fn admits_an_ordinary_task_and_the_volumes_of_eks() {
     linux(&mut spec).capabilities_add.push("NET_BIND_SERVICE".into());
     spec.containers[0].docker_security_options.push("no-new-privileges".into());
     add_volume(&mut spec, |_| {});
-    admit_spec(&spec, false).unwrap();
+    admit_spec(&spec, false, false).unwrap();
 
     add_volume(&mut spec, |volume| volume.scope = Some(VolumeScope::Shared));
-    admit_spec(&spec, true).unwrap();
+    admit_spec(&spec, true, false).unwrap();
 }
 
 #[test]

@@ -39,6 +39,14 @@ impl Namespace {
         }
     }
 
+    /// Returns whether an HTTP namespace can have this name.
+    #[must_use]
+    pub fn is_http_name(name: &str) -> bool {
+        (1..=1024).contains(&name.len())
+            && !name.starts_with("arn:")
+            && name.bytes().all(|byte| byte.is_ascii_graphic())
+    }
+
     /// Returns whether this is a private DNS namespace.
     #[must_use]
     pub const fn has_dns(&self) -> bool {
