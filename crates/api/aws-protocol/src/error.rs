@@ -111,12 +111,13 @@ impl Code {
             Self::InvalidSignature | Self::UnrecognizedClient => "AuthFailure",
             Self::AccessDenied => "UnauthorizedOperation",
             Self::Throttled => "RequestLimitExceeded",
+            // Clients tolerate this code for features that a region lacks, such as ClassicLink.
+            Self::UnknownOperation => "UnsupportedOperation",
             Self::Serialization | Self::Validation => "InvalidParameterValue",
             Self::Overloaded => "Unavailable",
             Self::TimedOut | Self::Internal => "InternalError",
             Self::MissingAuthenticationToken
             | Self::IncompleteSignature
-            | Self::UnknownOperation
             | Self::TooLarge
             | Self::Declared { .. } => self.query_name(),
         }

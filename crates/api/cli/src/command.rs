@@ -27,6 +27,7 @@ mod network;
 mod plan;
 mod policy;
 mod port_forward;
+mod recorded;
 mod revocation;
 mod role;
 mod run;
@@ -111,6 +112,7 @@ pub enum Command {
     Get(get::Get),
     /// Delete a corrupt resource that an alarm names; intact resources are refused
     Discard(discard::Discard),
+    Recorded(recorded::Recorded),
     /// Manage the tags of ECS resources
     #[command(subcommand)]
     Tag(tag::Tag),
@@ -196,6 +198,7 @@ impl Command {
             Self::Schedule(command) => command.run().await.map(success),
             Self::Get(command) => command.run().await.map(success),
             Self::Discard(command) => command.run().await.map(success),
+            Self::Recorded(command) => command.run().await.map(success),
             Self::Tag(command) => command.run().await.map(success),
             Self::Setting(command) => command.run().await.map(success),
             Self::Run(command) => command.run().await,

@@ -1,6 +1,6 @@
 //! Generates the documentation's tables of operations for the services other than ECS.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use barque_aws_protocol::reference::{HEADER, row};
@@ -16,7 +16,8 @@ pub fn services_reference(services: &[Service]) -> String {
     let mut text = String::new();
     for ((name, version), parts) in apis {
         let _ = write!(text, "\n## {name} ({version})\n\n{HEADER}");
-        for operation in parts[0].schema().operation_names() {
+        let operations: BTreeSet<_> = parts.iter().flat_map(|part| part.schema().operation_names()).collect();
+        for operation in operations {
             let part = parts.iter().find(|part| part.support(operation).is_some()).unwrap_or(&parts[0]);
             text.push_str(&row(part.schema(), operation, part.support(operation)));
         }

@@ -3,10 +3,10 @@
 use crate::access::Access;
 use crate::operation::{Action, Caller, Context, Mutation, Query, Streaming};
 use crate::pipeline::Output;
+use crate::recorded::{Captured, RecordedFields};
 use crate::service::OperationLimits;
 use crate::transaction::Transaction;
 use crate::view::View;
-use barque_aws_protocol::reference::Support;
 use barque_aws_protocol::shape::Operation;
 use barque_aws_protocol::{Code, Error};
 use futures::StreamExt as _;
@@ -22,7 +22,10 @@ type ActionFn = Box<dyn Fn(Context) -> Pin<Box<dyn Future<Output = Outcome> + Se
 
 /// An implemented operation.
 pub(crate) struct Handler {
-    pub(crate) support: Support,
+    /// The accepted input fields, which end with the recorded ones.
+    pub(crate) fields: Vec<&'static str>,
+    pub(crate) recorded: Option<&'static RecordedFields>,
+    pub(crate) is_recorded_only: bool,
     pub(crate) is_audited: bool,
     pub(crate) requires_permission: bool,
     pub(crate) requires_signature: bool,
@@ -35,6 +38,7 @@ pub(crate) struct Handler {
 pub(crate) struct Bound {
     pub(crate) access: AccessFn,
     pub(crate) run: Run,
+    pub(crate) recorded: Option<Arc<Captured>>,
 }
 
 pub(crate) enum Run {
@@ -45,22 +49,20 @@ pub(crate) enum Run {
 
 impl Handler {
     pub(crate) fn query<O: Query>() -> Self {
-        let support = Support { fields: O::FIELDS, is_recorded_only: false };
         let run = |input: Arc<O::Input>| Run::Query(Box::new(move |view| encode::<O>(O::run(view, &input))));
-        Self { is_audited: O::IS_AUDITED, ..Self::new::<O>(support, O::access, run) }
+        Self { is_audited: O::IS_AUDITED, ..Self::new::<O>(O::FIELDS, O::access, run) }
     }
 
     pub(crate) fn mutation<O: Mutation>() -> Self {
-        let support = Support { fields: O::FIELDS, is_recorded_only: O::IS_RECORDED_ONLY };
-        Self::new::<O>(support, O::access, |input| {
+        let handler = Self::new::<O>(O::FIELDS, O::access, |input| {
             Run::Mutation(Box::new(move |tx, caller| encode::<O>(O::run(tx, caller, &input))))
-        })
+        });
+        Self { is_recorded_only: O::IS_RECORDED_ONLY, ..handler }
     }
 
     pub(crate) fn action<O: Operation, A: Action<O>>(action: A) -> Self {
-        let support = Support { fields: A::FIELDS, is_recorded_only: false };
         let action = Arc::new(action);
-        let handler = Self::new::<O>(support, A::access, move |input| {
+        let handler = Self::new::<O>(A::FIELDS, A::access, move |input| {
             let action = Arc::clone(&action);
             Run::Action(Box::new(move |context| {
                 let action = Arc::clone(&action);
@@ -77,9 +79,8 @@ impl Handler {
     }
 
     pub(crate) fn streaming<O: Operation, S: Streaming<O>>(source: S) -> Self {
-        let support = Support { fields: S::FIELDS, is_recorded_only: false };
         let source = Arc::new(source);
-        Self::new::<O>(support, S::access, move |input| {
+        Self::new::<O>(S::FIELDS, S::access, move |input| {
             let source = Arc::clone(&source);
             Run::Action(Box::new(move |context| {
                 let source = Arc::clone(&source);
@@ -93,7 +94,7 @@ impl Handler {
     }
 
     fn new<O: Operation>(
-        support: Support,
+        fields: &[&'static str],
         access: impl Fn(&View<'_>, &O::Input) -> Result<Vec<Access>, Error> + Copy + Send + Sync + 'static,
         run: impl Fn(Arc<O::Input>) -> Run + Send + Sync + 'static,
     ) -> Self {
@@ -102,10 +103,12 @@ impl Handler {
             let mismatch = |_| Error::new(Code::Serialization, "The input does not match the service model.");
             let input: Arc<O::Input> = Arc::new(serde_json::from_value(document).map_err(mismatch)?);
             let run = run(Arc::clone(&input));
-            Ok(Bound { access: Box::new(move |view| access(view, &input)), run })
+            Ok(Bound { access: Box::new(move |view| access(view, &input)), run, recorded: None })
         };
         Self {
-            support,
+            fields: fields.to_vec(),
+            recorded: None,
+            is_recorded_only: false,
             is_audited: true,
             requires_permission: true,
             requires_signature: true,

@@ -21,7 +21,7 @@
 //!
 //! A [`Service`] lists its operations, each a [`Query`], a [`Mutation`], an [`Action`] or [`Streaming`]. [`Service::call`] is
 //! the one pipeline that throttles, validates, authorizes and audits them. [`tags`] and [`Page`] implement
-//! tagging and pagination for any kind.
+//! tagging and pagination for any kind, and [`recorded`] the settings that have no effect.
 //!
 //! **Invariants**
 //! - A restricted caller is denied unless its policies allow every [`Access`] of the operation. A `Deny` in a
@@ -40,6 +40,7 @@
 
 pub mod code;
 pub mod control;
+pub mod recorded;
 pub mod tags;
 
 mod access;

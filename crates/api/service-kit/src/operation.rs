@@ -5,6 +5,7 @@
 //! runs before authorization, so its errors must depend only on the input, never on what exists.
 
 use crate::access::Access;
+use crate::recorded::Captured;
 use crate::services::Services;
 use crate::transaction::Transaction;
 use crate::view::View;
@@ -12,6 +13,7 @@ use barque_aws_protocol::Error;
 use barque_aws_protocol::shape::Operation;
 use barque_context::MasterContext;
 use barque_context::access::{Principal, Requester};
+use std::sync::Arc;
 
 /// The authenticated sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +48,19 @@ pub struct Context {
     pub caller: Caller,
     /// The sender's credentials and connection.
     pub requester: Requester,
+    pub(crate) recorded: Option<Arc<Captured>>,
+}
+
+impl Context {
+    /// Stores the request's [recorded members](crate::recorded::RecordedFields) in the transaction that has written
+    /// their resource.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store rejects the write.
+    pub fn record(&self, tx: &mut Transaction<'_>) -> Result<(), Error> {
+        self.recorded.iter().try_for_each(|recorded| recorded.store(tx))
+    }
 }
 
 /// An operation that reads a linearizable snapshot.

@@ -15,6 +15,7 @@ use crate::references::{self, REFERENCES_MAX};
 use crate::runner::{read, snapshot, transact};
 use crate::service::Service;
 use crate::services::Services;
+use crate::transaction::Transaction;
 use crate::view::View;
 use crate::{input_size, listed};
 use barque_aws_protocol::protocol::shorten;
@@ -27,6 +28,7 @@ use barque_context::{Consistency, MasterContext};
 use futures::StreamExt as _;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// An authenticated request.
 #[derive(Debug, Clone, Copy)]
@@ -109,8 +111,10 @@ impl Service {
         let has_references = handler.is_audited && master.is_limited(&request.requester.principal);
         let references =
             if has_references { references::find(master.scope(), &input) } else { BTreeSet::new() };
+        let recorded = handler.recorded.map(|table| Arc::new(table.capture(&input)));
         let bound = screened
             .and_then(|()| (handler.bind)(input))
+            .map(|bound| Bound { recorded, ..bound })
             .map(|bound| if is_dry_run { without_effect(bound) } else { bound });
         let call = if handler.is_audited {
             master.begin_action(request.requester, &action, resources(master, bound.as_ref().ok()))
@@ -131,8 +135,11 @@ impl Service {
             Error { code: own.map_or(error.code, |(_, own)| *own), ..error }
         });
         call.end(result.as_ref().err().map(|error| error.code.json_name()));
-        let output = result?;
-        if let Output::Document(document) = &output {
+        let mut output = result?;
+        if let Output::Document(document) = &mut output {
+            for table in &self.recorded_fields {
+                table.restore(&snapshot(master), name, document)?;
+            }
             validate::output(&self.schema, schema, |_, _| false, document)?;
         }
         Ok(output)
@@ -166,7 +173,7 @@ impl Service {
     }
 
     fn validate(&self, schema: &OperationSchema, handler: &Handler, input: &Value) -> Result<(), Error> {
-        validate::input(&self.schema, schema, handler.support.fields, input, Code::Validation)?;
+        validate::input(&self.schema, schema, &handler.fields, input, Code::Validation)?;
         // A member from a newer model may restrict what the call does, so it is not ignored either.
         let unknown = match schema.input {
             Some(shape) => supported::unknown_members(&self.schema, shape, input).into_iter().next(),
@@ -256,13 +263,19 @@ async fn execute(
                 }
                 // The check is repeated in the transaction, so that the tags it read cannot change before the commit.
                 Run::Mutation(run) => {
-                    transact(master, &caller, |tx| check(tx).and_then(|()| run(tx, request.caller))).await
+                    let mutation = |tx: &mut Transaction<'_>| {
+                        check(tx)?;
+                        let output = run(tx, request.caller)?;
+                        bound.recorded.iter().try_for_each(|recorded| recorded.store(tx)).map(|()| output)
+                    };
+                    transact(master, &caller, mutation).await
                 }
                 Run::Action(run) => {
                     let caller = request.caller.clone();
                     let requester = request.requester.clone();
                     let services = request.services.clone();
-                    run(Context { master: master.clone(), services, caller, requester }).await
+                    let recorded = bound.recorded.clone();
+                    run(Context { master: master.clone(), services, caller, requester, recorded }).await
                 }
             }
         })

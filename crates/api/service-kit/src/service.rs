@@ -4,7 +4,9 @@ use crate::catalog::Kind;
 use crate::control::{Loop, Periodic, Reconciler, drive, repeat};
 use crate::handler::Handler;
 use crate::operation::{Action, Caller, Mutation, Query, Streaming};
+use crate::recorded::{RecordedFields, RecordedKind, Setting};
 use crate::services::Services;
+use crate::view::View;
 use barque_aws_protocol::reference::Support;
 use barque_aws_protocol::schema::Schema;
 use barque_aws_protocol::shape::Operation;
@@ -19,6 +21,8 @@ use std::time::Duration;
 type Worker = Box<dyn Fn(MasterContext, &Services) -> Loop + Send + Sync>;
 
 type CompleteInput = fn(&str, &Caller, &mut Value) -> Result<(), Error>;
+
+type SettingSource = Box<dyn Fn(&View<'_>) -> Result<Vec<Setting>, Error> + Send + Sync>;
 
 /// The limits of one operation that differ from those of the endpoint.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -39,6 +43,8 @@ pub struct Service {
     workers: Vec<Worker>,
     pub(crate) complete_input: CompleteInput,
     pub(crate) has_resource_policies: bool,
+    pub(crate) recorded_fields: Vec<&'static RecordedFields>,
+    pub(crate) recorded_settings: Vec<SettingSource>,
 }
 
 impl std::fmt::Debug for Service {
@@ -64,6 +70,8 @@ impl Service {
             workers: Vec::new(),
             complete_input: |_, _, _| Ok(()),
             has_resource_policies: false,
+            recorded_fields: Vec::new(),
+            recorded_settings: Vec::new(),
         }
     }
 
@@ -117,6 +125,36 @@ impl Service {
     #[must_use]
     pub fn timeout<O: Operation>(mut self, timeout: Duration) -> Self {
         self.limits_mut(O::NAME).timeout = Some(timeout);
+        self
+    }
+
+    /// Lets operations that have been added accept and return recorded members.
+    #[must_use]
+    pub fn recorded_fields(mut self, table: &'static RecordedFields) -> Self {
+        for name in table.written_by {
+            let mut handler = self.handlers.remove(name).expect("the operation has been added");
+            handler.fields.extend(table.fields.iter().map(|field| field.path));
+            handler.recorded = Some(table);
+            self = self.add(name, handler);
+        }
+
+        self.recorded_fields.push(table);
+        self.recorded_settings(|view| table.settings(view))
+    }
+
+    /// Adds a kind of resource that is only recorded.
+    #[must_use]
+    pub fn recorded_kind(self, kind: RecordedKind) -> Self {
+        self.recorded_settings(move |view| kind.settings(view))
+    }
+
+    /// Adds a function that finds the recorded settings which are part of the service's own rows.
+    #[must_use]
+    pub fn recorded_settings(
+        mut self,
+        find: impl Fn(&View<'_>) -> Result<Vec<Setting>, Error> + Send + Sync + 'static,
+    ) -> Self {
+        self.recorded_settings.push(Box::new(find));
         self
     }
 
@@ -191,8 +229,15 @@ impl Service {
 
     /// Returns how an operation is implemented, or `None` if it is not.
     #[must_use]
-    pub fn support(&self, operation: &str) -> Option<Support> {
-        self.handlers.get(operation).map(|handler| handler.support)
+    pub fn support(&self, operation: &str) -> Option<Support<'_>> {
+        let handler = self.handlers.get(operation)?;
+        let recorded_count = handler.recorded.map_or(0, |table| table.fields.len());
+
+        Some(Support {
+            fields: &handler.fields,
+            recorded: &handler.fields[handler.fields.len() - recorded_count..],
+            is_recorded_only: handler.is_recorded_only,
+        })
     }
 
     /// Returns whether this service has the given name and implements the operation. The name is the signing name
@@ -231,7 +276,7 @@ impl Service {
         // The check loads the whole table, which a master otherwise does only when the service is called.
         if cfg!(debug_assertions) {
             let input = self.schema.operation(name).expect("the operation is in the table").input;
-            let unknown = input.map(|input| unknown_paths(&self.schema, input, handler.support.fields));
+            let unknown = input.map(|input| unknown_paths(&self.schema, input, &handler.fields));
             assert!(unknown.as_ref().is_none_or(Vec::is_empty), "{name} has no fields {unknown:?}");
         }
         self.handlers.insert(name, handler);

@@ -41,6 +41,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "plan",
             "explain",
             "get",
+            "recorded",
             "support-bundle",
         ],
     ),

@@ -42,6 +42,7 @@ pub fn all() -> Vec<Service> {
         barque_eks::snapshot_service(),
         barque_events::service(),
         barque_events::scheduler_service(),
+        barque_service_kit::recorded::service().recorded_settings(barque_ecs::recorded_settings),
     ]
 }
 

@@ -134,6 +134,11 @@ pub(super) fn validate_input(
     supported: &[&str],
     input: &Value,
 ) -> Result<(), ApiError> {
+    if input["deploymentController"]["type"] == "CODE_DEPLOY" {
+        let message = "The deploymentController CODE_DEPLOY is not supported, because this server has no CodeDeploy. Use \
+                       the controller ECS, and set deploymentConfiguration.strategy to BLUE_GREEN, LINEAR or CANARY.";
+        return Err(ApiError::new(error::code(ErrorKind::InvalidParameter), message));
+    }
     Ok(validate::input(schema, operation, supported, input, error::code(ErrorKind::InvalidParameter))?)
 }
 

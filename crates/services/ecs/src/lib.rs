@@ -27,6 +27,7 @@ mod encode;
 mod error;
 mod internal;
 mod operation;
+mod recorded;
 mod request_id;
 mod shapes;
 mod ssm;
@@ -44,6 +45,7 @@ use crate::data_channel::{Sessions, Tickets};
 
 pub use definition_file::{DefinitionFileError, decode_definition_file};
 pub use internal::{EcsDispatcher, install};
+pub use recorded::recorded_settings;
 pub use ssm::service as session_service;
 
 /// The reduced table that the shapes are generated from.

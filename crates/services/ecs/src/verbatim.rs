@@ -77,6 +77,11 @@ fn has_no_effect(path: &str, value: &Value) -> bool {
     match path {
         // All accepted platform versions name the same platform, and the agent's hash is informational.
         "/platformVersion" | "/versionInfo/agentHash" => true,
+        "/serviceConnectConfiguration" => {
+            let mut members = value.as_object().into_iter().flatten();
+            members.all(|(name, value)| is_empty(value) || name == "accessLogConfiguration")
+        }
+        "/serviceConnectConfiguration/accessLogConfiguration" => true,
         // Masters register targets without assuming a role.
         ROLE => true,
         "/deploymentConfiguration/earlySuccessCriteria" => value["enable"] != true,

@@ -1,6 +1,7 @@
 //! Runs one session: authentication, authorization, handshake, then the command's terminal.
 
 use super::transcript::Transcript;
+use barque_operations::OperationError;
 use barque_operations::exec::ExecTarget;
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -197,19 +198,19 @@ async fn run_session<S: AsyncRead + AsyncWrite + Unpin>(
 
     match start(ticket, requester, sessions).await {
         Ok((stream, transcript)) => relay(client, stream, transcript, end).await,
-        Err(message) => Ok(End::with_message(message)),
+        Err(error) => Ok(End::with_message(error.message)),
     }
 }
 
-/// Starts the transcript, if the cluster requires one, and then the command. The error is a message for the client.
+/// Starts the transcript, if the cluster requires one, and then the command.
 async fn start(
     ticket: &Ticket,
     requester: &Requester,
     sessions: &Shared,
-) -> Result<(AgentStream, Option<Sender<Bytes>>), String> {
+) -> Result<(AgentStream, Option<Sender<Bytes>>), OperationError> {
     let operations = &sessions.operations;
     let target = operations.exec_target(Some(&ticket.cluster), &ticket.task, Some(&ticket.container));
-    let ExecTarget { task, container, log_group, .. } = target.await.map_err(|error| error.message)?;
+    let ExecTarget { task, container, log_group, .. } = target.await?;
 
     let mut transcript = None;
     if let Some(group) = log_group {
@@ -222,10 +223,10 @@ async fn start(
         };
         let started = Box::pin(log.start(&task.task, requester, &sessions.tasks)).await;
         transcript = Some(started.map_err(|error| {
-            format!(
+            OperationError::invalid(format!(
                 "The cluster logs sessions to {group}, but neither the task's role nor you can write there: {}",
                 error.message
-            )
+            ))
         })?);
     }
 
@@ -239,7 +240,7 @@ async fn start(
         rows: 0,
     };
     let caller = Caller { principal: operations.identify(&requester.principal).0 };
-    let stream = operations.exec(&caller, &task.task, request).await.map_err(|error| error.message)?;
+    let stream = operations.exec(&caller, &task.task, request).await?;
     Ok((stream, transcript))
 }
 

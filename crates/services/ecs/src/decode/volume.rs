@@ -93,6 +93,12 @@ pub(crate) fn configurations(
             ));
         }
 
+        let specifications = volume["tagSpecifications"].as_array().into_iter().flatten();
+        let mut tags = specifications.filter_map(|specification| specification["tags"].as_array()).flatten();
+        if tags.any(|tag| tag["key"].is_null() || tag["value"].is_null()) {
+            return Err(Invalid::parameter("Each of the tags in tagSpecifications needs a key and a value."));
+        }
+
         Ok(VolumeConfiguration {
             name: entry["name"].as_str().unwrap_or_default().to_owned(),
             size_gib: volume["sizeInGiB"].as_u64().and_then(|size| size.try_into().ok()).unwrap_or_default(),

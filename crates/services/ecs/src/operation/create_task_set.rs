@@ -24,6 +24,7 @@ operation!(
         "launchType",
         "networkConfiguration",
         "platformVersion=LATEST",
+        "platformVersion=1.3.0",
         "platformVersion=1.4.0",
         "capacityProviderStrategy",
         "scale",

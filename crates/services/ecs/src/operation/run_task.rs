@@ -26,6 +26,7 @@ operation!(
         "startedBy",
         "launchType",
         "platformVersion=LATEST",
+        "platformVersion=1.3.0",
         "platformVersion=1.4.0",
         "networkConfiguration",
         "capacityProviderStrategy",

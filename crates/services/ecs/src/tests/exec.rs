@@ -205,17 +205,16 @@ async fn rejects_invalid_commands_with_ecs_messages() {
 }
 
 #[tokio::test]
-async fn rejects_session_when_cluster_requires_logging() {
+async fn rejects_session_when_cluster_requires_a_bucket() {
     let (master, task, _) = fixture().await;
     let run = json!({"task": task, "container": "app", "command": "sh", "interactive": true});
     let configure = async |configuration: Value| {
         let configuration = json!({"executeCommandConfiguration": configuration});
         master.ok("UpdateCluster", json!({"cluster": "default", "configuration": configuration})).await;
     };
-    configure(json!({"logging": "OVERRIDE", "logConfiguration": {"cloudWatchLogGroupName": "sessions"}}))
-        .await;
+    configure(json!({"logging": "OVERRIDE", "logConfiguration": {"s3BucketName": "sessions"}})).await;
     let error = master.rejected("ExecuteCommand", run.clone()).await;
-    assert!(error.contains("requires 'logging=OVERRIDE'"), "{error}");
+    assert!(error.contains("s3BucketName"), "{error}");
     configure(json!({"logging": "DEFAULT"})).await;
     master.ok("ExecuteCommand", run).await;
 }

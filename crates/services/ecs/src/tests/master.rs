@@ -41,6 +41,10 @@ impl RoutingValidator for AnyRouting {
         connect.namespace_arn = format!("arn:namespace/{}", connect.namespace);
         Ok(())
     }
+
+    fn namespace_arn(&self, _: &barque_state::State, _: &Scope, namespace: &str) -> Option<String> {
+        namespace.starts_with("arn:namespace/").then(|| namespace.to_owned())
+    }
 }
 
 impl Master {

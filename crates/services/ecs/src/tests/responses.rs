@@ -247,12 +247,12 @@ async fn errors_name_the_cause() {
         master.rejected("DeregisterTaskDefinition", json!({"taskDefinition": "web"})).await,
         master.rejected("CreateService", service("EXTERNAL")).await,
         master.rejected("CreateService", service("CODE_DEPLOY")).await,
-        master.rejected("RunTask", json!({"taskDefinition": "own", "platformVersion": "1.3.0"})).await,
+        master.rejected("RunTask", json!({"taskDefinition": "own", "platformVersion": "1.2.0"})).await,
     ];
     expect![[r#"
         ClientException: Revision is missing.
         InvalidParameterException: TaskDefinition must be blank.
-        InvalidParameterException: The field 'deploymentController.type' does not support the value 'CODE_DEPLOY'. Specify ECS or EXTERNAL.
-        InvalidParameterException: The field 'platformVersion' does not support the value '1.3.0'. Specify LATEST or 1.4.0."#]]
+        InvalidParameterException: The deploymentController CODE_DEPLOY is not supported, because this server has no CodeDeploy. Use the controller ECS, and set deploymentConfiguration.strategy to BLUE_GREEN, LINEAR or CANARY.
+        InvalidParameterException: The field 'platformVersion' does not support the value '1.2.0'. Specify LATEST or 1.3.0 or 1.4.0."#]]
     .assert_eq(&errors.join("\n"));
 }

@@ -94,6 +94,12 @@ impl Harness {
             let arn = registered["taskDefinition"]["taskDefinitionArn"].as_str().unwrap();
             harness.variables.insert(mode.to_owned(), arn.to_owned());
         }
+        let container = json!({"name": "app", "image": "a", "mountPoints": [{"sourceVolume": "data", "containerPath": "/data"}]});
+        let definition = json!({"family": "disk", "memory": "512", "containerDefinitions": [container],
+            "volumes": [{"name": "data", "configuredAtLaunch": true}]});
+        let registered = harness.master.ok("RegisterTaskDefinition", definition).await;
+        let arn = registered["taskDefinition"]["taskDefinitionArn"].as_str().unwrap();
+        harness.variables.insert("disk".to_owned(), arn.to_owned());
         harness.variables.insert("server".to_owned(), routing::register_server(&harness.master).await);
         let service = json!({"serviceName": "web", "taskDefinition": "bridge", "desiredCount": 1});
         let created = harness.master.ok("CreateService", service).await;

@@ -17,12 +17,25 @@ This page lists every operation of the ECS API version 2014-11-13 with its statu
   that names the field. If values follow `=`, only those values are accepted.
 - **refused**: The operation returns an error that the ECS service model declares for it.
 
+Barque stores and returns recorded fields, which have no other effect. `barque recorded` lists those in use.
+[Refused settings](refusals.md) gives the reason for each refusal.
+
 ";
 
 fn table() -> String {
     let schema = schema();
-    let support = |name| find(name).map(|found| Support { fields: found.supported, is_recorded_only: false });
-    let rows: String = schema.operation_names().map(|name| row(&schema, name, support(name))).collect();
+    let row_of = |name| {
+        let fields = find(name).map(|found| found.supported);
+        let is_recorded = |path: &&str| recorded::consequence(path).is_some();
+        let recorded: Vec<_> = fields.into_iter().flatten().copied().filter(is_recorded).collect();
+        row(
+            &schema,
+            name,
+            fields.map(|fields| Support { fields, recorded: &recorded, is_recorded_only: false }),
+        )
+    };
+
+    let rows: String = schema.operation_names().map(row_of).collect();
     format!("{PREAMBLE}{HEADER}{rows}")
 }
 

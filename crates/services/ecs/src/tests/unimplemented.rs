@@ -21,7 +21,7 @@ async fn names_unimplemented_operation_in_format_of_its_service() {
         400 <ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code><Message>The operation CreateRole of the service 'iam' is not supported by this server, which serves ecs, ssm.</Message></Error><RequestId>[request id]</RequestId></ErrorResponse>
     "#]]).await;
     check("ec2", (FORM, "-"), "Action=DescribeVpcs&Version=2016-11-15", expect![[r#"
-        400 <Response><Errors><Error><Code>InvalidAction</Code><Message>The operation DescribeVpcs of the service 'ec2' is not supported by this server, which serves ecs, ssm.</Message></Error></Errors><RequestID>[request id]</RequestID></Response>
+        400 <Response><Errors><Error><Code>UnsupportedOperation</Code><Message>The operation DescribeVpcs of the service 'ec2' is not supported by this server, which serves ecs, ssm.</Message></Error></Errors><RequestID>[request id]</RequestID></Response>
     "#]]).await;
     check("scheduler", ("application/json", "-"), "{}", expect![[r#"400 {"__type":"UnknownOperationException","message":"The operation POST / of the service 'scheduler' is not supported by this server, which serves ecs, ssm."}"#]]).await;
     check("s3", ("text/plain", "-"), "", expect![[r#"

@@ -24,6 +24,7 @@ pub(super) async fn run(api: &mut Recorder) {
     api.ok("ListAccountSettings", json!({"effectiveSettings": true})).await;
     load_balanced_service(api).await;
     connected_service(api).await;
+    service_with_volume(api).await;
     function_hook(api).await;
 }
 
@@ -35,6 +36,8 @@ async fn cluster(api: &mut Recorder) {
     api.ok("PutClusterCapacityProviders", providers).await;
     let configuration = json!({"executeCommandConfiguration": {"logging": "NONE"}});
     api.ok("UpdateCluster", json!({"cluster": "default", "configuration": configuration})).await;
+    let defaults = json!({"namespace": "arn:namespace/shop"});
+    api.ok("UpdateCluster", json!({"cluster": "default", "serviceConnectDefaults": defaults})).await;
 }
 
 async fn task_definitions(api: &mut Recorder) {
@@ -170,6 +173,21 @@ async fn connected_service(api: &mut Recorder) {
     let created = api.ok("CreateService", create).await;
     let resources = &created["service"]["deployments"][0]["serviceConnectResources"];
     assert_eq!(*resources, json!([{"discoveryName": "http"}]));
+}
+
+async fn service_with_volume(api: &mut Recorder) {
+    let container = json!({"name": "app", "image": "nginx:1", "memory": 16, "mountPoints": [{"sourceVolume": "data", "containerPath": "/data"}]});
+    let volume = json!({"name": "data", "configuredAtLaunch": true});
+    api.ok(
+        "RegisterTaskDefinition",
+        json!({"family": "disk", "containerDefinitions": [container], "volumes": [volume]}),
+    )
+    .await;
+
+    let configuration = json!({"name": "data", "managedEBSVolume": {"sizeInGiB": 1, "roleArn": "job"}});
+    let create = json!({"serviceName": "disk", "taskDefinition": "disk", "desiredCount": 0, "volumeConfigurations": [configuration]});
+    api.ok("CreateService", create).await;
+    describe_history(api, "disk").await;
 }
 
 async fn fargate(api: &mut Recorder) {

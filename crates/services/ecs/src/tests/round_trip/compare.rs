@@ -61,6 +61,7 @@ const INDIRECT_MESSAGES: &[(&str, &str)] = &[
     ("deploymentController", "TaskDefinition"),
     ("advancedConfiguration", "The target group ARN is not valid"),
     ("serviceConnectConfiguration", "Namespace is missing"),
+    ("managedEBSVolume", "needs a sizeInGiB"),
     ("taskDefinition", "did not have a container port"),
     ("name", "You can no longer disable Long Arn settings"),
 ];
