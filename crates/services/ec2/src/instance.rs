@@ -1,9 +1,10 @@
 //! The instances of Auto Scaling groups, and the images that they are launched from.
 
+use crate::shapes::op;
 use barque_aws_protocol::shape::Timestamp;
 use barque_compute::image::IMAGES;
 use barque_compute::{Instance, Phase};
-use barque_service_kit::{Error, Stored, View};
+use barque_service_kit::{Access, Error, Query, Stored, View};
 use serde_json::{Value, json};
 
 use crate::describe::{Items, describe};
@@ -105,3 +106,34 @@ describe!(
     ids: image_ids = "ImageIds", filters: filters = "Filters",
     output: DescribeImagesResult.images, also: "Owners"
 );
+
+/// Describes the requested types whose sizes Barque knows. Terraform reads them for a `CreditSpecification`.
+impl Query for op::DescribeInstanceTypes {
+    const FIELDS: &'static [&'static str] = &["DryRun", "InstanceTypes"];
+
+    fn access(_: &View<'_>, _: &Self::Input) -> Result<Vec<Access>, Error> {
+        Ok(Vec::new())
+    }
+
+    fn run(_: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
+        let describe = |name: &String| {
+            let unknown = || {
+                crate::error::error(
+                    "InvalidInstanceType",
+                    format!("The instance type '{name:.64}' is not known."),
+                )
+            };
+            let size = barque_compute::size_of(name).ok_or_else(unknown)?;
+
+            Ok(serde_json::json!({
+                "InstanceType": name,
+                "BurstablePerformanceSupported": name.starts_with('t'),
+                "MemoryInfo": {"SizeInMiB": size.memory_mib},
+                "VCpuInfo": {"DefaultVCpus": size.cpu_units / 1024},
+            }))
+        };
+
+        let types = input.instance_types.iter().flatten().map(describe).collect::<Result<_, Error>>()?;
+        Ok(Self::Output { instance_types: Some(types), next_token: None })
+    }
+}

@@ -89,36 +89,15 @@ describe!(
     output: DescribeLaunchTemplatesResult.launch_templates, also: "LaunchTemplateNames"
 );
 
-/// Returns the given fields followed by the supported members of `LaunchTemplateData`.
-macro_rules! with_data_fields {
-    ($($field:literal),*) => {
-        &[
-            $($field,)*
-            "LaunchTemplateData.BlockDeviceMappings",
-            "LaunchTemplateData.EbsOptimized",
-            "LaunchTemplateData.IamInstanceProfile",
-            "LaunchTemplateData.ImageId",
-            "LaunchTemplateData.InstanceType",
-            "LaunchTemplateData.KeyName",
-            "LaunchTemplateData.MetadataOptions",
-            "LaunchTemplateData.Monitoring",
-            "LaunchTemplateData.NetworkInterfaces",
-            "LaunchTemplateData.SecurityGroupIds",
-            "LaunchTemplateData.TagSpecifications",
-            "LaunchTemplateData.UserData",
-        ]
-    };
-}
-use with_data_fields;
-
 impl Mutation for op::CreateLaunchTemplate {
-    const FIELDS: &'static [&'static str] = with_data_fields!(
+    const FIELDS: &'static [&'static str] = &[
         "ClientToken",
         "DryRun",
         "LaunchTemplateName",
         "TagSpecifications",
-        "VersionDescription"
-    );
+        "VersionDescription",
+        "LaunchTemplateData",
+    ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         let tags = input.tag_specifications.as_deref();

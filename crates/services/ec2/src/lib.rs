@@ -7,7 +7,7 @@
 //! - The egress mode of every subnet follows from the routes and gateways of its VPC, in the same log entry.
 //! - Every VPC has exactly one main route table, and a subnet is associated with at most one table.
 //! - The default VPC needs no rows, so it is complete on a new installation.
-//! - A route or ACL entry that agents cannot enforce is rejected.
+//! - An IPv4 route, an ACL entry or an endpoint policy that agents cannot enforce is rejected.
 //!
 //! # Not here
 //! The rules for ranges, addresses and security groups (`barque-state`), their enforcement (`barque-host`), and
@@ -23,6 +23,7 @@ mod launch_template;
 mod nat_gateway;
 mod network_acl;
 mod network_interface;
+mod recorded;
 mod resource;
 mod route_table;
 mod security_group;
@@ -62,6 +63,7 @@ pub fn service() -> Service {
         .query::<op::DescribeAddressesAttribute>()
         .query::<op::DescribeAvailabilityZones>()
         .query::<op::DescribeImages>()
+        .query::<op::DescribeInstanceTypes>()
         .query::<op::DescribeInstances>()
         .query::<op::DescribeInternetGateways>()
         .query::<op::DescribeLaunchTemplateVersions>()
@@ -78,7 +80,7 @@ pub fn service() -> Service {
         .query::<op::DescribeVpcAttribute>()
         .query::<op::DescribeVpcs>()
         .query::<op::DescribeVpnGateways>();
-    with_mutations(barque_compute::kinds().into_iter().fold(service, Service::kind))
+    recorded::register(with_mutations(barque_compute::kinds().into_iter().fold(service, Service::kind)))
 }
 
 fn with_mutations(service: Service) -> Service {

@@ -14,9 +14,12 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Type {
     Address,
+    EgressOnlyInternetGateway,
+    FlowLog,
     Image,
     Instance,
     InternetGateway,
+    KeyPair,
     LaunchTemplate,
     NatGateway,
     NetworkAcl,
@@ -26,10 +29,15 @@ pub(crate) enum Type {
     SecurityGroupRule,
     Subnet,
     Vpc,
+    VpcEndpoint,
 }
 
 impl Type {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 17] = [
+        Self::EgressOnlyInternetGateway,
+        Self::FlowLog,
+        Self::KeyPair,
+        Self::VpcEndpoint,
         Self::Address,
         Self::Image,
         Self::Instance,
@@ -49,6 +57,12 @@ impl Type {
     const fn names(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Self::Address => ("eipalloc-", "elastic-ip", "InvalidAllocationID.NotFound"),
+            Self::EgressOnlyInternetGateway => {
+                ("eigw-", "egress-only-internet-gateway", "InvalidGatewayID.NotFound")
+            }
+            Self::FlowLog => ("fl-", "vpc-flow-log", "InvalidFlowLogId.NotFound"),
+            Self::KeyPair => ("key-", "key-pair", "InvalidKeyPair.NotFound"),
+            Self::VpcEndpoint => ("vpce-", "vpc-endpoint", "InvalidVpcEndpointId.NotFound"),
             Self::Image => ("ami-", "image", "InvalidAMIID.NotFound"),
             Self::Instance => ("i-", "instance", "InvalidInstanceID.NotFound"),
             Self::LaunchTemplate => ("lt-", "launch-template", "InvalidLaunchTemplateId.NotFound"),
@@ -86,6 +100,10 @@ impl Type {
     pub(crate) fn not_found(self, id: &str) -> Error {
         let noun = match self {
             Self::Address => "allocation ID",
+            Self::EgressOnlyInternetGateway => "gateway ID",
+            Self::FlowLog => "flow log ID",
+            Self::KeyPair => "key pair",
+            Self::VpcEndpoint => "VPC endpoint ID",
             Self::Image => "image ID",
             Self::Instance => "instance ID",
             Self::LaunchTemplate => "launch template ID",
@@ -113,7 +131,10 @@ impl Type {
             Self::Address => address::find(view, id).map(|_| None)?,
             Self::InternetGateway => internet_gateway::find(view, id).map(|_| None)?,
             Self::NatGateway => Some(nat_gateway::find(view, id)?.vpc),
-            Self::NetworkAcl => Some(network_acl::find(view, id)?.to_string()),
+            Self::NetworkAcl => Some(network_acl::find(view, id)?.vpc.to_string()),
+            Self::EgressOnlyInternetGateway | Self::FlowLog | Self::KeyPair | Self::VpcEndpoint => {
+                crate::recorded::of(self).find(view, id)?["VpcId"].as_str().map(str::to_owned)
+            }
             Self::LaunchTemplate => launch_template::find(view, id).map(|_| None)?,
             Self::Image | Self::Instance | Self::NetworkInterface => {
                 let message = format!("Tagging a resource of type {} is not supported.", self.name());

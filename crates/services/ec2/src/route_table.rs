@@ -98,6 +98,7 @@ const FILTERS: Table = &[
     ("owner-id", "OwnerId"),
     ("route-table-id", "RouteTableId"),
     ("route.destination-cidr-block", "Routes.DestinationCidrBlock"),
+    ("route.destination-ipv6-cidr-block", "Routes.DestinationIpv6CidrBlock"),
     ("route.gateway-id", "Routes.GatewayId"),
     ("route.nat-gateway-id", "Routes.NatGatewayId"),
     ("route.origin", "Routes.Origin"),

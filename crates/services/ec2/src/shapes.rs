@@ -48,6 +48,20 @@ pub mod op {
         type Output = super::AuthorizeSecurityGroupIngressResult;
     }
 
+    pub struct CreateEgressOnlyInternetGateway;
+    impl Operation for CreateEgressOnlyInternetGateway {
+        const NAME: &'static str = "CreateEgressOnlyInternetGateway";
+        type Input = super::CreateEgressOnlyInternetGatewayRequest;
+        type Output = super::CreateEgressOnlyInternetGatewayResult;
+    }
+
+    pub struct CreateFlowLogs;
+    impl Operation for CreateFlowLogs {
+        const NAME: &'static str = "CreateFlowLogs";
+        type Input = super::CreateFlowLogsRequest;
+        type Output = super::CreateFlowLogsResult;
+    }
+
     pub struct CreateInternetGateway;
     impl Operation for CreateInternetGateway {
         const NAME: &'static str = "CreateInternetGateway";
@@ -74,6 +88,13 @@ pub mod op {
         const NAME: &'static str = "CreateNatGateway";
         type Input = super::CreateNatGatewayRequest;
         type Output = super::CreateNatGatewayResult;
+    }
+
+    pub struct CreateNetworkAcl;
+    impl Operation for CreateNetworkAcl {
+        const NAME: &'static str = "CreateNetworkAcl";
+        type Input = super::CreateNetworkAclRequest;
+        type Output = super::CreateNetworkAclResult;
     }
 
     pub struct CreateNetworkAclEntry;
@@ -125,11 +146,39 @@ pub mod op {
         type Output = super::CreateVpcResult;
     }
 
+    pub struct CreateVpcEndpoint;
+    impl Operation for CreateVpcEndpoint {
+        const NAME: &'static str = "CreateVpcEndpoint";
+        type Input = super::CreateVpcEndpointRequest;
+        type Output = super::CreateVpcEndpointResult;
+    }
+
+    pub struct DeleteEgressOnlyInternetGateway;
+    impl Operation for DeleteEgressOnlyInternetGateway {
+        const NAME: &'static str = "DeleteEgressOnlyInternetGateway";
+        type Input = super::DeleteEgressOnlyInternetGatewayRequest;
+        type Output = super::DeleteEgressOnlyInternetGatewayResult;
+    }
+
+    pub struct DeleteFlowLogs;
+    impl Operation for DeleteFlowLogs {
+        const NAME: &'static str = "DeleteFlowLogs";
+        type Input = super::DeleteFlowLogsRequest;
+        type Output = super::DeleteFlowLogsResult;
+    }
+
     pub struct DeleteInternetGateway;
     impl Operation for DeleteInternetGateway {
         const NAME: &'static str = "DeleteInternetGateway";
         type Input = super::DeleteInternetGatewayRequest;
         type Output = Empty;
+    }
+
+    pub struct DeleteKeyPair;
+    impl Operation for DeleteKeyPair {
+        const NAME: &'static str = "DeleteKeyPair";
+        type Input = super::DeleteKeyPairRequest;
+        type Output = super::DeleteKeyPairResult;
     }
 
     pub struct DeleteLaunchTemplate;
@@ -151,6 +200,13 @@ pub mod op {
         const NAME: &'static str = "DeleteNatGateway";
         type Input = super::DeleteNatGatewayRequest;
         type Output = super::DeleteNatGatewayResult;
+    }
+
+    pub struct DeleteNetworkAcl;
+    impl Operation for DeleteNetworkAcl {
+        const NAME: &'static str = "DeleteNetworkAcl";
+        type Input = super::DeleteNetworkAclRequest;
+        type Output = Empty;
     }
 
     pub struct DeleteNetworkAclEntry;
@@ -202,6 +258,13 @@ pub mod op {
         type Output = Empty;
     }
 
+    pub struct DeleteVpcEndpoints;
+    impl Operation for DeleteVpcEndpoints {
+        const NAME: &'static str = "DeleteVpcEndpoints";
+        type Input = super::DeleteVpcEndpointsRequest;
+        type Output = super::DeleteVpcEndpointsResult;
+    }
+
     pub struct DescribeAccountAttributes;
     impl Operation for DescribeAccountAttributes {
         const NAME: &'static str = "DescribeAccountAttributes";
@@ -230,11 +293,32 @@ pub mod op {
         type Output = super::DescribeAvailabilityZonesResult;
     }
 
+    pub struct DescribeEgressOnlyInternetGateways;
+    impl Operation for DescribeEgressOnlyInternetGateways {
+        const NAME: &'static str = "DescribeEgressOnlyInternetGateways";
+        type Input = super::DescribeEgressOnlyInternetGatewaysRequest;
+        type Output = super::DescribeEgressOnlyInternetGatewaysResult;
+    }
+
+    pub struct DescribeFlowLogs;
+    impl Operation for DescribeFlowLogs {
+        const NAME: &'static str = "DescribeFlowLogs";
+        type Input = super::DescribeFlowLogsRequest;
+        type Output = super::DescribeFlowLogsResult;
+    }
+
     pub struct DescribeImages;
     impl Operation for DescribeImages {
         const NAME: &'static str = "DescribeImages";
         type Input = super::DescribeImagesRequest;
         type Output = super::DescribeImagesResult;
+    }
+
+    pub struct DescribeInstanceTypes;
+    impl Operation for DescribeInstanceTypes {
+        const NAME: &'static str = "DescribeInstanceTypes";
+        type Input = super::DescribeInstanceTypesRequest;
+        type Output = super::DescribeInstanceTypesResult;
     }
 
     pub struct DescribeInstances;
@@ -249,6 +333,13 @@ pub mod op {
         const NAME: &'static str = "DescribeInternetGateways";
         type Input = super::DescribeInternetGatewaysRequest;
         type Output = super::DescribeInternetGatewaysResult;
+    }
+
+    pub struct DescribeKeyPairs;
+    impl Operation for DescribeKeyPairs {
+        const NAME: &'static str = "DescribeKeyPairs";
+        type Input = super::DescribeKeyPairsRequest;
+        type Output = super::DescribeKeyPairsResult;
     }
 
     pub struct DescribeLaunchTemplateVersions;
@@ -284,6 +375,13 @@ pub mod op {
         const NAME: &'static str = "DescribeNetworkInterfaces";
         type Input = super::DescribeNetworkInterfacesRequest;
         type Output = super::DescribeNetworkInterfacesResult;
+    }
+
+    pub struct DescribePrefixLists;
+    impl Operation for DescribePrefixLists {
+        const NAME: &'static str = "DescribePrefixLists";
+        type Input = super::DescribePrefixListsRequest;
+        type Output = super::DescribePrefixListsResult;
     }
 
     pub struct DescribeRegions;
@@ -335,6 +433,20 @@ pub mod op {
         type Output = super::DescribeVpcAttributeResult;
     }
 
+    pub struct DescribeVpcEndpointServices;
+    impl Operation for DescribeVpcEndpointServices {
+        const NAME: &'static str = "DescribeVpcEndpointServices";
+        type Input = super::DescribeVpcEndpointServicesRequest;
+        type Output = super::DescribeVpcEndpointServicesResult;
+    }
+
+    pub struct DescribeVpcEndpoints;
+    impl Operation for DescribeVpcEndpoints {
+        const NAME: &'static str = "DescribeVpcEndpoints";
+        type Input = super::DescribeVpcEndpointsRequest;
+        type Output = super::DescribeVpcEndpointsResult;
+    }
+
     pub struct DescribeVpcs;
     impl Operation for DescribeVpcs {
         const NAME: &'static str = "DescribeVpcs";
@@ -370,6 +482,13 @@ pub mod op {
         type Output = Empty;
     }
 
+    pub struct ImportKeyPair;
+    impl Operation for ImportKeyPair {
+        const NAME: &'static str = "ImportKeyPair";
+        type Input = super::ImportKeyPairRequest;
+        type Output = super::ImportKeyPairResult;
+    }
+
     pub struct ModifyLaunchTemplate;
     impl Operation for ModifyLaunchTemplate {
         const NAME: &'static str = "ModifyLaunchTemplate";
@@ -396,6 +515,13 @@ pub mod op {
         const NAME: &'static str = "ModifyVpcAttribute";
         type Input = super::ModifyVpcAttributeRequest;
         type Output = Empty;
+    }
+
+    pub struct ModifyVpcEndpoint;
+    impl Operation for ModifyVpcEndpoint {
+        const NAME: &'static str = "ModifyVpcEndpoint";
+        type Input = super::ModifyVpcEndpointRequest;
+        type Output = super::ModifyVpcEndpointResult;
     }
 
     pub struct ReleaseAddress;
@@ -808,6 +934,28 @@ string_enum!(ConnectivityType {
     Public = "public",
 });
 
+pub type CreateEgressOnlyInternetGatewayRequest = serde_json::Value;
+
+#[derive(Default, Serialize)]
+pub struct CreateEgressOnlyInternetGatewayResult {
+    #[serde(rename = "ClientToken", skip_serializing_if = "Option::is_none")]
+    pub client_token: Option<String>,
+    #[serde(rename = "EgressOnlyInternetGateway", skip_serializing_if = "Option::is_none")]
+    pub egress_only_internet_gateway: Option<EgressOnlyInternetGateway>,
+}
+
+pub type CreateFlowLogsRequest = serde_json::Value;
+
+#[derive(Default, Serialize)]
+pub struct CreateFlowLogsResult {
+    #[serde(rename = "ClientToken", skip_serializing_if = "Option::is_none")]
+    pub client_token: Option<String>,
+    #[serde(rename = "FlowLogIds", skip_serializing_if = "Option::is_none")]
+    pub flow_log_ids: Option<Vec<String>>,
+    #[serde(rename = "Unsuccessful", skip_serializing_if = "Option::is_none")]
+    pub unsuccessful: Option<Vec<UnsuccessfulItem>>,
+}
+
 #[derive(Deserialize)]
 pub struct CreateInternetGatewayRequest {
     #[serde(rename = "DryRun")]
@@ -936,6 +1084,26 @@ pub struct CreateNetworkAclEntryRequest {
     pub rule_action: RuleAction,
     #[serde(rename = "RuleNumber")]
     pub rule_number: i32,
+}
+
+#[derive(Deserialize)]
+pub struct CreateNetworkAclRequest {
+    #[serde(rename = "ClientToken")]
+    pub client_token: Option<String>,
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "TagSpecifications")]
+    pub tag_specifications: Option<Vec<TagSpecification>>,
+    #[serde(rename = "VpcId")]
+    pub vpc_id: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct CreateNetworkAclResult {
+    #[serde(rename = "ClientToken", skip_serializing_if = "Option::is_none")]
+    pub client_token: Option<String>,
+    #[serde(rename = "NetworkAcl", skip_serializing_if = "Option::is_none")]
+    pub network_acl: Option<NetworkAcl>,
 }
 
 #[derive(Deserialize)]
@@ -1072,6 +1240,16 @@ pub struct CreateTagsRequest {
     pub tags: Vec<Tag>,
 }
 
+pub type CreateVpcEndpointRequest = serde_json::Value;
+
+#[derive(Default, Serialize)]
+pub struct CreateVpcEndpointResult {
+    #[serde(rename = "ClientToken", skip_serializing_if = "Option::is_none")]
+    pub client_token: Option<String>,
+    #[serde(rename = "VpcEndpoint", skip_serializing_if = "Option::is_none")]
+    pub vpc_endpoint: Option<VpcEndpoint>,
+}
+
 #[derive(Deserialize)]
 pub struct CreateVpcRequest {
     #[serde(rename = "AmazonProvidedIpv6CidrBlock")]
@@ -1109,11 +1287,57 @@ pub struct CreateVpcResult {
 }
 
 #[derive(Deserialize)]
+pub struct DeleteEgressOnlyInternetGatewayRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "EgressOnlyInternetGatewayId")]
+    pub egress_only_internet_gateway_id: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteEgressOnlyInternetGatewayResult {
+    #[serde(rename = "ReturnCode", skip_serializing_if = "Option::is_none")]
+    pub return_code: Option<bool>,
+}
+
+#[derive(Deserialize)]
+pub struct DeleteFlowLogsRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "FlowLogIds")]
+    pub flow_log_ids: Vec<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteFlowLogsResult {
+    #[serde(rename = "Unsuccessful", skip_serializing_if = "Option::is_none")]
+    pub unsuccessful: Option<Vec<UnsuccessfulItem>>,
+}
+
+#[derive(Deserialize)]
 pub struct DeleteInternetGatewayRequest {
     #[serde(rename = "DryRun")]
     pub dry_run: Option<bool>,
     #[serde(rename = "InternetGatewayId")]
     pub internet_gateway_id: String,
+}
+
+#[derive(Deserialize)]
+pub struct DeleteKeyPairRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "KeyName")]
+    pub key_name: Option<String>,
+    #[serde(rename = "KeyPairId")]
+    pub key_pair_id: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteKeyPairResult {
+    #[serde(rename = "KeyPairId", skip_serializing_if = "Option::is_none")]
+    pub key_pair_id: Option<String>,
+    #[serde(rename = "Return", skip_serializing_if = "Option::is_none")]
+    pub r#return: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -1201,6 +1425,14 @@ pub struct DeleteNetworkAclEntryRequest {
 }
 
 #[derive(Deserialize)]
+pub struct DeleteNetworkAclRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "NetworkAclId")]
+    pub network_acl_id: String,
+}
+
+#[derive(Deserialize)]
 pub struct DeleteRouteRequest {
     #[serde(rename = "DestinationCidrBlock")]
     pub destination_cidr_block: Option<String>,
@@ -1256,6 +1488,20 @@ pub struct DeleteTagsRequest {
     pub resources: Vec<String>,
     #[serde(rename = "Tags")]
     pub tags: Option<Vec<Tag>>,
+}
+
+#[derive(Deserialize)]
+pub struct DeleteVpcEndpointsRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "VpcEndpointIds")]
+    pub vpc_endpoint_ids: Vec<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteVpcEndpointsResult {
+    #[serde(rename = "Unsuccessful", skip_serializing_if = "Option::is_none")]
+    pub unsuccessful: Option<Vec<UnsuccessfulItem>>,
 }
 
 #[derive(Deserialize)]
@@ -1341,6 +1587,50 @@ pub struct DescribeAvailabilityZonesResult {
 }
 
 #[derive(Deserialize)]
+pub struct DescribeEgressOnlyInternetGatewaysRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "EgressOnlyInternetGatewayIds")]
+    pub egress_only_internet_gateway_ids: Option<Vec<String>>,
+    #[serde(rename = "Filters")]
+    pub filters: Option<Vec<Filter>>,
+    #[serde(rename = "MaxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeEgressOnlyInternetGatewaysResult {
+    #[serde(rename = "EgressOnlyInternetGateways", skip_serializing_if = "Option::is_none")]
+    pub egress_only_internet_gateways: Option<Vec<EgressOnlyInternetGateway>>,
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeFlowLogsRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "Filter")]
+    pub filter: Option<Vec<Filter>>,
+    #[serde(rename = "FlowLogIds")]
+    pub flow_log_ids: Option<Vec<String>>,
+    #[serde(rename = "MaxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeFlowLogsResult {
+    #[serde(rename = "FlowLogs", skip_serializing_if = "Option::is_none")]
+    pub flow_logs: Option<Vec<FlowLog>>,
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct DescribeImagesRequest {
     #[serde(rename = "DryRun")]
     pub dry_run: Option<bool>,
@@ -1366,6 +1656,30 @@ pub struct DescribeImagesRequest {
 pub struct DescribeImagesResult {
     #[serde(rename = "Images", skip_serializing_if = "Option::is_none")]
     pub images: Option<Vec<Image>>,
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeInstanceTypesRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "Filters")]
+    pub filters: Option<Vec<Filter>>,
+    #[serde(rename = "IncludeUnsupportedInRegion")]
+    pub include_unsupported_in_region: Option<bool>,
+    #[serde(rename = "InstanceTypes")]
+    pub instance_types: Option<Vec<String>>,
+    #[serde(rename = "MaxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeInstanceTypesResult {
+    #[serde(rename = "InstanceTypes", skip_serializing_if = "Option::is_none")]
+    pub instance_types: Option<Vec<InstanceTypeInfo>>,
     #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
 }
@@ -1414,6 +1728,26 @@ pub struct DescribeInternetGatewaysResult {
     pub internet_gateways: Option<Vec<InternetGateway>>,
     #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeKeyPairsRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "Filters")]
+    pub filters: Option<Vec<Filter>>,
+    #[serde(rename = "IncludePublicKey")]
+    pub include_public_key: Option<bool>,
+    #[serde(rename = "KeyNames")]
+    pub key_names: Option<Vec<String>>,
+    #[serde(rename = "KeyPairIds")]
+    pub key_pair_ids: Option<Vec<String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeKeyPairsResult {
+    #[serde(rename = "KeyPairs", skip_serializing_if = "Option::is_none")]
+    pub key_pairs: Option<Vec<KeyPairInfo>>,
 }
 
 #[derive(Deserialize)]
@@ -1542,6 +1876,28 @@ pub struct DescribeNetworkInterfacesResult {
     pub network_interfaces: Option<Vec<NetworkInterface>>,
     #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribePrefixListsRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "Filters")]
+    pub filters: Option<Vec<Filter>>,
+    #[serde(rename = "MaxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "PrefixListIds")]
+    pub prefix_list_ids: Option<Vec<String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribePrefixListsResult {
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+    #[serde(rename = "PrefixLists", skip_serializing_if = "Option::is_none")]
+    pub prefix_lists: Option<Vec<PrefixList>>,
 }
 
 #[derive(Deserialize)]
@@ -1695,6 +2051,54 @@ pub struct DescribeVpcAttributeResult {
 }
 
 #[derive(Deserialize)]
+pub struct DescribeVpcEndpointServicesRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "Filters")]
+    pub filters: Option<Vec<Filter>>,
+    #[serde(rename = "MaxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "ServiceNames")]
+    pub service_names: Option<Vec<String>>,
+    #[serde(rename = "ServiceRegions")]
+    pub service_regions: Option<Vec<String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeVpcEndpointServicesResult {
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+    #[serde(rename = "ServiceDetails", skip_serializing_if = "Option::is_none")]
+    pub service_details: Option<Vec<ServiceDetail>>,
+    #[serde(rename = "ServiceNames", skip_serializing_if = "Option::is_none")]
+    pub service_names: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeVpcEndpointsRequest {
+    #[serde(rename = "DryRun")]
+    pub dry_run: Option<bool>,
+    #[serde(rename = "Filters")]
+    pub filters: Option<Vec<Filter>>,
+    #[serde(rename = "MaxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "VpcEndpointIds")]
+    pub vpc_endpoint_ids: Option<Vec<String>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeVpcEndpointsResult {
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+    #[serde(rename = "VpcEndpoints", skip_serializing_if = "Option::is_none")]
+    pub vpc_endpoints: Option<Vec<VpcEndpoint>>,
+}
+
+#[derive(Deserialize)]
 pub struct DescribeVpcsRequest {
     #[serde(rename = "DryRun")]
     pub dry_run: Option<bool>,
@@ -1765,6 +2169,8 @@ string_enum!(DomainType {
     Standard = "standard",
 });
 
+pub type EgressOnlyInternetGateway = serde_json::Value;
+
 #[derive(Deserialize)]
 pub struct Filter {
     #[serde(rename = "Name")]
@@ -1783,6 +2189,8 @@ string_enum!(FirewallOnboardingStatus {
     Active = "active",
     Disabling = "disabling",
 });
+
+pub type FlowLog = serde_json::Value;
 
 string_enum!(GatewayType {
     Ipsec1 = "ipsec.1",
@@ -1809,15 +2217,13 @@ pub struct IcmpTypeCode {
     pub r#type: Option<i32>,
 }
 
-#[derive(Default, Serialize)]
-pub struct IgwFirewall {
-    #[serde(rename = "FirewallArn", skip_serializing_if = "Option::is_none")]
-    pub firewall_arn: Option<String>,
-    #[serde(rename = "Status", skip_serializing_if = "Option::is_none")]
-    pub status: Option<FirewallOnboardingStatus>,
-}
-
 pub type Image = serde_json::Value;
+
+pub type ImportKeyPairRequest = serde_json::Value;
+
+pub type ImportKeyPairResult = serde_json::Value;
+
+pub type InstanceTypeInfo = serde_json::Value;
 
 #[derive(Default, Serialize)]
 pub struct InternetGateway {
@@ -1865,22 +2271,11 @@ pub struct IpRange {
     pub description: Option<String>,
 }
 
-string_enum!(IpSource {
-    Amazon = "amazon",
-    Byoip = "byoip",
-    None = "none",
-});
-
 #[derive(Default, Serialize)]
 pub struct Ipv4PrefixSpecification {
     #[serde(rename = "Ipv4Prefix", skip_serializing_if = "Option::is_none")]
     pub ipv4_prefix: Option<String>,
 }
-
-string_enum!(Ipv6AddressAttribute {
-    Public = "public",
-    Private = "private",
-});
 
 #[derive(Default, Serialize)]
 pub struct Ipv6PrefixSpecification {
@@ -1895,6 +2290,8 @@ pub struct Ipv6Range {
     #[serde(rename = "Description", skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
+
+pub type KeyPairInfo = serde_json::Value;
 
 #[derive(Default, Serialize)]
 pub struct LaunchTemplate {
@@ -2019,6 +2416,14 @@ pub struct ModifyVpcAttributeRequest {
     pub enable_network_address_usage_metrics: Option<AttributeBooleanValue>,
     #[serde(rename = "VpcId")]
     pub vpc_id: String,
+}
+
+pub type ModifyVpcEndpointRequest = serde_json::Value;
+
+#[derive(Default, Serialize)]
+pub struct ModifyVpcEndpointResult {
+    #[serde(rename = "Return", skip_serializing_if = "Option::is_none")]
+    pub r#return: Option<bool>,
 }
 
 #[derive(Default, Serialize)]
@@ -2386,6 +2791,16 @@ pub struct PortRange {
     pub from: Option<i32>,
     #[serde(rename = "To", skip_serializing_if = "Option::is_none")]
     pub to: Option<i32>,
+}
+
+#[derive(Default, Serialize)]
+pub struct PrefixList {
+    #[serde(rename = "Cidrs", skip_serializing_if = "Option::is_none")]
+    pub cidrs: Option<Vec<String>>,
+    #[serde(rename = "PrefixListId", skip_serializing_if = "Option::is_none")]
+    pub prefix_list_id: Option<String>,
+    #[serde(rename = "PrefixListName", skip_serializing_if = "Option::is_none")]
+    pub prefix_list_name: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -2799,60 +3214,7 @@ pub struct RevokedSecurityGroupRule {
     pub to_port: Option<i32>,
 }
 
-#[derive(Default, Serialize)]
-pub struct Route {
-    #[serde(rename = "CarrierGatewayId", skip_serializing_if = "Option::is_none")]
-    pub carrier_gateway_id: Option<String>,
-    #[serde(rename = "CoreNetworkArn", skip_serializing_if = "Option::is_none")]
-    pub core_network_arn: Option<String>,
-    #[serde(rename = "DestinationCidrBlock", skip_serializing_if = "Option::is_none")]
-    pub destination_cidr_block: Option<String>,
-    #[serde(rename = "DestinationIpv6CidrBlock", skip_serializing_if = "Option::is_none")]
-    pub destination_ipv6_cidr_block: Option<String>,
-    #[serde(rename = "DestinationPrefixListId", skip_serializing_if = "Option::is_none")]
-    pub destination_prefix_list_id: Option<String>,
-    #[serde(rename = "EgressOnlyInternetGatewayId", skip_serializing_if = "Option::is_none")]
-    pub egress_only_internet_gateway_id: Option<String>,
-    #[serde(rename = "GatewayId", skip_serializing_if = "Option::is_none")]
-    pub gateway_id: Option<String>,
-    #[serde(rename = "IgwFirewall", skip_serializing_if = "Option::is_none")]
-    pub igw_firewall: Option<IgwFirewall>,
-    #[serde(rename = "InstanceId", skip_serializing_if = "Option::is_none")]
-    pub instance_id: Option<String>,
-    #[serde(rename = "InstanceOwnerId", skip_serializing_if = "Option::is_none")]
-    pub instance_owner_id: Option<String>,
-    #[serde(rename = "IpAddress", skip_serializing_if = "Option::is_none")]
-    pub ip_address: Option<String>,
-    #[serde(rename = "LocalGatewayId", skip_serializing_if = "Option::is_none")]
-    pub local_gateway_id: Option<String>,
-    #[serde(rename = "NatGatewayId", skip_serializing_if = "Option::is_none")]
-    pub nat_gateway_id: Option<String>,
-    #[serde(rename = "NetworkInterfaceId", skip_serializing_if = "Option::is_none")]
-    pub network_interface_id: Option<String>,
-    #[serde(rename = "OdbNetworkArn", skip_serializing_if = "Option::is_none")]
-    pub odb_network_arn: Option<String>,
-    #[serde(rename = "Origin", skip_serializing_if = "Option::is_none")]
-    pub origin: Option<RouteOrigin>,
-    #[serde(rename = "State", skip_serializing_if = "Option::is_none")]
-    pub state: Option<RouteState>,
-    #[serde(rename = "TransitGatewayId", skip_serializing_if = "Option::is_none")]
-    pub transit_gateway_id: Option<String>,
-    #[serde(rename = "VpcPeeringConnectionId", skip_serializing_if = "Option::is_none")]
-    pub vpc_peering_connection_id: Option<String>,
-}
-
-string_enum!(RouteOrigin {
-    CreateRouteTable = "CreateRouteTable",
-    CreateRoute = "CreateRoute",
-    EnableVgwRoutePropagation = "EnableVgwRoutePropagation",
-    Advertisement = "Advertisement",
-});
-
-string_enum!(RouteState {
-    Active = "active",
-    Blackhole = "blackhole",
-    Filtered = "filtered",
-});
+pub type Route = serde_json::Value;
 
 #[derive(Default, Serialize)]
 pub struct RouteTable {
@@ -3001,6 +3363,8 @@ pub struct SecurityGroupRuleUpdate {
     pub security_group_rule_id: String,
 }
 
+pub type ServiceDetail = serde_json::Value;
+
 string_enum!(ServiceManaged {
     Alb = "alb",
     Nlb = "nlb",
@@ -3062,36 +3426,7 @@ pub struct Subnet {
     pub vpc_id: Option<String>,
 }
 
-#[derive(Default, Serialize)]
-pub struct SubnetCidrBlockState {
-    #[serde(rename = "State", skip_serializing_if = "Option::is_none")]
-    pub state: Option<SubnetCidrBlockStateCode>,
-    #[serde(rename = "StatusMessage", skip_serializing_if = "Option::is_none")]
-    pub status_message: Option<String>,
-}
-
-string_enum!(SubnetCidrBlockStateCode {
-    Associating = "associating",
-    Associated = "associated",
-    Disassociating = "disassociating",
-    Disassociated = "disassociated",
-    Failing = "failing",
-    Failed = "failed",
-});
-
-#[derive(Default, Serialize)]
-pub struct SubnetIpv6CidrBlockAssociation {
-    #[serde(rename = "AssociationId", skip_serializing_if = "Option::is_none")]
-    pub association_id: Option<String>,
-    #[serde(rename = "IpSource", skip_serializing_if = "Option::is_none")]
-    pub ip_source: Option<IpSource>,
-    #[serde(rename = "Ipv6AddressAttribute", skip_serializing_if = "Option::is_none")]
-    pub ipv6_address_attribute: Option<Ipv6AddressAttribute>,
-    #[serde(rename = "Ipv6CidrBlock", skip_serializing_if = "Option::is_none")]
-    pub ipv6_cidr_block: Option<String>,
-    #[serde(rename = "Ipv6CidrBlockState", skip_serializing_if = "Option::is_none")]
-    pub ipv6_cidr_block_state: Option<SubnetCidrBlockState>,
-}
+pub type SubnetIpv6CidrBlockAssociation = serde_json::Value;
 
 string_enum!(SubnetState {
     Pending = "pending",
@@ -3134,6 +3469,22 @@ string_enum!(Tenancy {
     Dedicated = "dedicated",
     Host = "host",
 });
+
+#[derive(Default, Serialize)]
+pub struct UnsuccessfulItem {
+    #[serde(rename = "Error", skip_serializing_if = "Option::is_none")]
+    pub error: Option<UnsuccessfulItemError>,
+    #[serde(rename = "ResourceId", skip_serializing_if = "Option::is_none")]
+    pub resource_id: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct UnsuccessfulItemError {
+    #[serde(rename = "Code", skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    #[serde(rename = "Message", skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
 
 #[derive(Deserialize)]
 pub struct UpdateSecurityGroupRuleDescriptionsEgressRequest {
@@ -3383,23 +3734,9 @@ string_enum!(VpcEncryptionControlState {
     DeleteFailed = "delete-failed",
 });
 
-#[derive(Default, Serialize)]
-pub struct VpcIpv6CidrBlockAssociation {
-    #[serde(rename = "AssociationId", skip_serializing_if = "Option::is_none")]
-    pub association_id: Option<String>,
-    #[serde(rename = "IpSource", skip_serializing_if = "Option::is_none")]
-    pub ip_source: Option<IpSource>,
-    #[serde(rename = "Ipv6AddressAttribute", skip_serializing_if = "Option::is_none")]
-    pub ipv6_address_attribute: Option<Ipv6AddressAttribute>,
-    #[serde(rename = "Ipv6CidrBlock", skip_serializing_if = "Option::is_none")]
-    pub ipv6_cidr_block: Option<String>,
-    #[serde(rename = "Ipv6CidrBlockState", skip_serializing_if = "Option::is_none")]
-    pub ipv6_cidr_block_state: Option<VpcCidrBlockState>,
-    #[serde(rename = "Ipv6Pool", skip_serializing_if = "Option::is_none")]
-    pub ipv6_pool: Option<String>,
-    #[serde(rename = "NetworkBorderGroup", skip_serializing_if = "Option::is_none")]
-    pub network_border_group: Option<String>,
-}
+pub type VpcEndpoint = serde_json::Value;
+
+pub type VpcIpv6CidrBlockAssociation = serde_json::Value;
 
 string_enum!(VpcState {
     Pending = "pending",

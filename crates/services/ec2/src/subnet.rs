@@ -1,8 +1,10 @@
 //! Subnets.
 
+use crate::recorded::ipv6;
 use barque_aws_protocol::shape::Empty;
 use barque_model::{Subnet, SubnetId, VpcId};
-use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View};
+use barque_service_kit::recorded::{Field, RecordedFields};
+use barque_service_kit::{Access, Caller, Error, Mutation, Resource as _, Transaction, View};
 use barque_state::command::NetworkChange;
 
 use crate::describe::{Items, describe};
@@ -17,31 +19,58 @@ use crate::{nat_gateway, route_table, tag, vpc, zone};
 /// The first four addresses and the last one.
 const RESERVED_ADDRESSES: u32 = 5;
 
+const NO_IPV6: &str = "Tasks have no IPv6 address.";
+const NO_NAMES: &str = "Instances get no DNS name from their ID.";
+
+pub(crate) static RECORDED: RecordedFields = RecordedFields {
+    kind: SubnetSettings::KIND,
+    id: |_, subnet| subnet["SubnetId"].as_str().map(str::to_owned),
+    fields: &[
+        Field::new("AssignIpv6AddressOnCreation.Value", NO_IPV6).returned_as("AssignIpv6AddressOnCreation"),
+        Field::new("EnableDns64.Value", NO_IPV6).returned_as("EnableDns64"),
+        Field::new("EnableResourceNameDnsAAAARecordOnLaunch.Value", NO_NAMES)
+            .returned_as("PrivateDnsNameOptionsOnLaunch.EnableResourceNameDnsAAAARecord"),
+        Field::new("EnableResourceNameDnsARecordOnLaunch.Value", NO_NAMES)
+            .returned_as("PrivateDnsNameOptionsOnLaunch.EnableResourceNameDnsARecord"),
+        Field::new("PrivateDnsHostnameTypeOnLaunch", NO_NAMES)
+            .returned_as("PrivateDnsNameOptionsOnLaunch.HostnameType")
+            .default_json(r#""ip-name""#),
+    ],
+    written_by: &["ModifySubnetAttribute"],
+    returned_by: &[("DescribeSubnets", "Subnets")],
+};
+
 pub(crate) fn find(view: &View<'_>, id: &str) -> Result<Subnet, Error> {
     let subnet = id.parse().ok().and_then(|id| view.network().subnet(id));
     subnet.cloned().ok_or_else(|| Type::Subnet.not_found(id))
 }
 
+pub(crate) fn settings(view: &View<'_>, subnet: &Subnet) -> Result<SubnetSettings, Error> {
+    let id = subnet.id.to_string();
+    Ok(stored::get(view, &id)?.unwrap_or_else(|| SubnetSettings {
+        subnet: id,
+        map_public_ip_on_launch: subnet.vpc == VpcId::DEFAULT,
+        network_acl: String::new(),
+    }))
+}
+
 fn describe_one(view: &View<'_>, subnet: &Subnet) -> Result<shapes::Subnet, Error> {
     let id = subnet.id.to_string();
     let is_default = subnet.vpc == VpcId::DEFAULT;
-    let settings = stored::get::<SubnetSettings>(view, &id)?;
     let size = subnet.range.last().to_bits() - subnet.range.first().to_bits() + 1;
     let allocated = view.with_state(|state| state.allocated_address_count(subnet)).unwrap_or_default();
     Ok(shapes::Subnet {
         assign_ipv6_address_on_creation: Some(false),
         availability_zone: Some(subnet.zone.clone()),
-        availability_zone_id: Some(subnet.zone.clone()),
+        availability_zone_id: Some(zone::id_of(&subnet.zone)),
         available_ip_address_count: size.saturating_sub(RESERVED_ADDRESSES + allocated).try_into().ok(),
         cidr_block: Some(subnet.range.to_string()),
         default_for_az: Some(is_default),
         enable_dns64: Some(false),
-        ipv6_cidr_block_association_set: Some(Vec::new()),
+        ipv6_cidr_block_association_set: Some(ipv6::blocks(view, &id)?),
         ipv6_native: Some(false),
         map_customer_owned_ip_on_launch: Some(false),
-        map_public_ip_on_launch: Some(
-            settings.map_or(is_default, |settings| settings.map_public_ip_on_launch),
-        ),
+        map_public_ip_on_launch: Some(settings(view, subnet)?.map_public_ip_on_launch),
         owner_id: Some(view.scope().account.clone()),
         private_dns_name_options_on_launch: Some(shapes::PrivateDnsNameOptionsOnLaunch {
             enable_resource_name_dns_a_record: Some(false),
@@ -71,6 +100,8 @@ const FILTERS: Table = &[
     ("cidr", "CidrBlock"),
     ("cidr-block", "CidrBlock"),
     ("default-for-az", "DefaultForAz"),
+    ("ipv6-cidr-block-association.association-id", "Ipv6CidrBlockAssociationSet.AssociationId"),
+    ("ipv6-cidr-block-association.ipv6-cidr-block", "Ipv6CidrBlockAssociationSet.Ipv6CidrBlock"),
     ("ipv6-native", "Ipv6Native"),
     ("map-public-ip-on-launch", "MapPublicIpOnLaunch"),
     ("owner-id", "OwnerId"),
@@ -87,8 +118,15 @@ describe!(
 );
 
 impl Mutation for op::CreateSubnet {
-    const FIELDS: &'static [&'static str] =
-        &["AvailabilityZone", "AvailabilityZoneId", "CidrBlock", "DryRun", "TagSpecifications", "VpcId"];
+    const FIELDS: &'static [&'static str] = &[
+        "AvailabilityZone",
+        "AvailabilityZoneId",
+        "CidrBlock",
+        "DryRun",
+        "Ipv6CidrBlock",
+        "TagSpecifications",
+        "VpcId",
+    ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         let new =
@@ -103,12 +141,15 @@ impl Mutation for op::CreateSubnet {
         }
         let vpc = vpc::find_created(tx, &input.vpc_id)?.id;
         let range = vpc::parse_range(input.cidr_block.as_deref(), "InvalidSubnet.Range")?;
-        let zone =
-            zone::select(tx, input.availability_zone.as_deref().or(input.availability_zone_id.as_deref()))?;
+        let by_id = input.availability_zone_id.as_deref().map(|id| zone::name_of(tx, id));
+        let zone = zone::select(tx, input.availability_zone.as_deref().or(by_id.as_deref()))?;
         let subnet = SubnetId::of(&tx.uuid());
         let id = subnet.to_string();
         let egress = Routes::load(tx, &input.vpc_id)?.egress(&id);
         change_network(tx, NetworkChange::CreateSubnet { id: subnet, vpc, zone, range, egress })?;
+        if let Some(block) = &input.ipv6_cidr_block {
+            ipv6::assign_to_subnet(tx, &input.vpc_id, &id, block)?;
+        }
         tag::initialize(tx, Type::Subnet, &id, input.tag_specifications.as_deref())?;
         Ok(shapes::CreateSubnetResult { subnet: Some(describe_one(tx, &find(tx, &id)?)?) })
     }
@@ -137,14 +178,14 @@ impl Mutation for op::DeleteSubnet {
             tx.put(&table)?;
         }
         tx.delete::<SubnetSettings>(id)?;
+        ipv6::BLOCK.delete(tx, id)?;
         tag::clear(tx, id)?;
         Ok(Empty {})
     }
 }
 
 impl Mutation for op::ModifySubnetAttribute {
-    const FIELDS: &'static [&'static str] =
-        &["MapPublicIpOnLaunch", "PrivateDnsHostnameTypeOnLaunch=ip-name", "SubnetId"];
+    const FIELDS: &'static [&'static str] = &["MapPublicIpOnLaunch", "SubnetId"];
     const IS_RECORDED_ONLY: bool = true;
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
@@ -152,13 +193,13 @@ impl Mutation for op::ModifySubnetAttribute {
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
-        let subnet = find(tx, &input.subnet_id)?.id.to_string();
+        let mut settings = settings(tx, &find(tx, &input.subnet_id)?)?;
         // As on AWS, this does not apply to tasks, which follow `assignPublicIp`.
-        if let Some(map_public_ip_on_launch) =
-            input.map_public_ip_on_launch.as_ref().and_then(|new| new.value)
-        {
-            tx.put(&SubnetSettings { subnet, map_public_ip_on_launch })?;
-        }
+        let requested = input.map_public_ip_on_launch.as_ref().and_then(|new| new.value);
+        settings.map_public_ip_on_launch = requested.unwrap_or(settings.map_public_ip_on_launch);
+
+        // The row also owns the recorded members.
+        tx.put(&settings)?;
         Ok(Empty {})
     }
 }

@@ -1,5 +1,6 @@
 //! VPCs and their attributes.
 
+use crate::recorded::{self, ipv6};
 use barque_aws_protocol::shape::Empty;
 use barque_model::network::AddressRange;
 use barque_model::security_group::{AddressBlock, DEFAULT_SECURITY_GROUP};
@@ -58,6 +59,7 @@ fn describe_one(view: &View<'_>, vpc: Vpc) -> Result<shapes::Vpc, Error> {
         // EC2's value for a VPC without a set of DHCP options.
         dhcp_options_id: Some("default".to_owned()),
         instance_tenancy: Some(shapes::Tenancy::Default),
+        ipv6_cidr_block_association_set: Some(ipv6::blocks(view, &id)?),
         is_default: Some(vpc.id == VpcId::DEFAULT),
         owner_id: Some(view.scope().account.clone()),
         state: Some(shapes::VpcState::Available),
@@ -74,6 +76,8 @@ const FILTERS: Table = &[
     ("cidr-block-association.cidr-block", "CidrBlockAssociationSet.CidrBlock"),
     ("cidr-block-association.state", "CidrBlockAssociationSet.CidrBlockState.State"),
     ("dhcp-options-id", "DhcpOptionsId"),
+    ("ipv6-cidr-block-association.association-id", "Ipv6CidrBlockAssociationSet.AssociationId"),
+    ("ipv6-cidr-block-association.ipv6-cidr-block", "Ipv6CidrBlockAssociationSet.Ipv6CidrBlock"),
     ("is-default", "IsDefault"),
     ("owner-id", "OwnerId"),
     ("state", "State"),
@@ -88,8 +92,13 @@ describe!(
 );
 
 impl Mutation for op::CreateVpc {
-    const FIELDS: &'static [&'static str] =
-        &["CidrBlock", "DryRun", "InstanceTenancy=default", "TagSpecifications"];
+    const FIELDS: &'static [&'static str] = &[
+        "AmazonProvidedIpv6CidrBlock",
+        "CidrBlock",
+        "DryRun",
+        "InstanceTenancy=default",
+        "TagSpecifications",
+    ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         tag::creation_access(view, "CreateVpc", Type::Vpc, input.tag_specifications.as_deref())
@@ -101,6 +110,9 @@ impl Mutation for op::CreateVpc {
         change_network(tx, NetworkChange::CreateVpc { id: vpc, range })?;
         let id = vpc.to_string();
         tx.put(&route_table::initial(vpc))?;
+        if input.amazon_provided_ipv6_cidr_block == Some(true) {
+            ipv6::assign_to_vpc(tx, vpc)?;
+        }
         tag::initialize(tx, Type::Vpc, &id, input.tag_specifications.as_deref())?;
         Ok(shapes::CreateVpcResult { vpc: Some(describe_one(tx, find(tx, &id)?)?) })
     }
@@ -119,6 +131,7 @@ impl Mutation for op::DeleteVpc {
         if let Some(gateway) = internet_gateway::attached_to(tx, id)? {
             return Err(in_use("vpc", id, &format!("the internet gateway {}", gateway.id)));
         }
+        recorded::check_vpc_unused(tx, id)?;
         for table in route_table::of_vpc(tx, id)? {
             if !table.is_main() {
                 return Err(in_use("vpc", id, &format!("the route table {}", table.id)));
@@ -128,6 +141,7 @@ impl Mutation for op::DeleteVpc {
         security_group::clear_tags(tx, SecurityGroupId::in_vpc(vpc, DEFAULT_SECURITY_GROUP))?;
         change_network(tx, NetworkChange::DeleteVpc(vpc))?;
         tx.delete::<VpcSettings>(id)?;
+        ipv6::BLOCK.delete(tx, id)?;
         tag::clear(tx, &Type::NetworkAcl.id_for(id))?;
         tag::clear(tx, id)?;
         Ok(Empty {})

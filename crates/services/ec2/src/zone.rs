@@ -36,6 +36,29 @@ fn all(view: &View<'_>) -> BTreeSet<String> {
     zones
 }
 
+/// Returns the ID of a zone in AWS's form, such as `use1-az2` for `us-east-1b`. Any other name is its own ID.
+pub(crate) fn id_of(name: &str) -> String {
+    let conventional = || {
+        let [area, .., direction, last] = name.split('-').collect::<Vec<_>>()[..] else { return None };
+        let [number @ b'0'..=b'9', letter @ b'a'..=b'z'] = *last.as_bytes() else { return None };
+
+        let second = direction.strip_prefix("north").or_else(|| direction.strip_prefix("south"));
+        let initials =
+            [direction, second.unwrap_or_default()].into_iter().filter_map(|word| word.chars().next());
+        Some(format!("{area}{}{}-az{}", String::from_iter(initials), char::from(number), letter - b'a' + 1))
+    };
+    conventional().unwrap_or_else(|| name.to_owned())
+}
+
+/// Returns the name of the zone with this ID, or else the ID.
+pub(crate) fn name_of(view: &View<'_>, id: &str) -> String {
+    all(view)
+        .into_iter()
+        .chain(conventional(view))
+        .find(|name| id_of(name) == id)
+        .unwrap_or_else(|| id.to_owned())
+}
+
 /// Validates the zone of a new subnet, or selects one. A conventional name is always accepted, so that a network
 /// can be created before its container instances.
 pub(crate) fn select(view: &View<'_>, requested: Option<&str>) -> Result<String, Error> {
@@ -85,7 +108,7 @@ impl Query for op::DescribeAvailabilityZones {
                 opt_in_status: Some(shapes::AvailabilityZoneOptInStatus::OptInNotRequired),
                 region_name: Some(region.clone()),
                 state: Some(shapes::AvailabilityZoneState::Available),
-                zone_id: Some(name.clone()),
+                zone_id: Some(id_of(&name)),
                 zone_name: Some(name.clone()),
                 zone_type: Some("availability-zone".to_owned()),
                 ..Default::default()
@@ -93,7 +116,8 @@ impl Query for op::DescribeAvailabilityZones {
             (name, zone)
         };
         let mut zones: Items<_> = all(view).into_iter().map(describe_one).collect();
-        for names in [&input.zone_names, &input.zone_ids] {
+        let by_id = input.zone_ids.as_ref().map(|ids| ids.iter().map(|id| name_of(view, id)).collect());
+        for names in [&input.zone_names, &by_id] {
             let unknown = |name: &str| invalid_value("availabilityZone", name, "The zone does not exist.");
             zones = describe::select(zones, names.as_deref(), unknown)?;
         }

@@ -28,6 +28,8 @@ pub(super) const SERVICE: Service = Service {
         "DescribeScalingActivities",
         "DescribeScheduledActions",
         "DescribeTags",
+        "DisableMetricsCollection",
+        "EnableMetricsCollection",
         "ExecutePolicy",
         "PutLifecycleHook",
         "PutScalingPolicy",

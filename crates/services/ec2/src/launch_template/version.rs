@@ -6,7 +6,7 @@ use barque_compute::{BY_TOKEN, LaunchSpec, LaunchTemplate, LaunchTemplateVersion
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Stored, Transaction, View};
 use serde_json::Value;
 
-use super::{TemplateRef, template_ref, with_data_fields};
+use super::{TemplateRef, template_ref};
 use crate::describe::{Items, Selection};
 use crate::error::{error, invalid_value, token_mismatch};
 use crate::filter::Table;
@@ -117,14 +117,15 @@ fn describe_one(
 }
 
 impl Mutation for op::CreateLaunchTemplateVersion {
-    const FIELDS: &'static [&'static str] = with_data_fields!(
+    const FIELDS: &'static [&'static str] = &[
         "ClientToken",
         "DryRun",
         "LaunchTemplateId",
         "LaunchTemplateName",
         "SourceVersion",
-        "VersionDescription"
-    );
+        "VersionDescription",
+        "LaunchTemplateData",
+    ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         let template = template_ref!(input);

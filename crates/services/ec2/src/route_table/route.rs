@@ -1,18 +1,40 @@
-//! Routes. Agents enforce one egress mode per subnet, so the only destination is `0.0.0.0/0`.
+//! Routes. Agents enforce one egress mode per subnet, so the only IPv4 destination is `0.0.0.0/0`. IPv6 routes are
+//! only recorded.
 
+use crate::recorded::ipv6;
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::shape::Empty;
 use barque_model::security_group::AddressBlock;
 use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View};
+use serde_json::json;
 
 use super::{find_created, save};
 use crate::error::{error, invalid_value, required};
 use crate::resource::Type;
-use crate::shapes::{self, RouteOrigin, RouteState, op};
+use crate::shapes::{self, op};
 use crate::stored::RouteTable;
 use crate::{internet_gateway, nat_gateway, vpc};
 
-const FIELDS: &[&str] = &["DestinationCidrBlock", "DryRun", "GatewayId", "NatGatewayId", "RouteTableId"];
+const FIELDS: &[&str] = &[
+    "DestinationCidrBlock",
+    "DestinationIpv6CidrBlock",
+    "DryRun",
+    "EgressOnlyInternetGatewayId",
+    "GatewayId",
+    "NatGatewayId",
+    "RouteTableId",
+];
+
+/// Borrows the target of an IPv6 route from either request.
+macro_rules! ipv6_target {
+    ($input:ident) => {
+        &ipv6::Target {
+            gateway: $input.gateway_id.as_deref(),
+            egress_only_gateway: $input.egress_only_internet_gateway_id.as_deref(),
+            nat_gateway: $input.nat_gateway_id.as_deref(),
+        }
+    };
+}
 
 fn is_nat_gateway(id: &str) -> bool {
     Type::of(id).is_ok_and(|kind| kind == Type::NatGateway)
@@ -28,25 +50,21 @@ fn vpc_of(view: &View<'_>, gateway: &str) -> Result<String, Error> {
 }
 
 pub(super) fn describe(view: &View<'_>, table: &RouteTable) -> Result<Vec<shapes::Route>, Error> {
-    let mut routes = vec![shapes::Route {
-        destination_cidr_block: Some(vpc::find(view, &table.vpc)?.range.to_string()),
-        gateway_id: Some("local".to_owned()),
-        origin: Some(RouteOrigin::CreateRouteTable),
-        state: Some(RouteState::Active),
-        ..Default::default()
-    }];
+    let local = vpc::find(view, &table.vpc)?.range.to_string();
+    let mut routes = vec![
+        json!({"DestinationCidrBlock": local, "GatewayId": "local", "Origin": "CreateRouteTable", "State": "active"}),
+    ];
+
     let target = &table.default_target;
     if !target.is_empty() {
-        let is_active = vpc_of(view, target).is_ok_and(|vpc| vpc == table.vpc);
-        routes.push(shapes::Route {
-            destination_cidr_block: Some(AddressBlock::ALL.to_string()),
-            gateway_id: (!is_nat_gateway(target)).then(|| target.clone()),
-            nat_gateway_id: is_nat_gateway(target).then(|| target.clone()),
-            origin: Some(RouteOrigin::CreateRoute),
-            state: Some(if is_active { RouteState::Active } else { RouteState::Blackhole }),
-            ..Default::default()
-        });
+        let member = if is_nat_gateway(target) { "NatGatewayId" } else { "GatewayId" };
+        let state =
+            if vpc_of(view, target).is_ok_and(|vpc| vpc == table.vpc) { "active" } else { "blackhole" };
+        let destination = AddressBlock::ALL.to_string();
+        routes.push(json!({"DestinationCidrBlock": destination, member: target, "Origin": "CreateRoute", "State": state}));
     }
+
+    routes.extend(ipv6::routes(view, table)?);
     Ok(routes)
 }
 
@@ -100,6 +118,11 @@ impl Mutation for op::CreateRoute {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
         let table = find_created(tx, &input.route_table_id)?;
+        if let Some(destination) = &input.destination_ipv6_cidr_block {
+            ipv6::put_route(tx, &table, destination, ipv6_target!(input))?;
+            return Ok(shapes::CreateRouteResult { r#return: Some(true) });
+        }
+
         let destination = parse_destination(input.destination_cidr_block.as_deref())?;
         if destination != AddressBlock::ALL {
             let message = format!(
@@ -130,6 +153,11 @@ impl Mutation for op::ReplaceRoute {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
         let table = find_created(tx, &input.route_table_id)?;
+        if let Some(destination) = &input.destination_ipv6_cidr_block {
+            ipv6::delete_route(tx, &table, destination)?;
+            return ipv6::put_route(tx, &table, destination, ipv6_target!(input)).map(|()| Empty {});
+        }
+
         check_exists(&table, input.destination_cidr_block.as_deref())?;
         let default_target =
             target(tx, &table, input.gateway_id.as_deref(), input.nat_gateway_id.as_deref())?;
@@ -138,7 +166,8 @@ impl Mutation for op::ReplaceRoute {
 }
 
 impl Mutation for op::DeleteRoute {
-    const FIELDS: &'static [&'static str] = &["DestinationCidrBlock", "DryRun", "RouteTableId"];
+    const FIELDS: &'static [&'static str] =
+        &["DestinationCidrBlock", "DestinationIpv6CidrBlock", "DryRun", "RouteTableId"];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         Ok(vec![Type::RouteTable.access(view, &input.route_table_id)?])
@@ -146,6 +175,10 @@ impl Mutation for op::DeleteRoute {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {
         let table = find_created(tx, &input.route_table_id)?;
+        if let Some(destination) = &input.destination_ipv6_cidr_block {
+            return ipv6::delete_route(tx, &table, destination).map(|()| Empty {});
+        }
+
         let local = vpc::find(tx, &table.vpc)?.range.to_string();
         if input.destination_cidr_block.as_ref() == Some(&local) {
             return Err(Error::invalid(format!(
