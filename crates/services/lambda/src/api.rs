@@ -1,5 +1,6 @@
 //! The operations of the API.
 
+mod alias;
 mod invoke;
 mod permission;
 mod read;

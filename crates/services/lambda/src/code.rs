@@ -3,6 +3,7 @@
 use crate::function::{environment, invalid};
 use crate::shapes::code as errors;
 use crate::stored::{Code, Function};
+use crate::version;
 use barque_aws_protocol::shape::Blob;
 use barque_context::function::{Package, PackageSource};
 use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
@@ -16,7 +17,7 @@ use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use ring::digest::{SHA256, digest};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Lambda's limits on the size of an uploaded zip file, and on that of its contents.
 pub(crate) const ZIP_BYTES_MAX: usize = 50 << 20;
@@ -68,7 +69,11 @@ async fn delete_orphans(master: &MasterContext) -> Result<(), Error> {
     let failed = |error: object_store::Error| Error::new(errors::SERVICE, error.to_string());
     let old_before_ms = master.replica().now().0.saturating_sub(ORPHAN_AGE_MS_MIN);
     let named: BTreeSet<Path> = read(master, Consistency::Linearizable, |view| {
-        view.list::<Function>("", None).map(|function| Ok::<_, Error>(path(&function?.code()))).collect()
+        let mut paths = BTreeSet::new();
+        for function in view.list::<Function>("", None) {
+            paths.extend(of_all_versions(view, &function?.name)?.iter().map(path));
+        }
+        Ok::<_, Error>(paths)
     })
     .await?;
     let store = master.blobs().map_err(from_operation)?;
@@ -148,8 +153,28 @@ async fn resolve_image(context: &Context, image: &str) -> Result<Code, Error> {
     })
 }
 
+/// Returns the code of `$LATEST` and of each published version.
+pub(crate) fn of_all_versions(view: &View<'_>, name: &str) -> Result<Vec<Code>, Error> {
+    let functions = view.get::<Function>(name).transpose().into_iter().chain(version::all(view, name));
+    functions.map(|function| Ok(function?.code())).collect()
+}
+
+/// Deletes those of a function's former zip files that none of its versions names. A later upload deletes any
+/// that this misses.
+pub(crate) async fn discard_unused(master: &MasterContext, name: &str, former: Vec<Code>) {
+    let Ok(used) = read(master, Consistency::Linearizable, |view| of_all_versions(view, name)).await else {
+        return;
+    };
+
+    let unused: BTreeMap<_, _> =
+        former.iter().filter(|code| !used.contains(code)).map(|code| (&code.object, code)).collect();
+    for code in unused.into_values() {
+        discard(master, code).await;
+    }
+}
+
 /// Deletes a zip file that no function names.
-pub(crate) async fn discard(master: &MasterContext, code: &Code) {
+async fn discard(master: &MasterContext, code: &Code) {
     if let Some(store) = master.blobs().ok().filter(|_| !code.object.is_empty())
         && let Err(error) = store.delete(&path(code)).await
     {
@@ -180,9 +205,9 @@ impl PackageSource for Packages {
         definition: &TaskDefinition,
     ) -> Result<Package, OperationError> {
         let current = |view: &View<'_>| {
-            let function = view.get::<Function>(label(definition, NAME_LABEL).unwrap_or_default())?;
+            let name = label(definition, NAME_LABEL).unwrap_or_default();
             let function =
-                function.filter(|function| Some(&*function.revision) == label(definition, REVISION_LABEL));
+                version::with_revision(view, name, label(definition, REVISION_LABEL).unwrap_or_default())?;
             function.map(|function| Ok((function.code(), environment(view, &function)?))).transpose()
         };
         let found = read(master, Consistency::Stale, current).await;

@@ -11,7 +11,8 @@
 //!   (`barque_model::function`).
 //! - A task serves one invocation at a time. Its agent enforces that, so masters need no coordination.
 //! - An invocation is offered to another task only if the previous one has not delivered it to the function.
-//! - A master stops a task that it has started if the function then has more tasks than its concurrency.
+//! - A master stops a task that it has started if the version then has more tasks than the function's concurrency.
+//! - A published version never changes, except for its resource policy. Its number is never reused.
 //! - Environment variables are stored only encrypted. Code and synchronous payloads never enter the Raft log.
 //!
 //! # Not here
@@ -26,6 +27,7 @@ mod metrics;
 mod pool;
 #[rustfmt::skip]
 mod shapes;
+mod version;
 
 #[allow(unreachable_pub, reason = "prost generates public items")]
 mod stored {
@@ -57,6 +59,8 @@ pub fn service() -> Service {
         .rename(generic::LIMIT_EXCEEDED, errors::CODE_STORAGE_EXCEEDED)
         .rename(generic::TOO_MANY_TAGS, errors::INVALID_PARAMETER_VALUE)
         .kind(Kind::of::<stored::Function>(DESCRIPTORS))
+        .kind(Kind::of::<stored::Version>(DESCRIPTORS))
+        .kind(Kind::of::<stored::Alias>(DESCRIPTORS))
         .worker(move |master| metrics::run(master, Arc::clone(&pending)))
         .reconciler_with_services(|master, services| hooks::Hooks { master, services })
         .action::<op::CreateFunction>(api.clone())
@@ -64,6 +68,10 @@ pub fn service() -> Service {
         .action::<op::UpdateFunctionConfiguration>(api.clone())
         .action::<op::DeleteFunction>(api.clone())
         .action::<op::Invoke>(api)
+        .mutation::<op::PublishVersion>()
+        .mutation::<op::CreateAlias>()
+        .mutation::<op::UpdateAlias>()
+        .mutation::<op::DeleteAlias>()
         .mutation::<op::AddPermission>()
         .mutation::<op::RemovePermission>()
         .mutation::<op::PutFunctionConcurrency>()
@@ -78,6 +86,10 @@ pub fn service() -> Service {
         .query::<op::ListFunctions>()
         .query::<op::ListVersionsByFunction>()
         .query::<op::ListTags>()
+        .query::<op::GetAlias>()
+        .query::<op::ListAliases>()
+        .recorded_fields(&function::RECORDED)
+        .recorded_fields(&function::RECORDED_BY_VERSION)
         .body_limit::<op::CreateFunction>(UPLOAD_BYTES_MAX)
         .body_limit::<op::UpdateFunctionCode>(UPLOAD_BYTES_MAX)
         .body_limit::<op::Invoke>(PAYLOAD_BYTES_MAX)

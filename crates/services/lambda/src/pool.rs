@@ -6,12 +6,12 @@
 mod definition;
 mod exchange;
 
-pub(crate) use definition::{remove_outdated, runtime_image};
+pub(crate) use definition::remove_outdated;
 
-use crate::function::find;
 use crate::metrics;
 use crate::shapes::code;
 use crate::stored::Function;
+use crate::version::Selected;
 use barque_context::function::{caller, definition_of};
 use barque_context::{Consistency, ErrorKind, MasterContext, OperationError};
 use barque_model::function::{REVISION_LABEL, label};
@@ -19,7 +19,7 @@ use barque_model::{InstanceStatus, Task, TaskId, TaskStatus};
 use barque_proto::agent::v1::FunctionResult;
 use barque_proto::agent::v1::function_result::Status;
 use barque_service_kit::code::from_operation;
-use barque_service_kit::{Error, read};
+use barque_service_kit::{Error, View, read};
 use barque_state::State;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -42,6 +42,10 @@ const STARTS_MAX: usize = 3;
 /// A synchronous invocation.
 pub(crate) struct Invocation {
     pub(crate) name: String,
+    /// The number of the version that runs, or `$LATEST`.
+    pub(crate) version: String,
+    /// The ARN that the caller invoked.
+    pub(crate) arn: String,
     pub(crate) payload: Bytes,
     pub(crate) client_context: String,
     pub(crate) wants_log: bool,
@@ -54,8 +58,8 @@ pub(crate) struct Pool {
     pub(crate) metrics: Arc<metrics::Pending>,
     /// The tasks to which this master has sent an invocation.
     busy: Mutex<BTreeSet<TaskId>>,
-    /// The tasks of each function when the state was last searched, which takes time in a large cluster.
-    known: Mutex<BTreeMap<String, Vec<TaskId>>>,
+    /// The tasks of each function and version when the state was last searched, which takes time in a large cluster.
+    known: Mutex<BTreeMap<(String, u64), Vec<TaskId>>>,
     /// Held while a task is started, so that concurrent invocations count each other's tasks.
     starting: tokio::sync::Mutex<()>,
 }
@@ -106,14 +110,14 @@ impl Search {
     async fn run(&mut self, invocation: &Invocation) -> Result<FunctionResult, Error> {
         let mut starts = 0;
         loop {
-            let function = self.function(&invocation.name).await?;
+            let function = self.function(invocation).await?;
             // A task that is not yet running may belong to an invocation that is about to lease it.
             let running = self.lease_any(&function, self.tasks(&function, false), TaskStatus::Running);
             let (lease, is_new) = match running {
                 Some(lease) => (lease, false),
                 None => match self.lease_or_start(&function, starts < STARTS_MAX).await {
                     Ok(leased) => leased,
-                    Err(_) if self.function(&invocation.name).await?.revision != function.revision => {
+                    Err(_) if self.function(invocation).await?.revision != function.revision => {
                         starts += 1;
                         continue;
                     }
@@ -130,7 +134,7 @@ impl Search {
                 continue;
             }
             self.gone.insert(lease.task.id);
-            if is_new && self.function(&invocation.name).await?.revision == function.revision {
+            if is_new && self.function(invocation).await?.revision == function.revision {
                 stop(&self.master, &lease.task, "The function's task failed to start").await;
                 let cause = String::from_utf8_lossy(&result.payload);
                 let message = format!(
@@ -142,8 +146,9 @@ impl Search {
         }
     }
 
-    async fn function(&self, name: &str) -> Result<Function, Error> {
-        read(&self.master, Consistency::Stale, |view| Ok(find(view, name, None)?.value)).await
+    async fn function(&self, invocation: &Invocation) -> Result<Function, Error> {
+        let find = |view: &View<'_>| Selected::find(view, &invocation.name, Some(&invocation.version));
+        Ok(read(&self.master, Consistency::Stale, find).await?.function.value)
     }
 
     fn concurrency(&self, function: &Function) -> usize {
@@ -153,7 +158,8 @@ impl Search {
 
     /// Returns the tasks of the function's revision that can serve invocations now or later, oldest first.
     fn tasks(&self, function: &Function, searches_state: bool) -> Vec<Arc<Task>> {
-        let known = self.pool.known.lock().get(&function.name).cloned().unwrap_or_default();
+        let key = (function.name.clone(), function.version);
+        let known = self.pool.known.lock().get(&key).cloned().unwrap_or_default();
         let mut tasks: Vec<Arc<Task>> = self.master.replica().with_state(|state| {
             let is_usable = |task: &&Arc<Task>| {
                 definition_of(state, task).and_then(|own| label(own, REVISION_LABEL))
@@ -172,7 +178,7 @@ impl Search {
         });
         tasks.sort_by_key(|task| (task.times.created_at, task.id));
         if searches_state {
-            self.pool.known.lock().insert(function.name.clone(), tasks.iter().map(|task| task.id).collect());
+            self.pool.known.lock().insert(key, tasks.iter().map(|task| task.id).collect());
         }
         tasks
     }

@@ -20,11 +20,25 @@ pub mod op {
         type Output = super::AddPermissionResponse;
     }
 
+    pub struct CreateAlias;
+    impl Operation for CreateAlias {
+        const NAME: &'static str = "CreateAlias";
+        type Input = super::CreateAliasRequest;
+        type Output = super::AliasConfiguration;
+    }
+
     pub struct CreateFunction;
     impl Operation for CreateFunction {
         const NAME: &'static str = "CreateFunction";
         type Input = super::CreateFunctionRequest;
         type Output = super::FunctionConfiguration;
+    }
+
+    pub struct DeleteAlias;
+    impl Operation for DeleteAlias {
+        const NAME: &'static str = "DeleteAlias";
+        type Input = super::DeleteAliasRequest;
+        type Output = Empty;
     }
 
     pub struct DeleteFunction;
@@ -39,6 +53,13 @@ pub mod op {
         const NAME: &'static str = "DeleteFunctionConcurrency";
         type Input = super::DeleteFunctionConcurrencyRequest;
         type Output = Empty;
+    }
+
+    pub struct GetAlias;
+    impl Operation for GetAlias {
+        const NAME: &'static str = "GetAlias";
+        type Input = super::GetAliasRequest;
+        type Output = super::AliasConfiguration;
     }
 
     pub struct GetFunction;
@@ -83,6 +104,13 @@ pub mod op {
         type Output = super::InvocationResponse;
     }
 
+    pub struct ListAliases;
+    impl Operation for ListAliases {
+        const NAME: &'static str = "ListAliases";
+        type Input = super::ListAliasesRequest;
+        type Output = super::ListAliasesResponse;
+    }
+
     pub struct ListFunctions;
     impl Operation for ListFunctions {
         const NAME: &'static str = "ListFunctions";
@@ -102,6 +130,13 @@ pub mod op {
         const NAME: &'static str = "ListVersionsByFunction";
         type Input = super::ListVersionsByFunctionRequest;
         type Output = super::ListVersionsByFunctionResponse;
+    }
+
+    pub struct PublishVersion;
+    impl Operation for PublishVersion {
+        const NAME: &'static str = "PublishVersion";
+        type Input = super::PublishVersionRequest;
+        type Output = super::FunctionConfiguration;
     }
 
     pub struct PutFunctionConcurrency;
@@ -130,6 +165,13 @@ pub mod op {
         const NAME: &'static str = "UntagResource";
         type Input = super::UntagResourceRequest;
         type Output = Empty;
+    }
+
+    pub struct UpdateAlias;
+    impl Operation for UpdateAlias {
+        const NAME: &'static str = "UpdateAlias";
+        type Input = super::UpdateAliasRequest;
+        type Output = super::AliasConfiguration;
     }
 
     pub struct UpdateFunctionCode;
@@ -187,6 +229,28 @@ pub struct AddPermissionResponse {
     pub statement: Option<String>,
 }
 
+#[derive(Default, Serialize)]
+pub struct AliasConfiguration {
+    #[serde(rename = "AliasArn", skip_serializing_if = "Option::is_none")]
+    pub alias_arn: Option<String>,
+    #[serde(rename = "Description", skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    #[serde(rename = "FunctionVersion", skip_serializing_if = "Option::is_none")]
+    pub function_version: Option<String>,
+    #[serde(rename = "Name", skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    #[serde(rename = "RevisionId", skip_serializing_if = "Option::is_none")]
+    pub revision_id: Option<String>,
+    #[serde(rename = "RoutingConfig", skip_serializing_if = "Option::is_none")]
+    pub routing_config: Option<AliasRoutingConfiguration>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct AliasRoutingConfiguration {
+    #[serde(rename = "AdditionalVersionWeights", skip_serializing_if = "Option::is_none")]
+    pub additional_version_weights: Option<BTreeMap<String, f64>>,
+}
+
 string_enum!(ApplicationLogLevel {
     Trace = "TRACE",
     Debug = "DEBUG",
@@ -211,6 +275,20 @@ pub struct CapacityProviderConfig {
 pub struct Concurrency {
     #[serde(rename = "ReservedConcurrentExecutions", skip_serializing_if = "Option::is_none")]
     pub reserved_concurrent_executions: Option<i32>,
+}
+
+#[derive(Deserialize)]
+pub struct CreateAliasRequest {
+    #[serde(rename = "Description")]
+    pub description: Option<String>,
+    #[serde(rename = "FunctionName")]
+    pub function_name: String,
+    #[serde(rename = "FunctionVersion")]
+    pub function_version: String,
+    #[serde(rename = "Name")]
+    pub name: String,
+    #[serde(rename = "RoutingConfig")]
+    pub routing_config: Option<AliasRoutingConfiguration>,
 }
 
 #[derive(Deserialize)]
@@ -281,6 +359,14 @@ pub struct CreateFunctionRequest {
 pub struct DeadLetterConfig {
     #[serde(rename = "TargetArn", skip_serializing_if = "Option::is_none")]
     pub target_arn: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DeleteAliasRequest {
+    #[serde(rename = "FunctionName")]
+    pub function_name: String,
+    #[serde(rename = "Name")]
+    pub name: String,
 }
 
 #[derive(Deserialize)]
@@ -511,6 +597,14 @@ string_enum!(FunctionVersionLatestPublished {
 });
 
 #[derive(Deserialize)]
+pub struct GetAliasRequest {
+    #[serde(rename = "FunctionName")]
+    pub function_name: String,
+    #[serde(rename = "Name")]
+    pub name: String,
+}
+
+#[derive(Deserialize)]
 pub struct GetFunctionCodeSigningConfigRequest {
     #[serde(rename = "FunctionName")]
     pub function_name: String,
@@ -719,6 +813,26 @@ pub struct Layer {
 }
 
 #[derive(Deserialize)]
+pub struct ListAliasesRequest {
+    #[serde(rename = "FunctionName")]
+    pub function_name: String,
+    #[serde(rename = "FunctionVersion")]
+    pub function_version: Option<String>,
+    #[serde(rename = "Marker")]
+    pub marker: Option<String>,
+    #[serde(rename = "MaxItems")]
+    pub max_items: Option<i32>,
+}
+
+#[derive(Default, Serialize)]
+pub struct ListAliasesResponse {
+    #[serde(rename = "Aliases", skip_serializing_if = "Option::is_none")]
+    pub aliases: Option<Vec<AliasConfiguration>>,
+    #[serde(rename = "NextMarker", skip_serializing_if = "Option::is_none")]
+    pub next_marker: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct ListFunctionsRequest {
     #[serde(rename = "FunctionVersion")]
     pub function_version: Option<FunctionVersion>,
@@ -794,6 +908,20 @@ string_enum!(PackageType {
     Zip = "Zip",
     Image = "Image",
 });
+
+#[derive(Deserialize)]
+pub struct PublishVersionRequest {
+    #[serde(rename = "CodeSha256")]
+    pub code_sha256: Option<String>,
+    #[serde(rename = "Description")]
+    pub description: Option<String>,
+    #[serde(rename = "FunctionName")]
+    pub function_name: String,
+    #[serde(rename = "PublishTo")]
+    pub publish_to: Option<FunctionVersionLatestPublished>,
+    #[serde(rename = "RevisionId")]
+    pub revision_id: Option<String>,
+}
 
 #[derive(Deserialize)]
 pub struct PutFunctionConcurrencyRequest {
@@ -1044,6 +1172,22 @@ pub struct UntagResourceRequest {
 }
 
 #[derive(Deserialize)]
+pub struct UpdateAliasRequest {
+    #[serde(rename = "Description")]
+    pub description: Option<String>,
+    #[serde(rename = "FunctionName")]
+    pub function_name: String,
+    #[serde(rename = "FunctionVersion")]
+    pub function_version: Option<String>,
+    #[serde(rename = "Name")]
+    pub name: String,
+    #[serde(rename = "RevisionId")]
+    pub revision_id: Option<String>,
+    #[serde(rename = "RoutingConfig")]
+    pub routing_config: Option<AliasRoutingConfiguration>,
+}
+
+#[derive(Deserialize)]
 pub struct UpdateFunctionCodeRequest {
     #[serde(rename = "Architectures")]
     pub architectures: Option<Vec<Architecture>>,
@@ -1149,6 +1293,7 @@ pub struct VpcConfigResponse {
 pub mod code {
     use barque_aws_protocol::Code;
 
+    pub const ALIAS_LIMIT_EXCEEDED: Code = Code::Declared { name: "AliasLimitExceededException", status: 400 };
     pub const CODE_ARTIFACT_USER_DELETED: Code = Code::Declared { name: "CodeArtifactUserDeletedException", status: 409 };
     pub const CODE_ARTIFACT_USER_FAILED: Code = Code::Declared { name: "CodeArtifactUserFailedException", status: 409 };
     pub const CODE_ARTIFACT_USER_PENDING: Code = Code::Declared { name: "CodeArtifactUserPendingException", status: 409 };

@@ -2,12 +2,12 @@
 
 use super::Api;
 use super::write::change;
-use crate::function::{LATEST, access, find};
+use crate::function::qualified_access;
 use crate::pool::{self, Invocation};
 use crate::shapes::{InvocationRequest, InvocationResponse, InvocationType, LogType, code, op};
+use crate::version::Selected;
 use barque_aws_protocol::shape::Blob;
 use barque_context::Consistency;
-use barque_context::function::arn;
 use barque_model::function::PAYLOAD_BYTES_MAX;
 use barque_outbox::{Authority, Payload, Target, admit, deliver};
 use barque_proto::agent::v1::function_result::Status;
@@ -25,14 +25,17 @@ impl Action<op::Invoke> for Api {
     const IS_AUDITED: bool = false;
 
     fn access(view: &View<'_>, input: &InvocationRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.function_name)?.action("lambda:InvokeFunction")])
+        Ok(vec![
+            qualified_access(view, &input.function_name, input.qualifier.as_deref())?
+                .action("lambda:InvokeFunction"),
+        ])
     }
 
     async fn run(&self, context: &Context, input: &InvocationRequest) -> Result<InvocationResponse, Error> {
         let master = &context.master;
         let kind = input.invocation_type.unwrap_or(InvocationType::RequestResponse);
-        let lookup = |view: &View<'_>| find(view, &input.function_name, input.qualifier.as_deref());
-        let name = read(master, Consistency::Linearizable, lookup).await?.value.name;
+        let lookup = |view: &View<'_>| Selected::find(view, &input.function_name, input.qualifier.as_deref());
+        let selected = read(master, Consistency::Linearizable, lookup).await?;
         let payload = payload(input, kind)?;
         let client_context =
             input.client_context.as_deref().map(client_context).transpose()?.unwrap_or_default();
@@ -40,13 +43,21 @@ impl Action<op::Invoke> for Api {
             |status_code| InvocationResponse { status_code: Some(status_code), ..Default::default() };
         match kind {
             InvocationType::DryRun => Ok(status(204)),
-            InvocationType::Event => enqueue(context, &name, payload).await.map(|()| status(202)),
+            InvocationType::Event => enqueue(context, &selected.arn, payload).await.map(|()| status(202)),
             InvocationType::RequestResponse => {
                 let wants_log = input.log_type == Some(LogType::Tail);
-                let invocation = Invocation { name, payload: payload.into(), client_context, wants_log };
+                let version = selected.route();
+                let invocation = Invocation {
+                    name: selected.function.value.name,
+                    version: version.clone(),
+                    arn: selected.arn,
+                    payload: payload.into(),
+                    client_context,
+                    wants_log,
+                };
                 let result = pool::invoke(master, self.pool.clone(), invocation).await?;
                 Ok(InvocationResponse {
-                    executed_version: Some(LATEST.to_owned()),
+                    executed_version: Some(version),
                     function_error: (result.status() != Status::Succeeded).then(|| "Unhandled".to_owned()),
                     log_result: wants_log.then(|| Blob(result.log.to_vec()).to_base64()),
                     payload: Some(Blob(result.payload.into())),
@@ -84,9 +95,9 @@ fn client_context(encoded: &str) -> Result<String, Error> {
     })
 }
 
-async fn enqueue(context: &Context, name: &str, payload: Vec<u8>) -> Result<(), Error> {
+async fn enqueue(context: &Context, arn: &str, payload: Vec<u8>) -> Result<(), Error> {
     let master = &context.master;
-    let target = Target::function(arn(master.scope(), name), Authority::Granted);
+    let target = Target::function(arn, Authority::Granted);
     // A flood must not write payloads to the blob store.
     if admit(master, &target.queue, payload.len()).await? {
         let payload = Payload::store(master, payload).await?;

@@ -1,12 +1,12 @@
-//! The resource policy of a function, which consists of the statements that AddPermission generates.
+//! The resource policy of a function, a version or an alias, which consists of the statements that AddPermission generates.
 
-use crate::function::{access, check_revision, find, invalid};
+use crate::function::{check_revision, invalid, qualified_access};
 use crate::shapes::{
     AddPermissionRequest, AddPermissionResponse, GetPolicyRequest, GetPolicyResponse,
     RemovePermissionRequest, code, op,
 };
+use crate::version::Selected;
 use barque_aws_protocol::shape::Empty;
-use barque_context::function::arn;
 use barque_policy::{Document, PolicyKind};
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Transaction, View};
 use serde_json::{Value, json};
@@ -44,11 +44,22 @@ fn statement(input: &AddPermissionRequest, function_arn: &str) -> String {
 }
 
 impl Mutation for op::AddPermission {
-    const FIELDS: &'static [&'static str] =
-        &["FunctionName", "StatementId", "Action", "Principal", "SourceArn", "SourceAccount", "RevisionId"];
+    const FIELDS: &'static [&'static str] = &[
+        "FunctionName",
+        "StatementId",
+        "Action",
+        "Principal",
+        "SourceArn",
+        "SourceAccount",
+        "RevisionId",
+        "Qualifier",
+    ];
 
     fn access(view: &View<'_>, input: &AddPermissionRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.function_name)?.key("lambda:Principal", &input.principal)])
+        Ok(vec![
+            qualified_access(view, &input.function_name, input.qualifier.as_deref())?
+                .key("lambda:Principal", &input.principal),
+        ])
     }
 
     fn run(
@@ -56,19 +67,23 @@ impl Mutation for op::AddPermission {
         _: &Caller,
         input: &AddPermissionRequest,
     ) -> Result<AddPermissionResponse, Error> {
-        let mut function = find(tx, &input.function_name, None)?.value;
+        let mut selected = Selected::find(tx, &input.function_name, input.qualifier.as_deref())?;
         let id = &input.statement_id;
-        let current =
-            if function.statements.is_empty() { &function.revision } else { &function.policy_revision };
-        check_revision(current, input.revision_id.as_deref())?;
-        let statement = statement(input, &arn(tx.scope(), &function.name));
-        if function.statements.insert(id.clone(), statement.clone()).is_some() {
+        let statement = statement(input, &selected.arn);
+        let own_revision =
+            selected.alias.as_ref().map_or(&selected.function.revision, |alias| &alias.revision).clone();
+        let (statements, revision) = selected.policy_mut();
+        check_revision(
+            if statements.is_empty() { &own_revision } else { revision },
+            input.revision_id.as_deref(),
+        )?;
+        if statements.insert(id.clone(), statement.clone()).is_some() {
             let message = format!(
                 "The statement id ({id}) provided already exists. Provide a new one, or remove the statement."
             );
             return Err(Error::new(code::RESOURCE_CONFLICT, message));
         }
-        let policy = function.policy().unwrap_or_default();
+        let policy = selected.policy().unwrap_or_default();
         if policy.len() > POLICY_BYTES_MAX {
             let message = format!(
                 "The final policy size ({}) is bigger than the limit ({POLICY_BYTES_MAX}).",
@@ -78,28 +93,27 @@ impl Mutation for op::AddPermission {
         }
         Document::parse_as(PolicyKind::Resource, &policy)
             .map_err(|error| invalid(format!("Principal, Action or SourceArn is invalid. {error}")))?;
-        function.policy_revision = tx.uuid();
-        tx.put(&function)?;
+        selected.save_policy(tx)?;
         Ok(AddPermissionResponse { statement: Some(statement) })
     }
 }
 
 impl Mutation for op::RemovePermission {
-    const FIELDS: &'static [&'static str] = &["FunctionName", "StatementId", "RevisionId"];
+    const FIELDS: &'static [&'static str] = &["FunctionName", "StatementId", "RevisionId", "Qualifier"];
 
     fn access(view: &View<'_>, input: &RemovePermissionRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.function_name)?])
+        Ok(vec![qualified_access(view, &input.function_name, input.qualifier.as_deref())?])
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &RemovePermissionRequest) -> Result<Empty, Error> {
-        let mut function = find(tx, &input.function_name, None)?.value;
-        check_revision(&function.policy_revision, input.revision_id.as_deref())?;
-        if function.statements.remove(&input.statement_id).is_none() {
+        let mut selected = Selected::find(tx, &input.function_name, input.qualifier.as_deref())?;
+        let (statements, revision) = selected.policy_mut();
+        check_revision(revision, input.revision_id.as_deref())?;
+        if statements.remove(&input.statement_id).is_none() {
             let message = format!("Statement {} is not found in resource policy.", input.statement_id);
             return Err(Error::new(code::RESOURCE_NOT_FOUND, message));
         }
-        function.policy_revision = tx.uuid();
-        tx.put(&function)?;
+        selected.save_policy(tx)?;
         Ok(Empty {})
     }
 }
@@ -108,13 +122,13 @@ impl Query for op::GetPolicy {
     const FIELDS: &'static [&'static str] = &["FunctionName", "Qualifier"];
 
     fn access(view: &View<'_>, input: &GetPolicyRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.function_name)?])
+        Ok(vec![qualified_access(view, &input.function_name, input.qualifier.as_deref())?])
     }
 
     fn run(view: &View<'_>, input: &GetPolicyRequest) -> Result<GetPolicyResponse, Error> {
-        let function = find(view, &input.function_name, input.qualifier.as_deref())?.value;
+        let mut selected = Selected::find(view, &input.function_name, input.qualifier.as_deref())?;
         let missing = || Error::new(code::RESOURCE_NOT_FOUND, "The resource you requested does not exist.");
-        let policy = function.policy().ok_or_else(missing)?;
-        Ok(GetPolicyResponse { policy: Some(policy), revision_id: Some(function.policy_revision) })
+        let policy = selected.policy().ok_or_else(missing)?;
+        Ok(GetPolicyResponse { policy: Some(policy), revision_id: Some(selected.policy_mut().1.clone()) })
     }
 }

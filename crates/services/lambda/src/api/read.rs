@@ -1,7 +1,7 @@
 //! Describes and lists functions, and manages their reserved concurrency.
 
 use super::tags::to_map;
-use crate::function::{LATEST, access, configuration, find, invalid};
+use crate::function::{LATEST, access, configuration, find_latest, invalid, qualified_access};
 use crate::pool::CONCURRENCY_MAX;
 use crate::shapes::{
     Concurrency, DeleteFunctionConcurrencyRequest, FunctionCodeLocation, FunctionConfiguration,
@@ -11,25 +11,59 @@ use crate::shapes::{
     ListVersionsByFunctionResponse, PutFunctionConcurrencyRequest, op,
 };
 use crate::stored::Function;
+use crate::version::{self, Selected};
 use barque_aws_protocol::shape::Empty;
-use barque_service_kit::{Access, Caller, Error, Mutation, Page, Query, Transaction, View};
+use barque_service_kit::{Access, Caller, Error, Mutation, Page, Query, Stored, Transaction, View};
 
 const PAGE_SIZE_MAX: i32 = 50;
+
+/// Describes a version under the ARN by which it was requested.
+fn describe(
+    view: &View<'_>,
+    selected: &Selected,
+    qualifier: Option<&str>,
+) -> Result<FunctionConfiguration, Error> {
+    let suffix = if qualifier == Some(LATEST) { ":$LATEST" } else { "" };
+    let function_arn = Some(format!("{}{suffix}", selected.arn));
+    Ok(FunctionConfiguration { function_arn, ..configuration(view, &selected.function)? })
+}
+
+/// Describes `$LATEST` and the published versions of a function, each with its position in a list.
+fn describe_versions<'v>(
+    view: &'v View<'_>,
+    latest: Stored<Function>,
+) -> impl Iterator<Item = Result<(String, FunctionConfiguration), Error>> + 'v {
+    let published = version::all(view, &latest.name);
+
+    [Ok(latest)].into_iter().chain(published).map(move |function| {
+        let function = function?;
+        let mut described = configuration(view, &function)?;
+        described.function_arn = Some(format!(
+            "{}:{}",
+            barque_context::function::arn(view.scope(), &function.name),
+            function.version_name()
+        ));
+        // A space sorts before every character of a name.
+        Ok((format!("{} {:020}", function.name, function.version), described))
+    })
+}
 
 impl Query for op::GetFunction {
     const FIELDS: &'static [&'static str] = &["FunctionName", "Qualifier"];
 
     fn access(view: &View<'_>, input: &GetFunctionRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.function_name)?])
+        Ok(vec![qualified_access(view, &input.function_name, input.qualifier.as_deref())?])
     }
 
     fn run(view: &View<'_>, input: &GetFunctionRequest) -> Result<GetFunctionResponse, Error> {
-        let function = find(view, &input.function_name, input.qualifier.as_deref())?;
+        let selected = Selected::find(view, &input.function_name, input.qualifier.as_deref())?;
+        let configuration = describe(view, &selected, input.qualifier.as_deref())?;
+        let function = selected.function;
         let code = function.code();
         let is_image = function.is_image();
         let reserved = function.reserved_concurrency;
         Ok(GetFunctionResponse {
-            configuration: Some(configuration(view, &function)?),
+            configuration: Some(configuration),
             code: Some(FunctionCodeLocation {
                 repository_type: Some(if is_image { "ECR" } else { "S3" }.to_owned()),
                 image_uri: is_image.then_some(code.image),
@@ -47,11 +81,12 @@ impl Query for op::GetFunctionConfiguration {
     const FIELDS: &'static [&'static str] = &["FunctionName", "Qualifier"];
 
     fn access(view: &View<'_>, input: &GetFunctionConfigurationRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.function_name)?])
+        Ok(vec![qualified_access(view, &input.function_name, input.qualifier.as_deref())?])
     }
 
     fn run(view: &View<'_>, input: &GetFunctionConfigurationRequest) -> Result<FunctionConfiguration, Error> {
-        configuration(view, &find(view, &input.function_name, input.qualifier.as_deref())?)
+        let qualifier = input.qualifier.as_deref();
+        describe(view, &Selected::find(view, &input.function_name, qualifier)?, qualifier)
     }
 }
 
@@ -66,7 +101,7 @@ impl Query for op::GetFunctionCodeSigningConfig {
         view: &View<'_>,
         input: &GetFunctionCodeSigningConfigRequest,
     ) -> Result<GetFunctionCodeSigningConfigResponse, Error> {
-        let function_name = find(view, &input.function_name, None)?.value.name;
+        let function_name = find_latest(view, &input.function_name)?.value.name;
         Ok(GetFunctionCodeSigningConfigResponse { code_signing_config_arn: String::new(), function_name })
     }
 }
@@ -81,15 +116,20 @@ impl Query for op::ListFunctions {
     fn run(view: &View<'_>, input: &ListFunctionsRequest) -> Result<ListFunctionsResponse, Error> {
         let size = input.max_items.unwrap_or(PAGE_SIZE_MAX).min(PAGE_SIZE_MAX);
         let page = Page::new("functions", input.marker.as_deref(), size)?;
-        let all = view.list::<Function>("", page.after());
-        let (functions, next_marker) =
-            page.collect(all, |function| configuration(view, function).map(Some))?;
+        let (functions, next_marker) = if input.function_version.is_some() {
+            let all = view.list::<Function>("", None).collect::<Result<Vec<_>, _>>()?;
+            page.fill(all.into_iter().flat_map(|latest| describe_versions(view, latest)))?
+        } else {
+            page.collect(view.list::<Function>("", page.after()), |function| {
+                configuration(view, function).map(Some)
+            })?
+        };
         Ok(ListFunctionsResponse { functions: Some(functions), next_marker })
     }
 }
 
 impl Query for op::ListVersionsByFunction {
-    const FIELDS: &'static [&'static str] = &["FunctionName", "MaxItems"];
+    const FIELDS: &'static [&'static str] = &["FunctionName", "Marker", "MaxItems"];
 
     fn access(view: &View<'_>, input: &ListVersionsByFunctionRequest) -> Result<Vec<Access>, Error> {
         Ok(vec![access(view, &input.function_name)?])
@@ -99,9 +139,11 @@ impl Query for op::ListVersionsByFunction {
         view: &View<'_>,
         input: &ListVersionsByFunctionRequest,
     ) -> Result<ListVersionsByFunctionResponse, Error> {
-        let mut latest = configuration(view, &find(view, &input.function_name, None)?)?;
-        latest.function_arn = latest.function_arn.map(|arn| format!("{arn}:{LATEST}"));
-        Ok(ListVersionsByFunctionResponse { versions: Some(vec![latest]), next_marker: None })
+        let size = input.max_items.unwrap_or(PAGE_SIZE_MAX).min(PAGE_SIZE_MAX);
+        let page = Page::new("versions", input.marker.as_deref(), size)?;
+        let (versions, next_marker) =
+            page.fill(describe_versions(view, find_latest(view, &input.function_name)?))?;
+        Ok(ListVersionsByFunctionResponse { versions: Some(versions), next_marker })
     }
 }
 
@@ -116,7 +158,7 @@ impl Query for op::GetFunctionConcurrency {
         view: &View<'_>,
         input: &GetFunctionConcurrencyRequest,
     ) -> Result<GetFunctionConcurrencyResponse, Error> {
-        let reserved_concurrent_executions = find(view, &input.function_name, None)?.reserved_concurrency;
+        let reserved_concurrent_executions = find_latest(view, &input.function_name)?.reserved_concurrency;
         Ok(GetFunctionConcurrencyResponse { reserved_concurrent_executions })
     }
 }
@@ -137,7 +179,7 @@ impl Mutation for op::PutFunctionConcurrency {
             return Err(invalid(format!("ReservedConcurrentExecutions must be at most {CONCURRENCY_MAX}.")));
         }
         let reserved_concurrency = Some(input.reserved_concurrent_executions);
-        let function = find(tx, &input.function_name, None)?.value;
+        let function = find_latest(tx, &input.function_name)?.value;
         tx.put(&Function { reserved_concurrency, ..function })?;
         Ok(Concurrency { reserved_concurrent_executions: reserved_concurrency })
     }
@@ -155,7 +197,7 @@ impl Mutation for op::DeleteFunctionConcurrency {
         _: &Caller,
         input: &DeleteFunctionConcurrencyRequest,
     ) -> Result<Empty, Error> {
-        let function = find(tx, &input.function_name, None)?.value;
+        let function = find_latest(tx, &input.function_name)?.value;
         tx.put(&Function { reserved_concurrency: None, ..function })?;
         Ok(Empty {})
     }

@@ -1,8 +1,8 @@
 //! The settings that CreateFunction and UpdateFunctionConfiguration share.
 
-use crate::function::{EPHEMERAL_STORAGE_MIB, invalid};
-use crate::pool::{TIMEOUT_S_MAX, runtime_image};
-use crate::shapes::{Environment, EphemeralStorage, ImageConfig, LoggingConfig, Runtime};
+use crate::function::invalid;
+use crate::pool::TIMEOUT_S_MAX;
+use crate::shapes::{Environment, ImageConfig, LoggingConfig, Runtime};
 use crate::stored::Function;
 use barque_context::MasterContext;
 use barque_context::function::arn;
@@ -44,7 +44,6 @@ pub(super) struct Settings<'a> {
     pub(super) timeout_s: Option<i32>,
     pub(super) memory_mib: Option<i32>,
     pub(super) environment: Option<&'a Environment>,
-    pub(super) storage: Option<&'a EphemeralStorage>,
     pub(super) logging: Option<&'a LoggingConfig>,
 }
 
@@ -97,11 +96,6 @@ impl Settings<'_> {
         if function.memory_mib > MEMORY_MIB_MAX {
             return Err(invalid(format!("MemorySize must be at most {MEMORY_MIB_MAX}.")));
         }
-        if self.storage.is_some_and(|storage| storage.size != EPHEMERAL_STORAGE_MIB) {
-            return Err(invalid(
-                "EphemeralStorage is not supported by this server: /tmp uses the instance's disk.",
-            ));
-        }
         let words = function.entry_point.iter().chain(&function.command).chain([&function.working_directory]);
         if words.clone().map(String::len).sum::<usize>() > ENVIRONMENT_BYTES_MAX {
             return Err(invalid(format!("ImageConfig must not exceed {ENVIRONMENT_BYTES_MAX} bytes.")));
@@ -118,9 +112,6 @@ impl Settings<'_> {
             return Err(invalid(
                 "A function from a zip file needs Runtime and Handler, and cannot have ImageConfig.",
             ));
-        }
-        if self.runtime.is_some() {
-            runtime_image(master, &function.runtime).map_err(|error| invalid(error.to_string()))?;
         }
         if let Some(role) = self.role {
             let arn = arn(master.scope(), &function.name);

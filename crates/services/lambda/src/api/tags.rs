@@ -12,7 +12,7 @@ pub(super) fn to_map(tags: Vec<Tag>) -> BTreeMap<String, String> {
 }
 
 fn find(view: &View<'_>, arn: &str) -> Result<Tagged, Error> {
-    Ok(Tagged::new::<Function>(&function::find(view, arn, None)?.name))
+    Ok(Tagged::new::<Function>(&function::find_latest(view, arn)?.name))
 }
 
 tag_operations! {

@@ -3,8 +3,8 @@
 
 use super::{Pool, exchange, not_ready, stop, tasks_of};
 use crate::code::parse_builtin;
-use crate::function::LATEST;
 use crate::stored::Function;
+use crate::version;
 use barque_context::function::caller;
 use barque_context::{Consistency, MasterContext, OperationError};
 use barque_model::container_definition::{LogConfiguration, LogDriver};
@@ -15,7 +15,7 @@ use barque_model::function::{
 use barque_model::task_definition::{CpuArchitecture, RuntimePlatform, TaskDefinitionSpec};
 use barque_model::{ContainerDefinition, Family, PlacementConstraint, TaskDefinition, TaskDefinitionStatus};
 use barque_service_kit::code::from_operation;
-use barque_service_kit::{Error, read};
+use barque_service_kit::{Error, View, read};
 use barque_state::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,10 +28,10 @@ const CODE_PATH: &str = "/var/task";
     "The runtime {0} has no image on this server. An operator must add `\"{0}\" = \"IMAGE\"` to the \
      [functions.runtimes] table of the masters' settings."
 )]
-pub(crate) struct UnknownRuntime(String);
+struct UnknownRuntime(String);
 
 /// Returns the image in which the zip files of a runtime run.
-pub(crate) fn runtime_image(master: &MasterContext, runtime: &str) -> Result<String, UnknownRuntime> {
+fn runtime_image(master: &MasterContext, runtime: &str) -> Result<String, UnknownRuntime> {
     master
         .settings()
         .functions
@@ -83,11 +83,12 @@ fn spec(master: &MasterContext, function: &Function) -> Result<TaskDefinitionSpe
 
 fn container(master: &MasterContext, function: &Function) -> Result<ContainerDefinition, Error> {
     let code = function.code();
+    let version = function.version_name();
     let log_group = function.log_group();
     let options = [
         ("awslogs-group", log_group.as_str()),
         ("awslogs-region", &master.scope().region),
-        ("awslogs-stream-prefix", LATEST),
+        ("awslogs-stream-prefix", &version),
         ("awslogs-create-group", "true"),
         ("mode", "non-blocking"),
     ];
@@ -101,7 +102,7 @@ fn container(master: &MasterContext, function: &Function) -> Result<ContainerDef
         working_directory: function.working_directory.clone(),
         environment: map([
             ("AWS_LAMBDA_FUNCTION_NAME", &function.name),
-            ("AWS_LAMBDA_FUNCTION_VERSION", LATEST),
+            ("AWS_LAMBDA_FUNCTION_VERSION", &version),
             ("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", &function.memory_mib.to_string()),
             ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand"),
             ("AWS_LAMBDA_LOG_GROUP_NAME", &log_group),
@@ -142,7 +143,7 @@ fn map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     present.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// Removes the definitions and tasks of a function's earlier revisions, or all of them if it has been deleted. A
+/// Removes the definitions and tasks of the revisions that no version of a function has, or all of them if it has been deleted. A
 /// task that this misses receives no more invocations, and stops after its idle timeout.
 pub(crate) async fn remove_outdated(master: &MasterContext, pool: &Pool, name: &str) {
     if let Err(error) = try_remove_outdated(master, pool, name).await {
@@ -155,12 +156,19 @@ async fn try_remove_outdated(master: &MasterContext, pool: &Pool, name: &str) ->
     let (mut definitions, mut tasks) = master
         .replica()
         .with_state(|state| (definitions(state, name), tasks_of(state, name).cloned().collect::<Vec<_>>()));
-    let function = read(master, Consistency::Stale, |view| view.get::<Function>(name)).await?;
-    let revision = function.as_ref().map(|function| function.revision.as_str());
-    let current = definitions.extract_if(.., |definition| label(definition, REVISION_LABEL) == revision);
-    let current: Vec<_> = current.map(|definition| definition.id.clone()).collect();
+    let find_current = |view: &View<'_>| {
+        let mut current = Vec::new();
+        for definition in &definitions {
+            let revision = label(definition, REVISION_LABEL).unwrap_or_default();
+            current.extend(version::with_revision(view, name, revision)?.map(|_| definition.id.clone()));
+        }
+        view.get::<Function>(name).map(|function| (function, current))
+    };
+    let (function, current) = read(master, Consistency::Stale, find_current).await?;
+
+    definitions.retain(|definition| !current.contains(&definition.id));
     tasks.retain(|task| !current.contains(&task.definition) && !task.is_terminating());
-    pool.known.lock().remove(name);
+    pool.known.lock().retain(|(function, _), _| function != name);
     for task in tasks {
         if function.is_none() {
             stop(master, &task, "The function was deleted").await;

@@ -4,7 +4,6 @@ use super::{Invocation, START_TIMEOUT};
 use crate::shapes::code;
 use crate::stored::Function;
 use barque_context::MasterContext;
-use barque_context::function::arn;
 use barque_model::Task;
 use barque_model::function::PAYLOAD_BYTES_MAX;
 use barque_proto::agent::v1::function_result::Status;
@@ -49,7 +48,7 @@ pub(super) async fn offer(
         task: task.id.to_string(),
         retire: false,
         request_id: request_id(),
-        function_arn: arn(master.scope(), &function.name),
+        function_arn: invocation.arn.clone(),
         timeout_ms: function.timeout_s.unsigned_abs() * 1000,
         client_context: invocation.client_context.clone(),
         wants_log: invocation.wants_log,
