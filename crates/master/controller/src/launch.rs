@@ -24,6 +24,8 @@ pub struct Launch {
     pub size: Option<Resources>,
     /// The members of the template or configuration other than the user data, as a JSON object in AWS's format.
     pub settings: String,
+    /// The group's `MixedInstancesPolicy`, as a JSON object in AWS's format.
+    pub mixed_instances: Option<String>,
     /// The decoded user data.
     pub user_data: Vec<u8>,
     /// Whether an administrator wrote the user data.

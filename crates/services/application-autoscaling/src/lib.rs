@@ -12,7 +12,7 @@
 //! - A target does not outlive its service, and has at most 50 activities.
 //!
 //! # Not here
-//! The arithmetic (`barque-scaling`), alarm evaluation (`barque-cloudwatch`), and predictive scaling.
+//! The arithmetic (`barque-scaling`), and alarm evaluation (`barque-cloudwatch`). Predictive policies are only recorded.
 
 mod activity;
 mod plan;
@@ -63,5 +63,6 @@ pub fn service() -> Service {
         .query::<op::DescribeScheduledActions>()
         .query::<op::DescribeScalingActivities>()
         .query::<op::ListTagsForResource>()
+        .recorded_fields(&policy::RECORDED)
         .reconciler(scaler::Scaler)
 }

@@ -126,7 +126,9 @@ fn configured_policies(
     target: &ScalableTarget,
 ) -> Result<Vec<(ScalingPolicy, Configuration)>, Error> {
     let policies = ScalingPolicy::of(view, &target.resource_id)?.into_iter();
-    policies.map(|policy| policy.configuration().map(|configuration| (policy, configuration))).collect()
+    let configured =
+        |policy: ScalingPolicy| Ok(policy.configuration()?.map(|configuration| (policy, configuration)));
+    policies.filter_map(|policy| configured(policy).transpose()).collect()
 }
 
 /// Runs the policies on the current triggers of their alarms.

@@ -8,6 +8,7 @@ pub(crate) use configuration::Configuration;
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_monitoring::alarm;
+use barque_service_kit::recorded::{Field, RecordedFields};
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Reference, Resource, Transaction, View};
 
 use crate::selection::{self, DIMENSION, NAMESPACE};
@@ -17,6 +18,17 @@ use crate::target;
 
 /// Maximum number of policies per target.
 const POLICIES_MAX: usize = 50;
+
+pub(crate) static RECORDED: RecordedFields = RecordedFields {
+    kind: ScalingPolicy::KIND,
+    id: |_, policy| Some(id(policy["ResourceId"].as_str()?, policy["PolicyName"].as_str()?)),
+    fields: &[Field::new(
+        "PredictiveScalingPolicyConfiguration",
+        "Nothing is forecast, and the policy never scales.",
+    )],
+    written_by: &["PutScalingPolicy"],
+    returned_by: &[("DescribeScalingPolicies", "ScalingPolicies")],
+};
 
 impl Resource for ScalingPolicy {
     const KIND: &'static str = "application-autoscaling:scaling-policy";
@@ -52,8 +64,11 @@ impl ScalingPolicy {
 
     fn to_shape(&self, view: &View<'_>) -> Result<shapes::ScalingPolicy, Error> {
         let (policy_type, step, tracking) = match self.configuration()? {
-            Configuration::Step(step) => (PolicyType::StepScaling, Some(step), None),
-            Configuration::Tracking(tracking) => (PolicyType::TargetTrackingScaling, None, Some(*tracking)),
+            Some(Configuration::Step(step)) => (PolicyType::StepScaling, Some(step), None),
+            Some(Configuration::Tracking(tracking)) => {
+                (PolicyType::TargetTrackingScaling, None, Some(*tracking))
+            }
+            None => (PolicyType::PredictiveScaling, None, None),
         };
         Ok(shapes::ScalingPolicy {
             policy_arn: self.arn.clone(),
@@ -89,8 +104,7 @@ impl Mutation for op::PutScalingPolicy {
         "ScalableDimension=ecs:service:DesiredCount",
         "ResourceId",
         "PolicyName",
-        "PolicyType=StepScaling",
-        "PolicyType=TargetTrackingScaling",
+        "PolicyType",
         "StepScalingPolicyConfiguration",
         "TargetTrackingScalingPolicyConfiguration",
     ];
@@ -117,11 +131,12 @@ impl Mutation for op::PutScalingPolicy {
             let message = format!("A scalable target can have at most {POLICIES_MAX} scaling policies.");
             return Err(Error::new(code::LIMIT_EXCEEDED, message));
         }
+        let is_new = same.is_empty();
         let mut policy = same.pop().unwrap_or_else(|| create(tx, resource_id, name));
-        policy.configure(input)?;
+        policy.configure(input, is_new)?;
         policy.delete_alarms(tx)?;
         (policy.high_alarm, policy.low_alarm, policy.detects_demand) = Default::default();
-        if let Configuration::Tracking(configuration) = policy.configuration()? {
+        if let Some(Configuration::Tracking(configuration)) = policy.configuration()? {
             tracking::check(&configuration, &service, &others)?;
             policy.create_alarms(tx, &configuration, service.desired_count)?;
         }

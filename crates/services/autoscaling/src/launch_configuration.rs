@@ -36,7 +36,9 @@ impl Mutation for op::CreateLaunchConfiguration {
         "KeyName",
         "LaunchConfigurationName",
         "MetadataOptions",
+        "PlacementTenancy",
         "SecurityGroups",
+        "SpotPrice",
         "UserData",
     ];
 

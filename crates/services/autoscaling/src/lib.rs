@@ -24,6 +24,7 @@ mod instance;
 mod launch_configuration;
 mod lifecycle;
 mod policy;
+mod recorded;
 mod refresh;
 mod request;
 mod scheduled_action;
@@ -92,4 +93,10 @@ pub fn service() -> Service {
         .mutation::<op::SuspendProcesses>()
         .mutation::<op::TerminateInstanceInAutoScalingGroup>()
         .mutation::<op::UpdateAutoScalingGroup>()
+        .mutation::<op::EnableMetricsCollection>()
+        .mutation::<op::DisableMetricsCollection>()
+        .recorded_fields(&recorded::GROUP)
+        .recorded_fields(&recorded::POLICY)
+        .recorded_kind(recorded::METRICS)
+        .recorded_settings(source::recorded_weights)
 }

@@ -17,6 +17,8 @@ use crate::{group, instance};
 const SIMPLE: &str = "SimpleScaling";
 const STEP: &str = "StepScaling";
 const TRACKING: &str = "TargetTrackingScaling";
+/// Such a policy is only recorded.
+const PREDICTIVE: &str = "PredictiveScaling";
 const POLICIES_MAX: usize = 50;
 const STEPS_MAX: usize = 20;
 
@@ -72,7 +74,13 @@ fn check_members(input: &PutScalingPolicyType, kind: &str) -> Result<(), Error> 
     let has_steps = input.step_adjustments.as_ref().is_some_and(|steps| !steps.is_empty());
     // Terraform sends zero for the periods that its configuration omits.
     let is_positive = |seconds: Option<i32>| seconds.is_some_and(|seconds| seconds != 0);
-    let members: [(&str, bool, &[&str], bool); 8] = [
+    let members: [(&str, bool, &[&str], bool); 9] = [
+        (
+            "PredictiveScalingConfiguration",
+            input.predictive_scaling_configuration.is_some(),
+            &[PREDICTIVE],
+            true,
+        ),
         ("AdjustmentType", input.adjustment_type.is_some(), &[SIMPLE, STEP], true),
         ("Cooldown", is_positive(input.cooldown), &[SIMPLE], false),
         ("EstimatedInstanceWarmup", is_positive(input.estimated_instance_warmup), &[STEP, TRACKING], false),
@@ -98,7 +106,7 @@ fn check_members(input: &PutScalingPolicyType, kind: &str) -> Result<(), Error> 
 
 fn parse(input: &PutScalingPolicyType) -> Result<Policy, Error> {
     let kind = input.policy_type.as_deref().unwrap_or(SIMPLE);
-    one_of("PolicyType", kind, &[SIMPLE, STEP, TRACKING])?;
+    one_of("PolicyType", kind, &[SIMPLE, STEP, TRACKING, PREDICTIVE])?;
     check_members(input, kind)?;
     let steps = input.step_adjustments.iter().flatten().map(|step| Step {
         lower: step.metric_interval_lower_bound,
@@ -124,7 +132,7 @@ fn parse(input: &PutScalingPolicyType) -> Result<Policy, Error> {
         tracking: input.target_tracking_configuration.as_ref().map(ToString::to_string).unwrap_or_default(),
         ..Policy::default()
     };
-    if kind == TRACKING {
+    if [TRACKING, PREDICTIVE].contains(&kind) {
         return Ok(policy);
     }
     let types = ["ChangeInCapacity", "ExactCapacity", "PercentChangeInCapacity"];
@@ -176,6 +184,9 @@ impl Mutation for op::PutScalingPolicy {
         group::find_active(tx, &policy.group)?;
         check_room::<Policy>(tx, (&policy.group, &policy.name), (POLICIES_MAX, "scaling policies"))?;
         match stored::get::<Policy>(tx, &policy.id())? {
+            Some(old) if (old.r#type == PREDICTIVE) != (policy.r#type == PREDICTIVE) => {
+                return Err(Error::invalid("A policy cannot change to or from PredictiveScaling."));
+            }
             Some(old) => {
                 if old.tracking != policy.tracking {
                     tracking::delete_alarms(tx, &old)?;

@@ -50,13 +50,24 @@ impl Refresh {
 }
 
 fn requested(input: &shapes::StartInstanceRefreshType) -> Requested<'_> {
-    Requested(input.desired_configuration.as_ref().and_then(|desired| desired.launch_template.as_ref()), None)
+    let desired = input.desired_configuration.as_ref();
+    Requested {
+        template: desired.and_then(|desired| desired.launch_template.as_ref()),
+        configuration: None,
+        mixed_instances: desired.and_then(|desired| desired.mixed_instances_policy.as_ref()),
+    }
 }
 
 impl Mutation for op::StartInstanceRefresh {
     const FIELDS: &'static [&'static str] = &[
         "AutoScalingGroupName",
         "DesiredConfiguration.LaunchTemplate",
+        "DesiredConfiguration.MixedInstancesPolicy.InstancesDistribution",
+        "DesiredConfiguration.MixedInstancesPolicy.LaunchTemplate.LaunchTemplateSpecification",
+        "DesiredConfiguration.MixedInstancesPolicy.LaunchTemplate.Overrides.ImageId",
+        "DesiredConfiguration.MixedInstancesPolicy.LaunchTemplate.Overrides.InstanceRequirements",
+        "DesiredConfiguration.MixedInstancesPolicy.LaunchTemplate.Overrides.InstanceType",
+        "DesiredConfiguration.MixedInstancesPolicy.LaunchTemplate.Overrides.WeightedCapacity",
         // The delay applies only to checkpoints, which are refused. Terraform always sends it.
         "Preferences.CheckpointDelay",
         "Preferences.InstanceWarmup",
@@ -143,11 +154,12 @@ fn describe(refresh: &Refresh) -> shapes::InstanceRefresh {
     let is_successful = status == Some(Status::Successful);
     let percent = (refresh.replaced * 100 / refresh.total.max(1)).min(99);
     let launch_template = source::describe(refresh.source.as_ref()).0;
+    let mixed_instances_policy = source::mixed_instances(refresh.source.as_ref());
     shapes::InstanceRefresh {
         auto_scaling_group_name: Some(refresh.group.clone()),
         desired_configuration: launch_template.map(|template| shapes::DesiredConfiguration {
-            launch_template: Some(template),
-            ..Default::default()
+            launch_template: mixed_instances_policy.is_none().then_some(template),
+            mixed_instances_policy,
         }),
         end_time: time(refresh.ended_at_ms),
         instance_refresh_id: Some(refresh.uuid.clone()),

@@ -153,6 +153,20 @@ pub mod op {
         type Output = super::TagsType;
     }
 
+    pub struct DisableMetricsCollection;
+    impl Operation for DisableMetricsCollection {
+        const NAME: &'static str = "DisableMetricsCollection";
+        type Input = super::DisableMetricsCollectionQuery;
+        type Output = Empty;
+    }
+
+    pub struct EnableMetricsCollection;
+    impl Operation for EnableMetricsCollection {
+        const NAME: &'static str = "EnableMetricsCollection";
+        type Input = super::EnableMetricsCollectionQuery;
+        type Output = Empty;
+    }
+
     pub struct ExecutePolicy;
     impl Operation for ExecutePolicy {
         const NAME: &'static str = "ExecutePolicy";
@@ -244,45 +258,6 @@ pub mod op {
         type Output = Empty;
     }
 }
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct AcceleratorCountRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<i32>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<i32>,
-}
-
-string_enum!(AcceleratorManufacturer {
-    Nvidia = "nvidia",
-    Amd = "amd",
-    AmazonWebServices = "amazon-web-services",
-    Xilinx = "xilinx",
-});
-
-string_enum!(AcceleratorName {
-    A100 = "a100",
-    V100 = "v100",
-    K80 = "k80",
-    T4 = "t4",
-    M60 = "m60",
-    RadeonProV520 = "radeon-pro-v520",
-    Vu9p = "vu9p",
-});
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct AcceleratorTotalMemoryMiBRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<i32>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<i32>,
-}
-
-string_enum!(AcceleratorType {
-    Gpu = "gpu",
-    Fpga = "fpga",
-    Inference = "inference",
-});
 
 #[derive(Default, Serialize)]
 pub struct ActivitiesType {
@@ -498,32 +473,6 @@ pub struct AvailabilityZoneImpairmentPolicy {
     pub zonal_shift_enabled: Option<bool>,
 }
 
-string_enum!(BareMetal {
-    Included = "included",
-    Excluded = "excluded",
-    Required = "required",
-});
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct BaselineEbsBandwidthMbpsRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<i32>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<i32>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct BaselinePerformanceFactorsRequest {
-    #[serde(rename = "Cpu", skip_serializing_if = "Option::is_none")]
-    pub cpu: Option<CpuPerformanceFactorRequest>,
-}
-
-string_enum!(BurstablePerformance {
-    Included = "included",
-    Excluded = "excluded",
-    Required = "required",
-});
-
 #[derive(Default, Serialize)]
 pub struct CancelInstanceRefreshAnswer {
     #[serde(rename = "InstanceRefreshId", skip_serializing_if = "Option::is_none")]
@@ -583,19 +532,6 @@ pub struct CompleteLifecycleActionType {
     pub lifecycle_action_token: Option<String>,
     #[serde(rename = "LifecycleHookName")]
     pub lifecycle_hook_name: String,
-}
-
-string_enum!(CpuManufacturer {
-    Intel = "intel",
-    Amd = "amd",
-    AmazonWebServices = "amazon-web-services",
-    Apple = "apple",
-});
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct CpuPerformanceFactorRequest {
-    #[serde(rename = "References", skip_serializing_if = "Option::is_none")]
-    pub references: Option<Vec<PerformanceFactorReferenceRequest>>,
 }
 
 #[derive(Deserialize)]
@@ -848,10 +784,22 @@ pub struct DesiredConfiguration {
     pub mixed_instances_policy: Option<MixedInstancesPolicy>,
 }
 
-#[derive(Default, Serialize, Deserialize)]
-pub struct DistributionSegment {
-    #[serde(rename = "TargetCapacityTypes", skip_serializing_if = "Option::is_none")]
-    pub target_capacity_types: Option<Vec<TargetCapacityType>>,
+#[derive(Deserialize)]
+pub struct DisableMetricsCollectionQuery {
+    #[serde(rename = "AutoScalingGroupName")]
+    pub auto_scaling_group_name: String,
+    #[serde(rename = "Metrics")]
+    pub metrics: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+pub struct EnableMetricsCollectionQuery {
+    #[serde(rename = "AutoScalingGroupName")]
+    pub auto_scaling_group_name: String,
+    #[serde(rename = "Granularity")]
+    pub granularity: String,
+    #[serde(rename = "Metrics")]
+    pub metrics: Option<Vec<String>>,
 }
 
 #[derive(Default, Serialize)]
@@ -914,11 +862,6 @@ pub struct Instance {
     #[serde(rename = "WeightedCapacity", skip_serializing_if = "Option::is_none")]
     pub weighted_capacity: Option<String>,
 }
-
-string_enum!(InstanceGeneration {
-    Current = "current",
-    Previous = "previous",
-});
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct InstanceLifecyclePolicy {
@@ -1001,82 +944,10 @@ pub struct InstanceRefreshWarmPoolProgress {
     pub percentage_complete: Option<i32>,
 }
 
-#[derive(Default, Serialize, Deserialize)]
-pub struct InstanceRequirements {
-    #[serde(rename = "AcceleratorCount", skip_serializing_if = "Option::is_none")]
-    pub accelerator_count: Option<AcceleratorCountRequest>,
-    #[serde(rename = "AcceleratorManufacturers", skip_serializing_if = "Option::is_none")]
-    pub accelerator_manufacturers: Option<Vec<AcceleratorManufacturer>>,
-    #[serde(rename = "AcceleratorNames", skip_serializing_if = "Option::is_none")]
-    pub accelerator_names: Option<Vec<AcceleratorName>>,
-    #[serde(rename = "AcceleratorTotalMemoryMiB", skip_serializing_if = "Option::is_none")]
-    pub accelerator_total_memory_mi_b: Option<AcceleratorTotalMemoryMiBRequest>,
-    #[serde(rename = "AcceleratorTypes", skip_serializing_if = "Option::is_none")]
-    pub accelerator_types: Option<Vec<AcceleratorType>>,
-    #[serde(rename = "AllowedInstanceTypes", skip_serializing_if = "Option::is_none")]
-    pub allowed_instance_types: Option<Vec<String>>,
-    #[serde(rename = "BareMetal", skip_serializing_if = "Option::is_none")]
-    pub bare_metal: Option<BareMetal>,
-    #[serde(rename = "BaselineEbsBandwidthMbps", skip_serializing_if = "Option::is_none")]
-    pub baseline_ebs_bandwidth_mbps: Option<BaselineEbsBandwidthMbpsRequest>,
-    #[serde(rename = "BaselinePerformanceFactors", skip_serializing_if = "Option::is_none")]
-    pub baseline_performance_factors: Option<BaselinePerformanceFactorsRequest>,
-    #[serde(rename = "BurstablePerformance", skip_serializing_if = "Option::is_none")]
-    pub burstable_performance: Option<BurstablePerformance>,
-    #[serde(rename = "CpuManufacturers", skip_serializing_if = "Option::is_none")]
-    pub cpu_manufacturers: Option<Vec<CpuManufacturer>>,
-    #[serde(rename = "ExcludedInstanceTypes", skip_serializing_if = "Option::is_none")]
-    pub excluded_instance_types: Option<Vec<String>>,
-    #[serde(rename = "InstanceGenerations", skip_serializing_if = "Option::is_none")]
-    pub instance_generations: Option<Vec<InstanceGeneration>>,
-    #[serde(rename = "LocalStorage", skip_serializing_if = "Option::is_none")]
-    pub local_storage: Option<LocalStorage>,
-    #[serde(rename = "LocalStorageTypes", skip_serializing_if = "Option::is_none")]
-    pub local_storage_types: Option<Vec<LocalStorageType>>,
-    #[serde(rename = "MaxSpotPriceAsPercentageOfOptimalOnDemandPrice", skip_serializing_if = "Option::is_none")]
-    pub max_spot_price_as_percentage_of_optimal_on_demand_price: Option<i32>,
-    #[serde(rename = "MemoryGiBPerVCpu", skip_serializing_if = "Option::is_none")]
-    pub memory_gi_b_per_v_cpu: Option<MemoryGiBPerVCpuRequest>,
-    #[serde(rename = "MemoryMiB")]
-    pub memory_mi_b: MemoryMiBRequest,
-    #[serde(rename = "NetworkBandwidthGbps", skip_serializing_if = "Option::is_none")]
-    pub network_bandwidth_gbps: Option<NetworkBandwidthGbpsRequest>,
-    #[serde(rename = "NetworkInterfaceCount", skip_serializing_if = "Option::is_none")]
-    pub network_interface_count: Option<NetworkInterfaceCountRequest>,
-    #[serde(rename = "OnDemandMaxPricePercentageOverLowestPrice", skip_serializing_if = "Option::is_none")]
-    pub on_demand_max_price_percentage_over_lowest_price: Option<i32>,
-    #[serde(rename = "RequireHibernateSupport", skip_serializing_if = "Option::is_none")]
-    pub require_hibernate_support: Option<bool>,
-    #[serde(rename = "SpotMaxPricePercentageOverLowestPrice", skip_serializing_if = "Option::is_none")]
-    pub spot_max_price_percentage_over_lowest_price: Option<i32>,
-    #[serde(rename = "TotalLocalStorageGB", skip_serializing_if = "Option::is_none")]
-    pub total_local_storage_gb: Option<TotalLocalStorageGBRequest>,
-    #[serde(rename = "VCpuCount")]
-    pub v_cpu_count: VCpuCountRequest,
-}
-
 #[derive(Default, Serialize)]
 pub struct InstanceReusePolicy {
     #[serde(rename = "ReuseOnScaleIn", skip_serializing_if = "Option::is_none")]
     pub reuse_on_scale_in: Option<bool>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct InstancesDistribution {
-    #[serde(rename = "DistributionSegments", skip_serializing_if = "Option::is_none")]
-    pub distribution_segments: Option<Vec<DistributionSegment>>,
-    #[serde(rename = "OnDemandAllocationStrategy", skip_serializing_if = "Option::is_none")]
-    pub on_demand_allocation_strategy: Option<String>,
-    #[serde(rename = "OnDemandBaseCapacity", skip_serializing_if = "Option::is_none")]
-    pub on_demand_base_capacity: Option<i32>,
-    #[serde(rename = "OnDemandPercentageAboveBaseCapacity", skip_serializing_if = "Option::is_none")]
-    pub on_demand_percentage_above_base_capacity: Option<i32>,
-    #[serde(rename = "SpotAllocationStrategy", skip_serializing_if = "Option::is_none")]
-    pub spot_allocation_strategy: Option<String>,
-    #[serde(rename = "SpotInstancePools", skip_serializing_if = "Option::is_none")]
-    pub spot_instance_pools: Option<i32>,
-    #[serde(rename = "SpotMaxPrice", skip_serializing_if = "Option::is_none")]
-    pub spot_max_price: Option<String>,
 }
 
 pub type LaunchConfiguration = serde_json::Value;
@@ -1103,28 +974,6 @@ pub struct LaunchConfigurationsType {
     pub launch_configurations: Vec<LaunchConfiguration>,
     #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct LaunchTemplate {
-    #[serde(rename = "LaunchTemplateSpecification", skip_serializing_if = "Option::is_none")]
-    pub launch_template_specification: Option<LaunchTemplateSpecification>,
-    #[serde(rename = "Overrides", skip_serializing_if = "Option::is_none")]
-    pub overrides: Option<Vec<LaunchTemplateOverrides>>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct LaunchTemplateOverrides {
-    #[serde(rename = "ImageId", skip_serializing_if = "Option::is_none")]
-    pub image_id: Option<String>,
-    #[serde(rename = "InstanceRequirements", skip_serializing_if = "Option::is_none")]
-    pub instance_requirements: Option<InstanceRequirements>,
-    #[serde(rename = "InstanceType", skip_serializing_if = "Option::is_none")]
-    pub instance_type: Option<String>,
-    #[serde(rename = "LaunchTemplateSpecification", skip_serializing_if = "Option::is_none")]
-    pub launch_template_specification: Option<LaunchTemplateSpecification>,
-    #[serde(rename = "WeightedCapacity", skip_serializing_if = "Option::is_none")]
-    pub weighted_capacity: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -1210,33 +1059,6 @@ string_enum!(LifecycleState {
     WarmedHibernated = "Warmed:Hibernated",
 });
 
-string_enum!(LocalStorage {
-    Included = "included",
-    Excluded = "excluded",
-    Required = "required",
-});
-
-string_enum!(LocalStorageType {
-    Hdd = "hdd",
-    Ssd = "ssd",
-});
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct MemoryGiBPerVCpuRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<f64>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<f64>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct MemoryMiBRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<i32>,
-    #[serde(rename = "Min")]
-    pub min: i32,
-}
-
 #[derive(Default, Serialize, Deserialize)]
 pub struct Metric {
     #[serde(rename = "Dimensions", skip_serializing_if = "Option::is_none")]
@@ -1279,40 +1101,12 @@ pub struct MetricStat {
     pub unit: Option<String>,
 }
 
-#[derive(Default, Serialize, Deserialize)]
-pub struct MixedInstancesPolicy {
-    #[serde(rename = "InstancesDistribution", skip_serializing_if = "Option::is_none")]
-    pub instances_distribution: Option<InstancesDistribution>,
-    #[serde(rename = "LaunchTemplate", skip_serializing_if = "Option::is_none")]
-    pub launch_template: Option<LaunchTemplate>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct NetworkBandwidthGbpsRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<f64>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<f64>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct NetworkInterfaceCountRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<i32>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<i32>,
-}
+pub type MixedInstancesPolicy = serde_json::Value;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Operator {
     #[serde(rename = "Principal")]
     pub principal: String,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct PerformanceFactorReferenceRequest {
-    #[serde(rename = "InstanceFamily", skip_serializing_if = "Option::is_none")]
-    pub instance_family: Option<String>,
 }
 
 #[derive(Default, Serialize)]
@@ -1767,13 +1561,6 @@ pub struct TagsType {
     pub tags: Option<Vec<TagDescription>>,
 }
 
-string_enum!(TargetCapacityType {
-    OnDemandCapacityReservation = "on-demand-capacity-reservation",
-    CapacityBlock = "capacity-block",
-    InterruptibleCapacityReservation = "interruptible-capacity-reservation",
-    OnDemand = "on-demand",
-});
-
 pub type TargetTrackingConfiguration = serde_json::Value;
 
 #[derive(Deserialize)]
@@ -1786,14 +1573,6 @@ pub struct TerminateInstanceInAutoScalingGroupType {
     pub instance_ids: Option<Vec<String>>,
     #[serde(rename = "ShouldDecrementDesiredCapacity")]
     pub should_decrement_desired_capacity: bool,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct TotalLocalStorageGBRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<f64>,
-    #[serde(rename = "Min", skip_serializing_if = "Option::is_none")]
-    pub min: Option<f64>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -1864,14 +1643,6 @@ pub struct UpdateAutoScalingGroupType {
     pub termination_policies: Option<Vec<String>>,
     #[serde(rename = "VPCZoneIdentifier")]
     pub vpc_zone_identifier: Option<String>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct VCpuCountRequest {
-    #[serde(rename = "Max", skip_serializing_if = "Option::is_none")]
-    pub max: Option<i32>,
-    #[serde(rename = "Min")]
-    pub min: i32,
 }
 
 #[derive(Default, Serialize)]

@@ -15,6 +15,7 @@
 
 mod alarm;
 mod convert;
+mod dashboard;
 mod deployment;
 mod evaluator;
 mod export;
@@ -50,6 +51,11 @@ pub fn service() -> Service {
         .mutation::<op::DisableAlarmActions>()
         .mutation::<op::TagResource>()
         .mutation::<op::UntagResource>()
+        .mutation::<op::PutDashboard>()
+        .mutation::<op::DeleteDashboards>()
+        .query::<op::GetDashboard>()
+        .query::<op::ListDashboards>()
+        .recorded_kind(dashboard::DASHBOARD)
         .query::<op::DescribeAlarms>()
         .query::<op::DescribeAlarmsForMetric>()
         .query::<op::DescribeAlarmHistory>()

@@ -20,6 +20,13 @@ pub mod op {
         type Output = Empty;
     }
 
+    pub struct DeleteDashboards;
+    impl Operation for DeleteDashboards {
+        const NAME: &'static str = "DeleteDashboards";
+        type Input = super::DeleteDashboardsInput;
+        type Output = super::DeleteDashboardsOutput;
+    }
+
     pub struct DescribeAlarmHistory;
     impl Operation for DescribeAlarmHistory {
         const NAME: &'static str = "DescribeAlarmHistory";
@@ -55,6 +62,13 @@ pub mod op {
         type Output = Empty;
     }
 
+    pub struct GetDashboard;
+    impl Operation for GetDashboard {
+        const NAME: &'static str = "GetDashboard";
+        type Input = super::GetDashboardInput;
+        type Output = super::GetDashboardOutput;
+    }
+
     pub struct GetMetricData;
     impl Operation for GetMetricData {
         const NAME: &'static str = "GetMetricData";
@@ -67,6 +81,13 @@ pub mod op {
         const NAME: &'static str = "GetMetricStatistics";
         type Input = super::GetMetricStatisticsInput;
         type Output = super::GetMetricStatisticsOutput;
+    }
+
+    pub struct ListDashboards;
+    impl Operation for ListDashboards {
+        const NAME: &'static str = "ListDashboards";
+        type Input = super::ListDashboardsInput;
+        type Output = super::ListDashboardsOutput;
     }
 
     pub struct ListMetrics;
@@ -88,6 +109,13 @@ pub mod op {
         const NAME: &'static str = "PutCompositeAlarm";
         type Input = super::PutCompositeAlarmInput;
         type Output = Empty;
+    }
+
+    pub struct PutDashboard;
+    impl Operation for PutDashboard {
+        const NAME: &'static str = "PutDashboard";
+        type Input = super::PutDashboardInput;
+        type Output = super::PutDashboardOutput;
     }
 
     pub struct PutMetricAlarm;
@@ -239,6 +267,26 @@ pub struct CompositeAlarm {
 }
 
 #[derive(Default, Serialize)]
+pub struct DashboardEntry {
+    #[serde(rename = "DashboardArn", skip_serializing_if = "Option::is_none")]
+    pub dashboard_arn: Option<String>,
+    #[serde(rename = "DashboardName", skip_serializing_if = "Option::is_none")]
+    pub dashboard_name: Option<String>,
+    #[serde(rename = "LastModified", skip_serializing_if = "Option::is_none")]
+    pub last_modified: Option<shape::Timestamp>,
+    #[serde(rename = "Size", skip_serializing_if = "Option::is_none")]
+    pub size: Option<i64>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DashboardValidationMessage {
+    #[serde(rename = "DataPath", skip_serializing_if = "Option::is_none")]
+    pub data_path: Option<String>,
+    #[serde(rename = "Message", skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+#[derive(Default, Serialize)]
 pub struct Datapoint {
     #[serde(rename = "Average", skip_serializing_if = "Option::is_none")]
     pub average: Option<f64>,
@@ -262,6 +310,16 @@ pub struct Datapoint {
 pub struct DeleteAlarmsInput {
     #[serde(rename = "AlarmNames")]
     pub alarm_names: Vec<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DeleteDashboardsInput {
+    #[serde(rename = "DashboardNames")]
+    pub dashboard_names: Vec<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteDashboardsOutput {
 }
 
 #[derive(Deserialize)]
@@ -417,6 +475,22 @@ pub struct EvaluationWindow {
 }
 
 #[derive(Deserialize)]
+pub struct GetDashboardInput {
+    #[serde(rename = "DashboardName")]
+    pub dashboard_name: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct GetDashboardOutput {
+    #[serde(rename = "DashboardArn", skip_serializing_if = "Option::is_none")]
+    pub dashboard_arn: Option<String>,
+    #[serde(rename = "DashboardBody", skip_serializing_if = "Option::is_none")]
+    pub dashboard_body: Option<String>,
+    #[serde(rename = "DashboardName", skip_serializing_if = "Option::is_none")]
+    pub dashboard_name: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct GetMetricDataInput {
     #[serde(rename = "EndTime")]
     pub end_time: shape::Timestamp,
@@ -486,6 +560,22 @@ string_enum!(HistoryItemType {
 pub struct LabelOptions {
     #[serde(rename = "Timezone")]
     pub timezone: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct ListDashboardsInput {
+    #[serde(rename = "DashboardNamePrefix")]
+    pub dashboard_name_prefix: Option<String>,
+    #[serde(rename = "NextToken")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct ListDashboardsOutput {
+    #[serde(rename = "DashboardEntries", skip_serializing_if = "Option::is_none")]
+    pub dashboard_entries: Option<Vec<DashboardEntry>>,
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -767,6 +857,22 @@ pub struct PutCompositeAlarmInput {
 }
 
 #[derive(Deserialize)]
+pub struct PutDashboardInput {
+    #[serde(rename = "DashboardBody")]
+    pub dashboard_body: String,
+    #[serde(rename = "DashboardName")]
+    pub dashboard_name: String,
+    #[serde(rename = "Tags")]
+    pub tags: Option<Vec<Tag>>,
+}
+
+#[derive(Default, Serialize)]
+pub struct PutDashboardOutput {
+    #[serde(rename = "DashboardValidationMessages", skip_serializing_if = "Option::is_none")]
+    pub dashboard_validation_messages: Option<Vec<DashboardValidationMessage>>,
+}
+
+#[derive(Deserialize)]
 pub struct PutMetricAlarmInput {
     #[serde(rename = "ActionConfiguration")]
     pub action_configuration: Option<ActionConfiguration>,
@@ -1004,6 +1110,8 @@ pub mod code {
 
     pub const CONCURRENT_MODIFICATION: Code = Code::Declared { name: "ConcurrentModificationException", status: 429 };
     pub const CONFLICT: Code = Code::Declared { name: "ConflictException", status: 409 };
+    pub const DASHBOARD_INVALID_INPUT_ERROR: Code = Code::Declared { name: "InvalidParameterInput", status: 400 };
+    pub const DASHBOARD_NOT_FOUND_ERROR: Code = Code::Declared { name: "ResourceNotFound", status: 404 };
     pub const INTERNAL_SERVICE_FAULT: Code = Code::Declared { name: "InternalServiceError", status: 500 };
     pub const INVALID_FORMAT_FAULT: Code = Code::Declared { name: "InvalidFormat", status: 400 };
     pub const INVALID_NEXT_TOKEN: Code = Code::Declared { name: "InvalidNextToken", status: 400 };

@@ -8,6 +8,7 @@ mod policy;
 mod preview;
 mod pull_through;
 mod repositories;
+pub(crate) mod scanning;
 mod tags;
 mod token;
 

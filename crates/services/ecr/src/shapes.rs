@@ -83,6 +83,13 @@ pub mod op {
         type Output = super::DeleteRepositoryPolicyResponse;
     }
 
+    pub struct DescribeImageScanFindings;
+    impl Operation for DescribeImageScanFindings {
+        const NAME: &'static str = "DescribeImageScanFindings";
+        type Input = super::DescribeImageScanFindingsRequest;
+        type Output = super::DescribeImageScanFindingsResponse;
+    }
+
     pub struct DescribeImages;
     impl Operation for DescribeImages {
         const NAME: &'static str = "DescribeImages";
@@ -139,6 +146,13 @@ pub mod op {
         type Output = super::GetLifecyclePolicyPreviewResponse;
     }
 
+    pub struct GetRegistryScanningConfiguration;
+    impl Operation for GetRegistryScanningConfiguration {
+        const NAME: &'static str = "GetRegistryScanningConfiguration";
+        type Input = super::GetRegistryScanningConfigurationRequest;
+        type Output = super::GetRegistryScanningConfigurationResponse;
+    }
+
     pub struct GetRepositoryPolicy;
     impl Operation for GetRepositoryPolicy {
         const NAME: &'static str = "GetRepositoryPolicy";
@@ -193,6 +207,13 @@ pub mod op {
         const NAME: &'static str = "PutLifecyclePolicy";
         type Input = super::PutLifecyclePolicyRequest;
         type Output = super::PutLifecyclePolicyResponse;
+    }
+
+    pub struct PutRegistryScanningConfiguration;
+    impl Operation for PutRegistryScanningConfiguration {
+        const NAME: &'static str = "PutRegistryScanningConfiguration";
+        type Input = super::PutRegistryScanningConfigurationRequest;
+        type Output = super::PutRegistryScanningConfigurationResponse;
     }
 
     pub struct SetRepositoryPolicy;
@@ -483,6 +504,22 @@ pub struct DeleteRepositoryResponse {
 }
 
 #[derive(Deserialize)]
+pub struct DescribeImageScanFindingsRequest {
+    #[serde(rename = "imageId")]
+    pub image_id: ImageIdentifier,
+    #[serde(rename = "maxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "nextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "registryId")]
+    pub registry_id: Option<String>,
+    #[serde(rename = "repositoryName")]
+    pub repository_name: String,
+}
+
+pub type DescribeImageScanFindingsResponse = serde_json::Value;
+
+#[derive(Deserialize)]
 pub struct DescribeImagesFilter {
     #[serde(rename = "imageStatus")]
     pub image_status: Option<ImageStatusFilter>,
@@ -662,6 +699,18 @@ pub struct GetLifecyclePolicyResponse {
     pub registry_id: Option<String>,
     #[serde(rename = "repositoryName", skip_serializing_if = "Option::is_none")]
     pub repository_name: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct GetRegistryScanningConfigurationRequest {
+}
+
+#[derive(Default, Serialize)]
+pub struct GetRegistryScanningConfigurationResponse {
+    #[serde(rename = "registryId", skip_serializing_if = "Option::is_none")]
+    pub registry_id: Option<String>,
+    #[serde(rename = "scanningConfiguration", skip_serializing_if = "Option::is_none")]
+    pub scanning_configuration: Option<RegistryScanningConfiguration>,
 }
 
 #[derive(Deserialize)]
@@ -1078,6 +1127,16 @@ pub struct PutLifecyclePolicyResponse {
     pub repository_name: Option<String>,
 }
 
+pub type PutRegistryScanningConfigurationRequest = serde_json::Value;
+
+#[derive(Default, Serialize)]
+pub struct PutRegistryScanningConfigurationResponse {
+    #[serde(rename = "registryScanningConfiguration", skip_serializing_if = "Option::is_none")]
+    pub registry_scanning_configuration: Option<RegistryScanningConfiguration>,
+}
+
+pub type RegistryScanningConfiguration = serde_json::Value;
+
 #[derive(Default, Serialize)]
 pub struct ReplicationConfiguration {
     #[serde(rename = "rules")]
@@ -1317,6 +1376,7 @@ string_enum!(UpstreamRegistry {
 pub mod code {
     use barque_aws_protocol::Code;
 
+    pub const BLOCKED_BY_ORGANIZATION_POLICY: Code = Code::Declared { name: "BlockedByOrganizationPolicyException", status: 400 };
     pub const EMPTY_UPLOAD: Code = Code::Declared { name: "EmptyUploadException", status: 400 };
     pub const IMAGE_ALREADY_EXISTS: Code = Code::Declared { name: "ImageAlreadyExistsException", status: 400 };
     pub const IMAGE_DIGEST_DOES_NOT_MATCH: Code = Code::Declared { name: "ImageDigestDoesNotMatchException", status: 400 };
@@ -1342,6 +1402,7 @@ pub mod code {
     pub const REPOSITORY_NOT_EMPTY: Code = Code::Declared { name: "RepositoryNotEmptyException", status: 400 };
     pub const REPOSITORY_NOT_FOUND: Code = Code::Declared { name: "RepositoryNotFoundException", status: 400 };
     pub const REPOSITORY_POLICY_NOT_FOUND: Code = Code::Declared { name: "RepositoryPolicyNotFoundException", status: 400 };
+    pub const SCAN_NOT_FOUND: Code = Code::Declared { name: "ScanNotFoundException", status: 400 };
     pub const SECRET_NOT_FOUND: Code = Code::Declared { name: "SecretNotFoundException", status: 400 };
     pub const SERVER: Code = Code::Declared { name: "ServerException", status: 500 };
     pub const TOO_MANY_TAGS: Code = Code::Declared { name: "TooManyTagsException", status: 400 };

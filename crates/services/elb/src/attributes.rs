@@ -1,5 +1,7 @@
 //! Validation of attributes against the tables in `barque-routing`.
 
+use barque_service_kit::recorded::Setting;
+use barque_service_kit::{Resource, View};
 use std::collections::BTreeMap;
 
 use barque_aws_protocol::protocol::shorten;
@@ -39,8 +41,24 @@ pub(crate) fn all(resource: &impl Attributes) -> impl Iterator<Item = (String, S
     })
 }
 
+/// Finds the attributes in use that are only recorded.
+pub(crate) fn recorded<R: Resource + Attributes>(view: &View<'_>) -> Result<Vec<Setting>, Error> {
+    let mut settings = Vec::new();
+    for resource in view.list::<R>("", None) {
+        let resource = resource?.value;
+        for definition in
+            resource.definitions().iter().filter(|each| resource.overrides().contains_key(each.key))
+        {
+            let setting =
+                |consequence| Setting { kind: R::KIND, id: resource.id(), name: definition.key, consequence };
+            settings.extend(definition.consequence.map(setting));
+        }
+    }
+    Ok(settings)
+}
+
 /// Checks a value that differs from the default.
-fn check(&Definition { key, default, values }: &Definition, value: &str) -> Result<(), Error> {
+fn check(&Definition { key, default, values, .. }: &Definition, value: &str) -> Result<(), Error> {
     let (is_valid, expected) = match values {
         Values::DefaultOnly => {
             let message = format!(

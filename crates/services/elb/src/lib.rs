@@ -19,7 +19,7 @@ mod tls;
 mod v2;
 
 use barque_aws_protocol::protocol::shorten;
-use barque_routing::elb::{LoadBalancer, Node};
+use barque_routing::elb::{LoadBalancer, Node, TargetGroup};
 use barque_service_kit::{Error, Service, View};
 use v2::code;
 
@@ -27,6 +27,8 @@ use v2::code;
 #[must_use]
 pub fn service() -> Service {
     v2::service()
+        .recorded_settings(attributes::recorded::<LoadBalancer>)
+        .recorded_settings(attributes::recorded::<TargetGroup>)
 }
 
 /// Returns the Classic API of the `elasticloadbalancing` service.

@@ -1,11 +1,13 @@
 //! Log groups and their retention.
 
+use crate::shapes::LogGroupSummary;
 use barque_aws_protocol::shape::Empty;
 use barque_chunks::{Block, Selection};
 use barque_context::Consistency;
+use barque_service_kit::recorded::{Field, RecordedFields};
 use barque_service_kit::{
-    Access, Action, Caller, Context, Error, IndexEntry, Mutation, Page, Resource, StoreError, Transaction,
-    View, read, tags,
+    Access, Action, Caller, Context, Error, IndexEntry, Mutation, Page, Query, Resource, StoreError,
+    Transaction, View, read, tags,
 };
 
 use crate::access::{arn, identified, on_group};
@@ -23,6 +25,16 @@ const UID_LENGTH: usize = 10;
 const UID_ALPHABET: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const RETENTIONS_DAYS: [u32; 22] =
     [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653];
+
+pub(crate) static RECORDED: RecordedFields = RecordedFields {
+    kind: Group::KIND,
+    id: |_, group| group["logGroupName"].as_str().map(str::to_owned),
+    fields: &[
+        Field::new("logGroupClass", "The group behaves like a standard one.").default_json(r#""STANDARD""#)
+    ],
+    written_by: &["CreateLogGroup"],
+    returned_by: &[("DescribeLogGroups", "logGroups"), ("ListLogGroups", "logGroups")],
+};
 
 impl Resource for Group {
     const KIND: &'static str = "logs:group";
@@ -95,8 +107,7 @@ fn update(tx: &mut Transaction<'_>, name: &str, change: impl FnOnce(&mut Group))
 }
 
 impl Mutation for op::CreateLogGroup {
-    const FIELDS: &'static [&'static str] =
-        &["logGroupName", "tags", "logGroupClass=STANDARD", "deletionProtectionEnabled"];
+    const FIELDS: &'static [&'static str] = &["logGroupName", "tags", "deletionProtectionEnabled"];
 
     fn access(view: &View<'_>, input: &CreateLogGroupRequest) -> Result<Vec<Access>, Error> {
         let tags = tags::from_map(input.tags.as_ref());
@@ -236,9 +247,43 @@ fn list(view: &View<'_>, input: &DescribeLogGroupsRequest) -> Result<Listed, Err
     page.collect(view.list::<Group>(prefix.unwrap_or_default(), page.after()), |group| {
         let is_selected = group.name.contains(pattern.unwrap_or_default())
             && (names.is_empty() || names.contains(&group.name.as_str()))
-            && matches!(input.log_group_class, None | Some(LogGroupClass::Standard));
+            && has_class(view, group, input.log_group_class)?;
         Ok(is_selected.then(|| (group.value.clone(), describe(view, group))))
     })
+}
+
+fn has_class(view: &View<'_>, group: &Group, wanted: Option<LogGroupClass>) -> Result<bool, Error> {
+    let Some(wanted) = wanted else { return Ok(true) };
+    Ok(RECORDED.value(view, &group.name, "logGroupClass")?.as_str().unwrap_or("STANDARD") == wanted.as_str())
+}
+
+impl Query for op::ListLogGroups {
+    const FIELDS: &'static [&'static str] = &["limit", "logGroupClass", "logGroupNamePattern", "nextToken"];
+
+    fn access(_: &View<'_>, _: &Self::Input) -> Result<Vec<Access>, Error> {
+        Ok(Vec::new())
+    }
+
+    fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
+        // Each alternative of the pattern is a substring, or a prefix if it starts with `^`.
+        let pattern = input.log_group_name_pattern.as_deref().unwrap_or_default();
+        let matches = |name: &str| {
+            pattern.split('|').any(|part| {
+                part.strip_prefix('^').map_or_else(|| name.contains(part), |prefix| name.starts_with(prefix))
+            })
+        };
+
+        let page = Page::new("group summaries", input.next_token.as_deref(), input.limit.unwrap_or(50))?;
+        let (groups, next_token) = page.collect(view.list::<Group>("", page.after()), |group| {
+            let is_selected = matches(&group.name) && has_class(view, group, input.log_group_class)?;
+            Ok(is_selected.then(|| LogGroupSummary {
+                log_group_arn: Some(arn(view, &group.name)),
+                log_group_class: Some(LogGroupClass::Standard),
+                log_group_name: Some(group.name.clone()),
+            }))
+        })?;
+        Ok(Self::Output { log_groups: Some(groups), next_token })
+    }
 }
 
 fn describe(view: &View<'_>, group: &Group) -> LogGroup {

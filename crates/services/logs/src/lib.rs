@@ -29,6 +29,7 @@ mod group;
 mod ingest;
 mod pattern;
 mod policy;
+mod query_definition;
 mod queue;
 #[rustfmt::skip]
 mod shapes;
@@ -110,6 +111,10 @@ pub fn service() -> Service {
         .mutation::<op::DeleteSubscriptionFilter>()
         .mutation::<op::PutResourcePolicy>()
         .mutation::<op::DeleteResourcePolicy>()
+        .mutation::<op::PutQueryDefinition>()
+        .mutation::<op::DeleteQueryDefinition>()
+        .query::<op::DescribeQueryDefinitions>()
+        .query::<op::ListLogGroups>()
         .query::<op::ListTagsForResource>()
         .query::<op::ListTagsLogGroup>()
         .query::<op::DescribeMetricFilters>()
@@ -123,6 +128,8 @@ pub fn service() -> Service {
         .action::<op::FilterLogEvents>(Api)
         .action::<op::PutSubscriptionFilter>(filter::subscription::Subscriber)
         .streaming::<op::StartLiveTail>(Api)
+        .recorded_fields(&group::RECORDED)
+        .recorded_kind(query_definition::QUERY_DEFINITION)
         // JSON can escape each byte of a full batch as six.
         .body_limit::<op::PutLogEvents>(7 << 20)
 }

@@ -48,6 +48,13 @@ pub mod op {
         type Output = Empty;
     }
 
+    pub struct DeleteQueryDefinition;
+    impl Operation for DeleteQueryDefinition {
+        const NAME: &'static str = "DeleteQueryDefinition";
+        type Input = super::DeleteQueryDefinitionRequest;
+        type Output = super::DeleteQueryDefinitionResponse;
+    }
+
     pub struct DeleteResourcePolicy;
     impl Operation for DeleteResourcePolicy {
         const NAME: &'static str = "DeleteResourcePolicy";
@@ -90,6 +97,13 @@ pub mod op {
         type Output = super::DescribeMetricFiltersResponse;
     }
 
+    pub struct DescribeQueryDefinitions;
+    impl Operation for DescribeQueryDefinitions {
+        const NAME: &'static str = "DescribeQueryDefinitions";
+        type Input = super::DescribeQueryDefinitionsRequest;
+        type Output = super::DescribeQueryDefinitionsResponse;
+    }
+
     pub struct DescribeResourcePolicies;
     impl Operation for DescribeResourcePolicies {
         const NAME: &'static str = "DescribeResourcePolicies";
@@ -116,6 +130,13 @@ pub mod op {
         const NAME: &'static str = "GetLogEvents";
         type Input = super::GetLogEventsRequest;
         type Output = super::GetLogEventsResponse;
+    }
+
+    pub struct ListLogGroups;
+    impl Operation for ListLogGroups {
+        const NAME: &'static str = "ListLogGroups";
+        type Input = super::ListLogGroupsRequest;
+        type Output = super::ListLogGroupsResponse;
     }
 
     pub struct ListTagsForResource;
@@ -151,6 +172,13 @@ pub mod op {
         const NAME: &'static str = "PutMetricFilter";
         type Input = super::PutMetricFilterRequest;
         type Output = Empty;
+    }
+
+    pub struct PutQueryDefinition;
+    impl Operation for PutQueryDefinition {
+        const NAME: &'static str = "PutQueryDefinition";
+        type Input = super::PutQueryDefinitionRequest;
+        type Output = super::PutQueryDefinitionResponse;
     }
 
     pub struct PutResourcePolicy;
@@ -247,6 +275,14 @@ string_enum!(DataProtectionStatus {
 });
 
 #[derive(Deserialize)]
+pub struct DataSourceFilter {
+    #[serde(rename = "name")]
+    pub name: String,
+    #[serde(rename = "type")]
+    pub r#type: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct DeleteLogGroupRequest {
     #[serde(rename = "logGroupName")]
     pub log_group_name: String,
@@ -266,6 +302,18 @@ pub struct DeleteMetricFilterRequest {
     pub filter_name: String,
     #[serde(rename = "logGroupName")]
     pub log_group_name: String,
+}
+
+#[derive(Deserialize)]
+pub struct DeleteQueryDefinitionRequest {
+    #[serde(rename = "queryDefinitionId")]
+    pub query_definition_id: String,
+}
+
+#[derive(Default, Serialize)]
+pub struct DeleteQueryDefinitionResponse {
+    #[serde(rename = "success", skip_serializing_if = "Option::is_none")]
+    pub success: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -368,6 +416,26 @@ pub struct DescribeMetricFiltersResponse {
     pub metric_filters: Option<Vec<MetricFilter>>,
     #[serde(rename = "nextToken", skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct DescribeQueryDefinitionsRequest {
+    #[serde(rename = "maxResults")]
+    pub max_results: Option<i32>,
+    #[serde(rename = "nextToken")]
+    pub next_token: Option<String>,
+    #[serde(rename = "queryDefinitionNamePrefix")]
+    pub query_definition_name_prefix: Option<String>,
+    #[serde(rename = "queryLanguage")]
+    pub query_language: Option<QueryLanguage>,
+}
+
+#[derive(Default, Serialize)]
+pub struct DescribeQueryDefinitionsResponse {
+    #[serde(rename = "nextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+    #[serde(rename = "queryDefinitions", skip_serializing_if = "Option::is_none")]
+    pub query_definitions: Option<Vec<QueryDefinition>>,
 }
 
 #[derive(Deserialize)]
@@ -530,6 +598,36 @@ pub struct InputLogEvent {
 }
 
 #[derive(Deserialize)]
+pub struct ListLogGroupsRequest {
+    #[serde(rename = "accountIdentifiers")]
+    pub account_identifiers: Option<Vec<String>>,
+    #[serde(rename = "dataSources")]
+    pub data_sources: Option<Vec<DataSourceFilter>>,
+    #[serde(rename = "fieldIndexNames")]
+    pub field_index_names: Option<Vec<String>>,
+    #[serde(rename = "includeLinkedAccounts")]
+    pub include_linked_accounts: Option<bool>,
+    #[serde(rename = "limit")]
+    pub limit: Option<i32>,
+    #[serde(rename = "logGroupClass")]
+    pub log_group_class: Option<LogGroupClass>,
+    #[serde(rename = "logGroupNamePattern")]
+    pub log_group_name_pattern: Option<String>,
+    #[serde(rename = "logGroupTags")]
+    pub log_group_tags: Option<Vec<TagFilter>>,
+    #[serde(rename = "nextToken")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+pub struct ListLogGroupsResponse {
+    #[serde(rename = "logGroups", skip_serializing_if = "Option::is_none")]
+    pub log_groups: Option<Vec<LogGroupSummary>>,
+    #[serde(rename = "nextToken", skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
 pub struct ListTagsForResourceRequest {
     #[serde(rename = "resourceArn")]
     pub resource_arn: String,
@@ -635,6 +733,16 @@ string_enum!(LogGroupClass {
     Delivery = "DELIVERY",
     Essentials = "ESSENTIALS",
 });
+
+#[derive(Default, Serialize)]
+pub struct LogGroupSummary {
+    #[serde(rename = "logGroupArn", skip_serializing_if = "Option::is_none")]
+    pub log_group_arn: Option<String>,
+    #[serde(rename = "logGroupClass", skip_serializing_if = "Option::is_none")]
+    pub log_group_class: Option<LogGroupClass>,
+    #[serde(rename = "logGroupName", skip_serializing_if = "Option::is_none")]
+    pub log_group_name: Option<String>,
+}
 
 #[derive(Default, Serialize)]
 pub struct LogStream {
@@ -772,6 +880,14 @@ pub struct PutMetricFilterRequest {
     pub metric_transformations: Vec<MetricTransformation>,
 }
 
+pub type PutQueryDefinitionRequest = serde_json::Value;
+
+#[derive(Default, Serialize)]
+pub struct PutQueryDefinitionResponse {
+    #[serde(rename = "queryDefinitionId", skip_serializing_if = "Option::is_none")]
+    pub query_definition_id: Option<String>,
+}
+
 #[derive(Deserialize)]
 pub struct PutResourcePolicyRequest {
     #[serde(rename = "expectedRevisionId")]
@@ -821,6 +937,14 @@ pub struct PutSubscriptionFilterRequest {
     #[serde(rename = "roleArn")]
     pub role_arn: Option<String>,
 }
+
+pub type QueryDefinition = serde_json::Value;
+
+string_enum!(QueryLanguage {
+    Cwli = "CWLI",
+    Sql = "SQL",
+    Ppl = "PPL",
+});
 
 #[derive(Serialize)]
 pub struct RejectedEntityInfo {
@@ -934,6 +1058,14 @@ pub struct SubscriptionFilter {
     pub log_group_name: Option<String>,
     #[serde(rename = "roleArn", skip_serializing_if = "Option::is_none")]
     pub role_arn: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct TagFilter {
+    #[serde(rename = "key")]
+    pub key: String,
+    #[serde(rename = "values")]
+    pub values: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]

@@ -22,19 +22,24 @@ pub(crate) enum Configuration {
 }
 
 impl ScalingPolicy {
-    pub(crate) fn configuration(&self) -> Result<Configuration, Error> {
+    /// Returns `None` for a predictive policy, whose configuration is only recorded.
+    pub(crate) fn configuration(&self) -> Result<Option<Configuration>, Error> {
+        if self.step_json.is_empty() && self.tracking_json.is_empty() {
+            return Ok(None);
+        }
+
         let parsed = if self.step_json.is_empty() {
             serde_json::from_str(&self.tracking_json).map(Configuration::Tracking)
         } else {
             serde_json::from_str(&self.step_json).map(Configuration::Step)
         };
-        parsed.map_err(|error| {
+        parsed.map(Some).map_err(|error| {
             Error::new(Code::Internal, format!("failed to decode the policy {}: {error}", self.arn))
         })
     }
 
     /// Validates and stores the configuration of a request.
-    pub(super) fn configure(&mut self, input: &PutScalingPolicyRequest) -> Result<(), Error> {
+    pub(super) fn configure(&mut self, input: &PutScalingPolicyRequest, is_new: bool) -> Result<(), Error> {
         let step = input.step_scaling_policy_configuration.as_ref();
         let tracking = input.target_tracking_scaling_policy_configuration.as_ref();
         // JSON has no representation for other numbers.
@@ -44,11 +49,17 @@ impl ScalingPolicy {
         if !bounds.flatten().chain(tracking.map(|tracking| tracking.target_value)).all(f64::is_finite) {
             return Err(Error::invalid("The target value and the bounds of steps must be finite."));
         }
-        let encoded = match (input.policy_type, step, tracking) {
-            (None | Some(PolicyType::StepScaling), Some(step), None) => {
+        let is_predictive = input.predictive_scaling_policy_configuration.is_some();
+        if self.configuration()?.is_none() != is_predictive && !is_new {
+            return Err(Error::invalid("A policy cannot change to or from PredictiveScaling."));
+        }
+
+        let encoded = match (input.policy_type, step, tracking, is_predictive) {
+            (None | Some(PolicyType::PredictiveScaling), None, None, true) => Ok(Default::default()),
+            (None | Some(PolicyType::StepScaling), Some(step), None, false) => {
                 serde_json::to_string(step).map(|json| (json, String::new()))
             }
-            (None | Some(PolicyType::TargetTrackingScaling), None, Some(tracking)) => {
+            (None | Some(PolicyType::TargetTrackingScaling), None, Some(tracking), false) => {
                 serde_json::to_string(tracking).map(|json| (String::new(), json))
             }
             _ => {
@@ -59,7 +70,7 @@ impl ScalingPolicy {
         };
         (self.step_json, self.tracking_json) =
             encoded.map_err(|error| Error::new(Code::Internal, error.to_string()))?;
-        self.configuration()?.to_policy().map(drop)
+        self.configuration()?.iter().try_for_each(|configuration| configuration.to_policy().map(drop))
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) fn check(
         }
     }
     for other in others {
-        if let Configuration::Tracking(other) = other.configuration()?
+        if let Some(Configuration::Tracking(other)) = other.configuration()?
             && metric::alarm(&other, &resource_id)? == own
         {
             return Err(Error::invalid(
@@ -78,7 +78,7 @@ impl ScalingPolicy {
         tx: &mut Transaction<'_>,
         detects_demand: bool,
     ) -> Result<(), Error> {
-        let Configuration::Tracking(configuration) = self.configuration()? else { return Ok(()) };
+        let Some(Configuration::Tracking(configuration)) = self.configuration()? else { return Ok(()) };
         self.detects_demand = detects_demand;
         let (threshold, evaluation_periods) =
             if detects_demand { (0.0, 1) } else { (configuration.target_value, HIGH_PERIODS) };

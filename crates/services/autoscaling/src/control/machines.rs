@@ -142,6 +142,7 @@ impl Groups {
             name: id.to_owned(),
             zone,
             subnet,
+            mixed_instances: crate::source::mixed_instances(Some(&source)).map(|policy| policy.to_string()),
             template: source.name,
             template_version: source.version.parse().unwrap_or_default(),
             size: size_of(&spec.instance_type),

@@ -20,6 +20,7 @@ fn describe(
     includes_instances: bool,
 ) -> Result<AutoScalingGroup, Error> {
     let (launch_template, launch_configuration_name) = source::describe(group.source.as_ref());
+    let mixed_instances_policy = source::mixed_instances(group.source.as_ref());
     let instances = includes_instances.then(|| instance::of_group(view, &group.name)).transpose()?;
     let suspended = group.suspended.iter().map(|process| SuspendedProcess {
         process_name: Some(process.clone()),
@@ -36,15 +37,16 @@ fn describe(
         default_cooldown: signed(group.cooldown_s),
         default_instance_warmup: group.warmup_s.map(signed),
         desired_capacity: signed(group.desired),
-        enabled_metrics: Some(Vec::new()),
+        enabled_metrics: Some(crate::recorded::enabled_metrics(view, &group.name)?),
         health_check_grace_period: Some(signed(group.grace_period_s)),
         health_check_type: "EC2".to_owned(),
         instances: instances.map(|instances| instances.iter().map(instance::describe).collect()),
         launch_configuration_name,
-        launch_template,
+        launch_template: launch_template.filter(|_| mixed_instances_policy.is_none()),
         load_balancer_names: Some(Vec::new()),
         max_size: signed(group.max),
         min_size: signed(group.min),
+        mixed_instances_policy,
         new_instances_protected_from_scale_in: Some(group.protects_new_instances),
         status: group.is_deleting.then(|| "Delete in progress".to_owned()),
         suspended_processes: Some(suspended.collect()),

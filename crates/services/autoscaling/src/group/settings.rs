@@ -36,7 +36,11 @@ struct Settings<'a> {
 macro_rules! settings {
     ($input:ident) => {
         Settings {
-            source: Requested($input.launch_template.as_ref(), $input.launch_configuration_name.as_ref()),
+            source: Requested {
+                template: $input.launch_template.as_ref(),
+                configuration: $input.launch_configuration_name.as_ref(),
+                mixed_instances: $input.mixed_instances_policy.as_ref(),
+            },
             min: $input.min_size.into(),
             max: $input.max_size.into(),
             desired: $input.desired_capacity,
@@ -65,12 +69,16 @@ macro_rules! with_settings_fields {
             "DesiredCapacity",
             "DesiredCapacityType=units",
             "HealthCheckGracePeriod",
-            "HealthCheckType=EC2",
             "LaunchConfigurationName",
             "LaunchTemplate",
-            "MaxInstanceLifetime=0",
             "MaxSize",
             "MinSize",
+            "MixedInstancesPolicy.InstancesDistribution",
+            "MixedInstancesPolicy.LaunchTemplate.LaunchTemplateSpecification",
+            "MixedInstancesPolicy.LaunchTemplate.Overrides.ImageId",
+            "MixedInstancesPolicy.LaunchTemplate.Overrides.InstanceRequirements",
+            "MixedInstancesPolicy.LaunchTemplate.Overrides.InstanceType",
+            "MixedInstancesPolicy.LaunchTemplate.Overrides.WeightedCapacity",
             "NewInstancesProtectedFromScaleIn",
             "TerminationPolicies",
             "VPCZoneIdentifier",
@@ -210,7 +218,7 @@ impl Mutation for op::CreateAutoScalingGroup {
         };
         settings!(input).apply(tx, &mut group)?;
         if group.source.is_none() {
-            return Err(Error::invalid("Specify either LaunchTemplate or LaunchConfigurationName."));
+            return Err(crate::source::not_exactly_one());
         }
         tx.put(&group)?;
         tag::add(tx, group, input.tags.as_deref().unwrap_or_default())?;

@@ -11,7 +11,6 @@ use crate::shapes::{
     DeleteRepositoryResponse, DescribeRepositoriesRequest, DescribeRepositoriesResponse,
     EncryptionConfiguration, EncryptionType, ImageScanningConfiguration, ImageTagMutability,
     ImageTagMutabilityExclusionFilter as Exclusion, ImageTagMutabilityExclusionFilterType,
-    PutImageScanningConfigurationRequest, PutImageScanningConfigurationResponse,
     PutImageTagMutabilityRequest, PutImageTagMutabilityResponse, code, op,
 };
 use crate::stored::{Image, Repository};
@@ -74,7 +73,6 @@ impl Mutation for op::CreateRepository {
         "tags",
         "imageTagMutability",
         "imageTagMutabilityExclusionFilters",
-        "imageScanningConfiguration.scanOnPush=false",
         "encryptionConfiguration.encryptionType=AES256",
     ];
 
@@ -187,29 +185,6 @@ impl Mutation for op::PutImageTagMutability {
             image_tag_mutability_exclusion_filters: described.image_tag_mutability_exclusion_filters,
             registry_id: described.registry_id,
             repository_name: described.repository_name,
-        })
-    }
-}
-
-/// Images are never scanned, so the only accepted configuration is the one that every repository has.
-impl Query for op::PutImageScanningConfiguration {
-    const FIELDS: &'static [&'static str] =
-        &["registryId", "repositoryName", "imageScanningConfiguration.scanOnPush=false"];
-
-    fn access(view: &View<'_>, input: &PutImageScanningConfigurationRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, &input.repository_name)?])
-    }
-
-    fn run(
-        view: &View<'_>,
-        input: &PutImageScanningConfigurationRequest,
-    ) -> Result<PutImageScanningConfigurationResponse, Error> {
-        let shapes::Repository { image_scanning_configuration, registry_id, repository_name, .. } =
-            repository::find(view, &input.repository_name)?.describe(view);
-        Ok(PutImageScanningConfigurationResponse {
-            image_scanning_configuration,
-            registry_id,
-            repository_name,
         })
     }
 }

@@ -71,6 +71,7 @@ fn launch(launch: &Launch) -> Value {
         "cpu_units": launch.size.map(|size| size.cpu_units),
         "memory_mib": launch.size.map(|size| size.memory_mib),
         "settings": serde_json::from_str::<Value>(&launch.settings).unwrap_or_default(),
+        "mixed_instances_policy": launch.mixed_instances.as_deref().and_then(|json| json.parse::<Value>().ok()),
         "user_data": Blob(launch.user_data.clone()).to_base64(),
         "instance_profile": launch.instance_profile,
         "credentials": credentials,

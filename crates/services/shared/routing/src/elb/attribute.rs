@@ -1,7 +1,7 @@
 //! The attributes of load balancers, listeners and target groups: their keys, defaults and accepted values.
 //!
-//! The constants are the keys that affect the data plane. Any other attribute accepts only values that have no
-//! effect.
+//! The constants are the keys that affect the data plane. Any other attribute is only recorded, or accepts only its
+//! default.
 
 mod definitions;
 
@@ -89,6 +89,8 @@ pub struct Definition {
     pub default: &'static str,
     /// The other accepted values.
     pub values: Values,
+    /// What does not happen as a result of another value than the default, if the attribute is only recorded.
+    pub consequence: Option<&'static str>,
 }
 
 /// A resource with attributes.

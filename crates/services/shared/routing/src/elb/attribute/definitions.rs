@@ -8,8 +8,16 @@ use crate::elb::{Listener, LoadBalancer, LoadBalancerType, Protocol, ProtocolVer
 
 const WEEK_S: u32 = 604_800;
 
+const NO_BUCKET: &str = "Nothing is written to the bucket.";
+const NO_WAF: &str = "No web application firewall inspects requests.";
+const NO_THRESHOLD: &str = "A zone serves requests while it has one healthy target.";
+
 const fn define(key: &'static str, default: &'static str, values: Values) -> Definition {
-    Definition { key, default, values }
+    Definition { key, default, values, consequence: None }
+}
+
+const fn recorded(definition: Definition, consequence: &'static str) -> Definition {
+    Definition { consequence: Some(consequence), ..definition }
 }
 
 const fn fixed(key: &'static str, default: &'static str) -> Definition {
@@ -26,11 +34,11 @@ const DESYNC_MITIGATION_MODE: Definition =
 
 const LOAD_BALANCER: &[Definition] = &[
     boolean(key::DELETION_PROTECTION, false),
-    define(key::ACCESS_LOGS_BUCKET, "", Text),
+    recorded(define(key::ACCESS_LOGS_BUCKET, "", Text), NO_BUCKET),
     define(key::ACCESS_LOGS_PREFIX, "", Text),
     // No load balancer has an IPv6 address, so both values hold.
     boolean("ipv6.deny_all_igw_traffic", false),
-    fixed("zonal_shift.config.enabled", "false"),
+    recorded(boolean("zonal_shift.config.enabled", false), "Traffic is never shifted away from a zone."),
 ];
 
 const APPLICATION: &[Definition] = &[
@@ -46,25 +54,32 @@ const APPLICATION: &[Definition] = &[
     boolean(key::HTTP2, true),
     boolean(key::TLS_DETAILS, false),
     fixed("routing.http.x_amzn_tls_kx.enabled", "false"),
-    fixed("waf.fail_open.enabled", "false"),
-    fixed("connection_logs.s3.enabled", "false"),
-    fixed("connection_logs.s3.bucket", ""),
-    fixed("connection_logs.s3.prefix", ""),
-    fixed("health_check_logs.s3.enabled", "false"),
-    fixed("health_check_logs.s3.bucket", ""),
-    fixed("health_check_logs.s3.prefix", ""),
+    recorded(boolean("waf.fail_open.enabled", false), NO_WAF),
+    recorded(boolean("connection_logs.s3.enabled", false), NO_BUCKET),
+    define("connection_logs.s3.bucket", "", Text),
+    define("connection_logs.s3.prefix", "", Text),
+    recorded(boolean("health_check_logs.s3.enabled", false), NO_BUCKET),
+    define("health_check_logs.s3.bucket", "", Text),
+    define("health_check_logs.s3.prefix", "", Text),
 ];
 
 const NETWORK: &[Definition] = &[
-    fixed(key::ACCESS_LOGS, "false"),
+    recorded(boolean(key::ACCESS_LOGS, false), NO_BUCKET),
     boolean(key::CROSS_ZONE, false),
-    fixed("dns_record.client_routing_policy", "any_availability_zone"),
+    recorded(
+        define(
+            "dns_record.client_routing_policy",
+            "any_availability_zone",
+            OneOf(&["availability_zone_affinity", "partial_availability_zone_affinity"]),
+        ),
+        "DNS answers do not depend on the client's zone.",
+    ),
     fixed("secondary_ips.auto_assigned.per_subnet", "0"),
 ];
 
 const CLASSIC: &[Definition] = &[
     boolean(key::ACCESS_LOGS, false),
-    define(key::ACCESS_LOGS_BUCKET, "", Text),
+    recorded(define(key::ACCESS_LOGS_BUCKET, "", Text), NO_BUCKET),
     define(key::ACCESS_LOGS_PREFIX, "", Text),
     boolean(key::CROSS_ZONE, false),
     IDLE_TIMEOUT,
@@ -135,10 +150,26 @@ const TARGET_GROUP: &[Definition] = &[
     define(key::DEREGISTRATION_DELAY, "300", Range(0, 3600)),
     boolean(key::STICKINESS, false),
     define(key::CROSS_ZONE, "use_load_balancer_configuration", Boolean),
-    fixed("target_group_health.dns_failover.minimum_healthy_targets.count", "1"),
-    fixed("target_group_health.dns_failover.minimum_healthy_targets.percentage", "off"),
-    fixed("target_group_health.unhealthy_state_routing.minimum_healthy_targets.count", "1"),
-    fixed("target_group_health.unhealthy_state_routing.minimum_healthy_targets.percentage", "off"),
+    recorded(
+        define("target_group_health.dns_failover.minimum_healthy_targets.count", "1", Text),
+        NO_THRESHOLD,
+    ),
+    recorded(
+        define("target_group_health.dns_failover.minimum_healthy_targets.percentage", "off", Range(1, 100)),
+        NO_THRESHOLD,
+    ),
+    recorded(
+        define("target_group_health.unhealthy_state_routing.minimum_healthy_targets.count", "1", Text),
+        NO_THRESHOLD,
+    ),
+    recorded(
+        define(
+            "target_group_health.unhealthy_state_routing.minimum_healthy_targets.percentage",
+            "off",
+            Range(1, 100),
+        ),
+        NO_THRESHOLD,
+    ),
 ];
 
 const HTTP_GROUP: &[Definition] = &[
@@ -148,11 +179,14 @@ const HTTP_GROUP: &[Definition] = &[
     define(key::APP_COOKIE_DURATION, "86400", Range(1, WEEK_S)),
     define(key::ALGORITHM, "round_robin", OneOf(&["least_outstanding_requests", "weighted_random"])),
     define(key::SLOW_START, "0", Range(30, 900)),
-    fixed("load_balancing.algorithm.anomaly_mitigation", "off"),
+    recorded(
+        define("load_balancing.algorithm.anomaly_mitigation", "off", OneOf(&["on"])),
+        "Targets with more errors do not get less traffic.",
+    ),
 ];
 
 const HTTP2_GROUP: &[Definition] = &[
-    fixed("waf.http2.traffic_inspection_behavior", "inspect_immediately"),
+    recorded(define("waf.http2.traffic_inspection_behavior", "inspect_immediately", Text), NO_WAF),
     fixed("routing.http2.rst_stream_error_forwarding.enabled", "false"),
 ];
 
@@ -164,7 +198,10 @@ impl Attributes for TargetGroup {
             boolean(key::PROXY_PROTOCOL_V2, false),
             boolean(key::DRAIN_TERMINATION, has_udp),
             boolean(key::UNHEALTHY_TERMINATION, !has_udp),
-            fixed("target_health_state.unhealthy.draining_interval_seconds", "0"),
+            recorded(
+                define("target_health_state.unhealthy.draining_interval_seconds", "0", Range(0, 360_000)),
+                "The connections of an unhealthy target have no time limit.",
+            ),
             // Targets see the address of a node, also where AWS preserves the client's by default.
             fixed("preserve_client_ip.enabled", "false"),
         ];
