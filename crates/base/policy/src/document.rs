@@ -39,8 +39,10 @@ impl Malformed {
 pub enum PolicyKind {
     /// A managed identity-based policy.
     Managed,
-    /// An inline identity-based policy. It has the highest limit of the identity-based kinds.
+    /// An inline identity-based policy.
     Inline,
+    /// Any identity-based policy that is in force. AWS's managed policies exceed the limits of the other kinds.
+    Stored,
     /// A policy that limits a role session.
     Session,
     /// A role's trust policy, which names principals and no resources.
@@ -55,6 +57,7 @@ impl PolicyKind {
         match self {
             Self::Managed => POLICY_LENGTH_MAX,
             Self::Inline => 10_240,
+            Self::Stored => POLICY_BYTES_MAX,
             Self::Session => 2048,
             Self::Trust => 4096,
             Self::Resource => 20_480,
@@ -164,7 +167,7 @@ impl Statement {
             PolicyKind::Resource => {
                 ("a resource policy statement", &["Principal", "Resource", "NotResource"])
             }
-            PolicyKind::Managed | PolicyKind::Inline | PolicyKind::Session => {
+            PolicyKind::Managed | PolicyKind::Inline | PolicyKind::Stored | PolicyKind::Session => {
                 ("an identity-based policy statement", &["Resource", "NotResource"])
             }
         };

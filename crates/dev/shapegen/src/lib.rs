@@ -18,7 +18,9 @@
 //! # Modules
 //! [`services`] lists the served operations, [`table`] defines the reduced table, [`reduce`] builds it from a
 //! model, [`render`] generates Rust from it, and [`name`] and [`pattern`] convert identifiers and patterns.
+//! [`managed_policies`] reduces AWS's managed policies in the same way.
 
+pub mod managed_policies;
 pub mod name;
 pub mod pattern;
 pub mod reduce;

@@ -164,7 +164,11 @@ impl Query for op::GetRole {
     }
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        Ok(Self::Output { role: to_shape(view, &entity::find(view, &input.role_name)?)? })
+        // The use of roles is not tracked, so each is described as AWS describes an unused one.
+        let role = to_shape(view, &entity::find(view, &input.role_name)?)?;
+        Ok(Self::Output {
+            role: shapes::Role { role_last_used: Some(shapes::RoleLastUsed::default()), ..role },
+        })
     }
 }
 

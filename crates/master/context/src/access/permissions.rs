@@ -117,7 +117,7 @@ impl MasterContext {
 
     /// Parses a principal's policies.
     pub(crate) fn compile(&self, policies: Policies) -> Result<Permissions, OperationError> {
-        let parse = |text| self.document(PolicyKind::Inline, text);
+        let parse = |text| self.document(PolicyKind::Stored, text);
         let parse_all = |texts: Vec<String>| texts.into_iter().map(parse).collect::<Result<Vec<_>, _>>();
         Ok(Permissions {
             principal: policies.principal,
