@@ -2,7 +2,10 @@
 
 use barque_aws_protocol::shape::{Empty, Timestamp};
 use barque_model::Scope;
-use barque_service_kit::{Access, Caller, Error, Mutation, Page, Query, Transaction, View, tags};
+use barque_service_kit::recorded::{Field, RecordedFields};
+use barque_service_kit::{
+    Access, Caller, Error, Mutation, Page, Query, Resource as _, Transaction, View, tags,
+};
 
 use crate::resource::{self, BUS_INDEX, DEFAULT, optional};
 use crate::shapes::{self, code, op};
@@ -30,6 +33,16 @@ pub(crate) fn access(view: &View<'_>, reference: Option<&str>) -> Result<Access,
     let name = name(view.scope(), reference);
     Ok(Access::on(arn(view.scope(), name)).resource_tags(tags::of::<EventBus>(view, name)?))
 }
+
+const NOT_LOGGED: &str = "The bus writes no log.";
+
+pub(crate) static RECORDED: RecordedFields = RecordedFields {
+    kind: EventBus::KIND,
+    id: |view, bus| Some(name(view.scope(), bus["Name"].as_str()).to_owned()),
+    fields: &[Field::new("LogConfig.IncludeDetail", NOT_LOGGED), Field::new("LogConfig.Level", NOT_LOGGED)],
+    written_by: &["CreateEventBus", "UpdateEventBus"],
+    returned_by: &[("DescribeEventBus", ""), ("UpdateEventBus", "")],
+};
 
 fn time(at_ms: u64) -> Option<Timestamp> {
     (at_ms > 0).then(|| Timestamp::from_ms(at_ms))

@@ -77,6 +77,7 @@ pub fn service() -> Service {
         .kind(Kind::of::<stored::Cursor>(DESCRIPTORS))
         .mutation::<op::CreateEventBus>()
         .mutation::<op::UpdateEventBus>()
+        .recorded_fields(&bus::RECORDED)
         .mutation::<op::DeleteEventBus>()
         .mutation::<op::PutRule>()
         .mutation::<op::EnableRule>()

@@ -79,15 +79,19 @@ impl Pattern {
     /// Returns [`PatternError::TooComplex`] if the comparison exceeds a fixed amount of work.
     pub fn matches(&self, event: &Value) -> Result<bool, PatternError> {
         let mut steps = 0;
-        let is_match = event.as_object().is_some_and(|event| self.matches_object(event, &mut steps));
+        let is_match = event.as_object().is_some_and(|event| self.matches_object(event, "", &mut steps));
         if steps > STEPS_MAX { Err(PatternError::TooComplex) } else { Ok(is_match) }
     }
 
-    fn matches_object(&self, object: &Map<String, Value>, steps: &mut usize) -> bool {
+    /// `prefix` precedes the names of the fields. It is empty or ends with a dot.
+    fn matches_object(&self, object: &Map<String, Value>, prefix: &str, steps: &mut usize) -> bool {
         *steps <= STEPS_MAX
-            && self.fields.iter().all(|(name, field)| field.matches(object, name, steps))
+            && self.fields.iter().all(|(name, field)| field.matches(object, &[prefix, name].concat(), steps))
             && (self.alternatives.is_empty()
-                || self.alternatives.iter().any(|alternative| alternative.matches_object(object, steps)))
+                || self
+                    .alternatives
+                    .iter()
+                    .any(|alternative| alternative.matches_object(object, prefix, steps)))
     }
 }
 
@@ -96,12 +100,14 @@ impl Field {
         let mut values = Vec::new();
         collect(object, name, &mut values, steps);
         match self {
-            Self::Object(pattern) if values.iter().any(|value| value.is_object()) => values
-                .iter()
-                .filter_map(|value| value.as_object())
-                .any(|each| pattern.matches_object(each, steps)),
-            // Its fields may require that they do not exist.
-            Self::Object(pattern) => pattern.matches_object(&Map::new(), steps),
+            Self::Object(pattern) => {
+                let objects = Vec::from_iter(values.iter().filter_map(|value| value.as_object()));
+                if objects.len() > 1 {
+                    return objects.into_iter().any(|element| pattern.matches_object(element, "", steps));
+                }
+                // The event's own names may contain dots, so the levels below are looked up by their joined names.
+                pattern.matches_object(object, &format!("{name}."), steps)
+            }
             Self::Leaf(matchers) => {
                 values.retain(|value| !value.is_object());
                 let size: usize =

@@ -23,8 +23,11 @@ pub enum TransformError {
     #[error("The JSON path '{0}' is not valid. Use dot notation, such as $.detail.containers[0].name.")]
     Path(String),
     /// The template does not yield JSON.
-    #[error("The input template is not valid JSON, or uses a variable that InputPathsMap does not define.")]
+    #[error("The input template is not valid JSON.")]
     Template,
+    /// The template uses a variable that has no path.
+    #[error("InputTemplate contains the invalid placeholder <{0}>. Define it in InputPathsMap.")]
+    Placeholder(String),
     /// The output exceeds the limit.
     #[error("The transformed input exceeds {OUTPUT_BYTES_MAX} bytes.")]
     TooLarge,
@@ -99,6 +102,10 @@ impl Transformer {
         let paths = shape["InputPathsMap"].as_object().into_iter().flatten().map(parse);
         let template = shape["InputTemplate"].as_str().unwrap_or_default().to_owned();
         let transformer = Self { paths: paths.collect::<Result<_, TransformError>>()?, template };
+        if let Some(name) = transformer.placeholders().find(|name| !transformer.defines(name)) {
+            return Err(TransformError::Placeholder(name.to_owned()));
+        }
+
         // A template may also be one string per line.
         let sample = transformer.substitute(|_| Value::from(""))?;
         let is_json =
@@ -126,6 +133,19 @@ impl Transformer {
         })
     }
 
+    /// Returns the words of the template that are in angle brackets.
+    fn placeholders(&self) -> impl Iterator<Item = &str> {
+        let is_name = |text: &&str| {
+            !text.is_empty()
+                && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte))
+        };
+        self.template.split('<').skip(1).filter_map(|rest| Some(rest.split_once('>')?.0)).filter(is_name)
+    }
+
+    fn defines(&self, name: &str) -> bool {
+        self.paths.contains_key(name) || RESERVED.contains(&name)
+    }
+
     fn substitute(&self, value_of: impl Fn(&str) -> Value) -> Result<String, TransformError> {
         let mut output = String::new();
         let mut rest = self.template.chars();
@@ -133,7 +153,7 @@ impl Transformer {
         let mut values = BTreeMap::new();
         while let Some(character) = rest.next() {
             let variable = (character == '<').then(|| rest.as_str().split_once('>')).flatten();
-            match variable.filter(|(name, _)| self.paths.contains_key(*name) || RESERVED.contains(name)) {
+            match variable.filter(|(name, _)| self.defines(name)) {
                 Some((name, after)) => {
                     let value = values.entry(name).or_insert_with(|| value_of(name));
                     output.push_str(&if is_in_string { within_string(value) } else { value.to_string() });

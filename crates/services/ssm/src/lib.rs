@@ -41,10 +41,11 @@ pub fn service() -> Service {
         .mutation::<op::UnlabelParameterVersion>()
         .mutation::<op::AddTagsToResource>()
         .mutation::<op::RemoveTagsFromResource>()
-        .query::<op::GetParameter>()
-        .query::<op::GetParameters>()
+        .action::<op::GetParameter>(parameter::read::Reader)
+        .action::<op::GetParameters>(parameter::read::Reader)
         .query::<op::GetParameterHistory>()
         .query::<op::GetParametersByPath>()
         .query::<op::DescribeParameters>()
         .query::<op::ListTagsForResource>()
+        .recorded_fields(&parameter::RECORDED)
 }

@@ -2,10 +2,12 @@
 
 mod list;
 mod metadata;
-mod read;
+pub(crate) mod read;
+mod secret;
 mod write;
 
 use barque_aws_protocol::shape::{Blob, Timestamp};
+use barque_service_kit::recorded::{Field, RecordedFields};
 use barque_service_kit::{Access, Code, Error, Reference, Resource, Stored, View, tags};
 
 use crate::shapes::{self, ParameterTier, ParameterType, code};
@@ -13,10 +15,29 @@ use crate::stored::{Parameter, ParameterVersion};
 
 /// The key that `SecureString` parameters report. It stands for the installation's own key.
 const KEY_ID: &str = "alias/aws/ssm";
-/// The only supported data type.
+/// The data type of a parameter that has no recorded one.
 const DATA_TYPE: &str = "text";
 /// The number of versions that a parameter keeps.
 const VERSIONS_MAX: i64 = 100;
+
+/// The start of the IDs of AWS's public parameters. Only administrators can put one.
+const PUBLIC_PREFIX: &str = "aws/service/";
+
+pub(crate) static RECORDED: RecordedFields = RecordedFields {
+    kind: Parameter::KIND,
+    id: |_, parameter| parse_name(parameter["Name"].as_str()?).ok().map(str::to_owned),
+    fields: &[
+        Field::new("DataType", "The value is not checked against the data type.").default_json(r#""text""#)
+    ],
+    written_by: &["PutParameter"],
+    returned_by: &[
+        ("DescribeParameters", "Parameters"),
+        ("GetParameter", "Parameter"),
+        ("GetParameterHistory", "Parameters"),
+        ("GetParameters", "Parameters"),
+        ("GetParametersByPath", "Parameters"),
+    ],
+};
 
 impl Resource for Parameter {
     const KIND: &'static str = "ssm:parameter";
@@ -114,7 +135,13 @@ fn arn(view: &View<'_>, id: &str) -> String {
 
 /// Returns the permission on a parameter, with its tags as condition keys.
 fn access(view: &View<'_>, id: &str) -> Result<Access, Error> {
-    Ok(Access::on(arn(view, id)).resource_tags(tags::of::<Parameter>(view, id)?))
+    let access = Access::on(arn(view, id)).resource_tags(tags::of::<Parameter>(view, id)?);
+    Ok(if id.starts_with(PUBLIC_PREFIX) { access.alias(public_arn(view, id)) } else { access })
+}
+
+/// Returns the ARN that a public parameter has on AWS, which names no account.
+fn public_arn(view: &View<'_>, id: &str) -> String {
+    format!("arn:aws:ssm:{}::parameter/{id}", view.scope().region)
 }
 
 fn find(view: &View<'_>, id: &str) -> Result<Stored<Parameter>, Error> {

@@ -130,6 +130,10 @@ fn excluded(operand: &Value) -> Result<Vec<Test>, PatternError> {
     if items.is_empty() {
         return Err(invalid("Empty arrays are not allowed"));
     }
+    if matches!(nested, Some(("prefix" | "suffix", _))) && items.iter().any(|item| item == "") {
+        return Err(invalid("Null prefix/suffix not allowed"));
+    }
+
     items
         .iter()
         .map(|item| nested.map_or_else(|| Test::literal(item), |(name, _)| Test::text(name, item)))

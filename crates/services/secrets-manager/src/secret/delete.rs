@@ -62,9 +62,17 @@ impl Mutation for op::DeleteSecret {
                 (secret, now_ms)
             }
         };
+
+        let name = input.secret_id.strip_prefix(&super::arn_prefix(tx)).unwrap_or(&input.secret_id);
+        let missing = || Secret {
+            name: name.to_owned(),
+            suffix: super::UNKNOWN_SUFFIX.to_owned(),
+            ..Secret::default()
+        };
+        let secret = secret.unwrap_or_else(missing);
         Ok(DeleteSecretResponse {
-            arn: secret.as_ref().map(|secret| secret.arn(tx)),
-            name: secret.map(|secret| secret.name),
+            arn: Some(secret.arn(tx)),
+            name: Some(secret.name),
             deletion_date: Some(Timestamp::from_ms(deletion_ms)),
         })
     }

@@ -106,6 +106,8 @@ fn prune_versions(tx: &mut Transaction<'_>, secret: &Secret) -> Result<(), Error
 fn move_stage(secret: &mut Secret, stage: &str, version_id: &str) -> Result<(), Error> {
     let previous = secret.stages.insert(stage.to_owned(), version_id.to_owned());
     if let Some(previous) = previous.filter(|previous| stage == CURRENT && previous != version_id) {
+        // A version that has been current is no longer pending, and would look like an unfinished rotation.
+        secret.stages.retain(|stage, holder| stage != "AWSPENDING" || *holder != previous);
         secret.stages.insert(PREVIOUS.to_owned(), previous);
     }
     if secret.stages.len() > STAGES_MAX {

@@ -26,6 +26,9 @@ const QUEUE_BYTES_MAX: usize = 32 << 20;
 const CHUNK_INTERVAL: Duration = Duration::from_millis(200);
 /// How far chunks may run ahead of that rate, so that occasional appends do not wait.
 const BURST: Duration = Duration::from_secs(8);
+/// The number of chunks awaiting compaction below which a lone append is not paced, because waiting would group it with
+/// nothing. It bounds the cost of such appends to what compaction absorbs.
+const UNPACED_BACKLOG_MAX: usize = 1024;
 /// The use of a limit at which throttling begins. A full store exceeds it slightly between two evictions.
 const THROTTLE_PERCENT: u64 = 125;
 
@@ -116,7 +119,7 @@ impl Family {
         loop {
             let due_at = local.writer.queue.lock().next_chunk_at();
             let Some(due_at) = due_at else { return };
-            if due_at > Instant::now() {
+            if due_at > Instant::now() && !self.is_unpaced(&master, &local) {
                 sleep_until(due_at).await;
             }
             let mut appends = local.writer.queue.lock().take_chunk();
@@ -133,6 +136,14 @@ impl Family {
                 let _ = sender.send(outcome.clone());
             }
         }
+    }
+
+    /// Returns whether one append waits, and compaction can absorb another chunk.
+    fn is_unpaced(&'static self, master: &MasterContext, local: &Local) -> bool {
+        let backlog =
+            || Index::load(master, self.name).entries.iter().filter(|entry| entry.chunk.level == 0).count();
+        let is_alone = local.writer.queue.lock().appends.len() == 1;
+        is_alone && backlog() < UNPACED_BACKLOG_MAX
     }
 
     /// Rejects the appends to the largest partitions while eviction is not keeping up.
@@ -183,7 +194,8 @@ impl Queue {
         }
         let now = Instant::now();
         let paced_until = self.paced_until.map_or(now, |until| until.max(now));
-        self.paced_until = Some(paced_until + CHUNK_INTERVAL);
+        // Unpaced chunks must not leave a debt that delays later ones by more than one interval.
+        self.paced_until = Some(paced_until.min(now + BURST) + CHUNK_INTERVAL);
         Some(now + (paced_until - now).saturating_sub(BURST))
     }
 

@@ -138,6 +138,24 @@ impl Plan {
         self.metrics().map(selection).collect()
     }
 
+    /// Returns a metric's name together with what distinguishes it from the other metrics of the plan.
+    fn default_label(&self, stat: &MetricStat) -> String {
+        let metric = stat.metric.clone().unwrap_or_default();
+        let others = || self.metrics().map(|(other, _)| other);
+        let other_metrics = || others().filter_map(|other| other.metric.as_ref());
+
+        let namespace =
+            other_metrics().any(|other| other.namespace != metric.namespace).then_some(&metric.namespace);
+        let dimensions = metric.dimensions.iter();
+        let dimensions = dimensions
+            .filter(|(name, value)| other_metrics().any(|other| other.dimensions.get(*name) != Some(value)));
+        let statistic = others().any(|other| other.stat != stat.stat).then_some(&stat.stat);
+        let period = others().any(|other| other.period_s != stat.period_s).then(|| stat.period_s.to_string());
+
+        let words = namespace.into_iter().chain(dimensions.map(|(_, value)| value)).chain([&metric.name]);
+        Vec::from_iter(words.chain(statistic).chain(&period).map(String::as_str)).join(" ")
+    }
+
     /// Computes the queries that set `return_data` from the results for [`Plan::selections`]. Returns each one's index
     /// with its series: several for an array, and otherwise one.
     ///
@@ -155,8 +173,7 @@ impl Plan {
             let periods = merge_units(data.get(position).map_or(&[], Vec::as_slice));
             let points =
                 periods.iter().filter_map(|(at_ms, values)| Some((*at_ms, values.value(*statistic)?)));
-            let name = stat.metric.as_ref().map_or(id, |metric| &metric.name);
-            let label = if label.is_empty() { name } else { label }.clone();
+            let label = if label.is_empty() { self.default_label(stat) } else { label.clone() };
             let period_ms = u64::from(stat.period_s) * 1000;
             evaluator.define_metric(id, TimeSeries { label, period_ms, points: points.collect() });
         }

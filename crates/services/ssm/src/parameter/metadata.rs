@@ -24,9 +24,10 @@ impl Mutation for op::LabelParameterVersion {
 
     fn run(
         tx: &mut Transaction<'_>,
-        _: &Caller,
+        caller: &Caller,
         input: &LabelParameterVersionRequest,
     ) -> Result<LabelParameterVersionResult, Error> {
+        super::write::is_public_and_writable(tx, caller, parse_name(&input.name)?)?;
         let mut parameter = find(tx, parse_name(&input.name)?)?.value;
         let number =
             find_version(tx, &parameter, input.parameter_version.unwrap_or(parameter.latest_version))?.number;
@@ -56,9 +57,10 @@ impl Mutation for op::UnlabelParameterVersion {
 
     fn run(
         tx: &mut Transaction<'_>,
-        _: &Caller,
+        caller: &Caller,
         input: &UnlabelParameterVersionRequest,
     ) -> Result<UnlabelParameterVersionResult, Error> {
+        super::write::is_public_and_writable(tx, caller, parse_name(&input.name)?)?;
         let mut parameter = find(tx, parse_name(&input.name)?)?.value;
         let attached = parameter.labels_of(find_version(tx, &parameter, input.parameter_version)?.number);
         let (removed, invalid): (Vec<String>, Vec<String>) =

@@ -1,6 +1,9 @@
 //! Reads parameters by name.
 
-use std::collections::BTreeSet;
+use super::{arn, public_arn, secret};
+use barque_context::Consistency;
+use barque_service_kit::{Action, Context, read};
+use std::collections::BTreeMap;
 
 use barque_aws_protocol::shape::Timestamp;
 use barque_service_kit::{Access, Error, Page, Query, View};
@@ -19,9 +22,11 @@ const HISTORY_PAGE_SIZE: i32 = 50;
 
 fn get(view: &View<'_>, reference: &str, decrypt: Option<bool>) -> Result<shapes::Parameter, Error> {
     let (id, selector) = parse_reference(view, reference)?;
-    if let Some(value) = barque_compute::image::public_parameter(id).filter(|_| selector.is_none()) {
+    if let Some(value) = barque_compute::image::public_parameter(id).filter(|_| selector.is_none())
+        && view.get::<crate::stored::Parameter>(id)?.is_none()
+    {
         return Ok(shapes::Parameter {
-            arn: Some(format!("arn:aws:ssm:{}::parameter/{id}", view.scope().region)),
+            arn: Some(public_arn(view, id)),
             name: Some(format!("/{id}")),
             r#type: Some(ParameterType::String),
             value: Some(value),
@@ -39,34 +44,75 @@ fn get(view: &View<'_>, reference: &str, decrypt: Option<bool>) -> Result<shapes
         }
     };
     let shape = to_shape(view, &parameter, &find_version(view, &parameter, number)?, decrypt)?;
-    Ok(shapes::Parameter { selector: selector.map(|selector| format!(":{selector}")), ..shape })
+
+    // `a` and `/a` are the same parameter, and clients look for the name that they asked for.
+    let requested =
+        reference.trim_matches(' ').split(':').next().filter(|name| name.ends_with(id) && *name != "arn");
+    let name = requested.map(str::to_owned).or(shape.name.clone());
+    Ok(shapes::Parameter { name, selector: selector.map(|selector| format!(":{selector}")), ..shape })
 }
 
-impl Query for op::GetParameter {
+fn read_access(view: &View<'_>, reference: &str) -> Result<Access, Error> {
+    if reference.starts_with(secret::PREFIX) {
+        return Ok(Access::on(arn(view, reference[1..].split(':').next().unwrap_or_default())));
+    }
+    access(view, parse_reference(view, reference)?.0)
+}
+
+/// Reads parameters, and the secrets that parameters stand for.
+pub(crate) struct Reader;
+
+impl Action<op::GetParameter> for Reader {
     const FIELDS: &'static [&'static str] = &["Name", "WithDecryption"];
+    const IS_AUDITED: bool = false;
 
     fn access(view: &View<'_>, input: &GetParameterRequest) -> Result<Vec<Access>, Error> {
-        Ok(vec![access(view, parse_reference(view, &input.name)?.0)?])
+        Ok(vec![read_access(view, &input.name)?])
     }
 
-    fn run(view: &View<'_>, input: &GetParameterRequest) -> Result<GetParameterResult, Error> {
-        Ok(GetParameterResult { parameter: Some(get(view, &input.name, input.with_decryption)?) })
+    async fn run(&self, context: &Context, input: &GetParameterRequest) -> Result<GetParameterResult, Error> {
+        let decrypt = input.with_decryption;
+        let parameter = match input.name.strip_prefix(secret::PREFIX) {
+            Some(reference) => secret::get(context, reference, decrypt).await?,
+            None => {
+                read(&context.master, Consistency::Linearizable, |view| get(view, &input.name, decrypt))
+                    .await?
+            }
+        };
+        Ok(GetParameterResult { parameter: Some(parameter) })
     }
 }
 
-impl Query for op::GetParameters {
+impl Action<op::GetParameters> for Reader {
     const FIELDS: &'static [&'static str] = &["Names", "WithDecryption"];
+    const IS_AUDITED: bool = false;
 
     fn access(view: &View<'_>, input: &GetParametersRequest) -> Result<Vec<Access>, Error> {
-        input.names.iter().map(|name| access(view, parse_reference(view, name)?.0)).collect()
+        input.names.iter().map(|name| read_access(view, name)).collect()
     }
 
-    fn run(view: &View<'_>, input: &GetParametersRequest) -> Result<GetParametersResult, Error> {
+    async fn run(
+        &self,
+        context: &Context,
+        input: &GetParametersRequest,
+    ) -> Result<GetParametersResult, Error> {
+        let decrypt = input.with_decryption;
+        // AWS returns each name once, in alphabetical order.
+        let get_all = |view: &View<'_>| {
+            Ok::<_, Error>(BTreeMap::from_iter(
+                input.names.iter().map(|name| (name, get(view, name, decrypt))),
+            ))
+        };
+        let outcomes = read(&context.master, Consistency::Linearizable, get_all).await?;
+
         let mut found = Vec::new();
         let mut invalid = Vec::new();
-        // AWS returns each name once, in alphabetical order.
-        for name in BTreeSet::from_iter(&input.names) {
-            match get(view, name, input.with_decryption) {
+        for (name, outcome) in outcomes {
+            let outcome = match name.strip_prefix(secret::PREFIX) {
+                Some(reference) => secret::get(context, reference, decrypt).await,
+                None => outcome,
+            };
+            match outcome {
                 Ok(parameter) => found.push(parameter),
                 Err(error)
                     if [code::PARAMETER_NOT_FOUND, code::PARAMETER_VERSION_NOT_FOUND]

@@ -31,7 +31,6 @@ impl Mutation for op::PutParameter {
         "AllowedPattern",
         "Tags",
         "Tier",
-        "DataType=text",
         "KeyId=alias/aws/ssm",
     ];
 
@@ -49,7 +48,10 @@ impl Mutation for op::PutParameter {
     ) -> Result<PutParameterResult, Error> {
         let id = parse_name(&input.name)?;
         let name = input.name.trim_matches(' ');
-        check_new_name(tx, id, name)?;
+        if !is_public_and_writable(tx, caller, id)? {
+            check_unreserved(id, name)?;
+        }
+        check_size(tx, id)?;
         let overwrite = input.overwrite == Some(true);
         let tags = to_tags(input.tags.as_deref().unwrap_or_default());
         if overwrite && !tags.is_empty() {
@@ -92,7 +94,16 @@ impl Mutation for op::PutParameter {
     }
 }
 
-fn check_new_name(view: &View<'_>, id: &str, name: &str) -> Result<(), Error> {
+/// Returns whether a parameter is public. Every team reads those, so only an administrator can change one.
+pub(super) fn is_public_and_writable(view: &View<'_>, caller: &Caller, id: &str) -> Result<bool, Error> {
+    let is_public = id.starts_with(super::PUBLIC_PREFIX);
+    if is_public && !view.master().is_some_and(|master| master.is_administrator(&caller.principal)) {
+        return Err(Error::new(Code::AccessDenied, format!("No access to reserved parameter name: /{id}.")));
+    }
+    Ok(is_public)
+}
+
+fn check_unreserved(id: &str, name: &str) -> Result<(), Error> {
     if id.split_once('/').is_some_and(|(first, _)| first.eq_ignore_ascii_case("aws")) {
         return Err(Error::new(Code::AccessDenied, format!("No access to reserved parameter name: {name}.")));
     }
@@ -101,6 +112,10 @@ fn check_new_name(view: &View<'_>, id: &str, name: &str) -> Result<(), Error> {
             r#"Parameter name: can't be prefixed with "aws" or "ssm" (case-insensitive)."#,
         ));
     }
+    Ok(())
+}
+
+fn check_size(view: &View<'_>, id: &str) -> Result<(), Error> {
     if id.split('/').count() > LEVELS_MAX {
         let message = format!("A parameter name hierarchy can have a maximum of {LEVELS_MAX} levels.");
         return Err(Error::new(code::HIERARCHY_LEVEL_LIMIT_EXCEEDED, message));
@@ -214,10 +229,11 @@ impl Mutation for op::DeleteParameter {
 
     fn run(
         tx: &mut Transaction<'_>,
-        _: &Caller,
+        caller: &Caller,
         input: &DeleteParameterRequest,
     ) -> Result<DeleteParameterResult, Error> {
         let parameter = find(tx, parse_name(&input.name)?)?;
+        is_public_and_writable(tx, caller, &parameter.id())?;
         tx.delete::<Parameter>(&parameter.id())?;
         Ok(DeleteParameterResult {})
     }
@@ -232,12 +248,13 @@ impl Mutation for op::DeleteParameters {
 
     fn run(
         tx: &mut Transaction<'_>,
-        _: &Caller,
+        caller: &Caller,
         input: &DeleteParametersRequest,
     ) -> Result<DeleteParametersResult, Error> {
         let mut deleted = Vec::new();
         let mut invalid = Vec::new();
         for name in BTreeSet::from_iter(&input.names) {
+            is_public_and_writable(tx, caller, parse_name(name)?)?;
             let list = if tx.delete::<Parameter>(parse_name(name)?)? { &mut deleted } else { &mut invalid };
             list.push(name.clone());
         }
