@@ -217,7 +217,7 @@ fn wrong_region(signed: &str, served: &str) -> Error {
     let message = format!(
         "Credential should be scoped to a valid region, not '{signed}'. This endpoint serves '{served}': set \
          the client's region to it (AWS_REGION={served}), or start a new installation with \
-         `barque dev --region {signed} --data-dir DIR`."
+         `barque init --region {signed}` or `barque dev --region {signed} --data-dir DIR`."
     );
     Error::new(Code::InvalidSignature, message)
 }

@@ -23,6 +23,8 @@ pub(super) struct AgentPlan {
     token: JoinToken,
     /// The agent's existing certificate, if it is still usable.
     credentials: Option<Credentials>,
+    /// Whether neither an option nor an earlier installation names the zone.
+    has_default_zone: bool,
 }
 
 /// Returns the settings in effect for a configuration.
@@ -72,6 +74,7 @@ impl AgentPlan {
         checks: &mut Preflight,
     ) -> Result<Self, Error> {
         let stored = Stored::read(Service::Agent)?;
+        let has_default_zone = options.zone.is_none() && stored.is_none();
         let mut table = stored.as_ref().map(|stored| stored.table.clone()).unwrap_or_default();
         options.apply(&mut table, Stored::installed(Service::Master)?.as_ref())?;
         let grant = token.grant();
@@ -108,7 +111,7 @@ impl AgentPlan {
             None => token::check_expiry(&token)?,
         }
         checks.agent_host(&config).await;
-        Ok(Self { table, config, token, credentials })
+        Ok(Self { table, config, token, credentials, has_default_zone })
     }
 
     /// Returns the masters to contact.
@@ -121,9 +124,15 @@ impl AgentPlan {
     }
 
     /// Checks that the masters are reachable and would accept this agent.
-    pub(super) async fn check_masters(&self, checks: &mut Preflight) -> Result<(), Error> {
+    pub(super) async fn check_masters(&mut self, checks: &mut Preflight) -> Result<(), Error> {
         checks.masters(&self.seeds(), &self.security(None)?).await?;
-        self.check_registration().await.map(drop)
+        let region = self.check_registration().await?.region;
+
+        if self.has_default_zone {
+            crate::scope::set_default_zone(&mut self.table, &region);
+            self.config.zone = settings(self.table.clone())?.zone;
+        }
+        Ok(())
     }
 
     /// Returns the transport security for `credentials`, or for a host that has only the token.

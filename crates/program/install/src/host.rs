@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs, UdpSocket};
 use toml::Table;
 
 /// The zone of a host for which none is given.
-const DEFAULT_ZONE: &str = "us-east-1a";
+pub(super) const DEFAULT_ZONE: &str = "us-east-1a";
 /// An address from a documentation range (TEST-NET-1), which only the default route matches.
 const ANY_REMOTE_ADDRESS: &str = "192.0.2.1:9";
 
@@ -19,7 +19,7 @@ pub(crate) struct HostOptions {
     /// Name of this host, unique in the installation [default: the host name]
     #[arg(long)]
     pub(super) name: Option<String>,
-    /// Availability zone of this host [default: us-east-1a]
+    /// Availability zone of this host [default: the region's first, such as us-east-1a]
     #[arg(long)]
     pub(super) zone: Option<String>,
     /// IP address at which other hosts reach this one [default: that of the route to the masters, or of the

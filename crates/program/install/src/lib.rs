@@ -20,6 +20,7 @@ mod layout;
 mod master;
 mod membership;
 mod owner;
+mod scope;
 mod service;
 mod token;
 mod uninstall;
@@ -28,8 +29,7 @@ pub(crate) use host::HostOptions;
 pub(crate) use layout::PREVIOUS_PREFIX;
 pub(crate) use master::recovery::MasterService;
 pub use token::JoinTokenOptions;
-pub use uninstall::UninstallOptions;
-pub use uninstall::remove_dev_network;
+pub use uninstall::{UninstallOptions, remove_dev_network};
 
 use agent::AgentPlan;
 use barque_daemon::error::Error;
@@ -61,6 +61,8 @@ pub struct InitOptions {
     agent: bool,
     #[command(flatten)]
     host: HostOptions,
+    #[command(flatten)]
+    scope: scope::ScopeOptions,
 }
 
 /// Options of `barque join`.
@@ -98,7 +100,7 @@ async fn init(options: InitOptions) -> Result<(), Error> {
     let _lock = service::lock_host().map_err(unchanged)?;
     let plan = async {
         let mut checks = Preflight::default();
-        let master = MasterPlan::first(&options.host, &mut checks)?;
+        let master = MasterPlan::first(&options.host, &options.scope, &mut checks)?;
         let token = master.agent_token(None)?;
         agent::check_same_installation(&token)?;
         let mut agent = None;
@@ -146,7 +148,7 @@ async fn plan_join(options: &JoinOptions) -> Result<(Option<MasterPlan>, Option<
         master = Some(plan);
     }
     if has_agent {
-        let plan =
+        let mut plan =
             AgentPlan::new(&host, options.cluster.as_deref(), options.master, token, &mut checks).await?;
         plan.check_masters(&mut checks).await?;
         agent = Some(plan);

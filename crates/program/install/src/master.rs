@@ -7,6 +7,7 @@ use super::host::{self, HostOptions};
 use super::layout::{self, CA_FILE, LEFT_MARKER, Stored};
 use super::service::{self, Service};
 use super::{credentials, membership, report, token, warn};
+use crate::scope::{self, ScopeOptions};
 use barque_daemon::error::Error;
 use barque_daemon::server::ServerConfig;
 use barque_daemon::server::settings::startup;
@@ -130,11 +131,17 @@ fn check_no_unknown_data() -> Result<(), Error> {
 
 impl MasterPlan {
     /// Plans the first master of a new installation, or the completion or resumption of an earlier one.
-    pub(super) fn first(options: &HostOptions, checks: &mut Preflight) -> Result<Self, Error> {
+    pub(super) fn first(
+        options: &HostOptions,
+        scope: &ScopeOptions,
+        checks: &mut Preflight,
+    ) -> Result<Self, Error> {
         let is_obsolete =
             |old: &Existing| old.is_uninstalled && (Path::new(LEFT_MARKER).exists() || !old.has_data());
         let (table, ca, obsolete_dir) = match Existing::read()? {
-            Some(old) if is_obsolete(&old) => (new_installation(options)?, None, Some(old.config.data_dir)),
+            Some(old) if is_obsolete(&old) => {
+                (new_installation(options, scope)?, None, Some(old.config.data_dir))
+            }
             Some(old) if !old.is_uninstalled && !old.config.join.is_empty() => {
                 return Err(
                     "this host has joined an existing installation as a master: run `barque join-token` \
@@ -144,10 +151,13 @@ impl MasterPlan {
             }
             // A run that failed before the first start may have used a wrong name or address.
             Some(old) if !old.has_data() && old.config.masters.len() == 1 => {
-                (with_initial_member(configure(old.table.clone(), options, &[])?)?, old.ca()?, None)
+                let mut table = configure(old.table.clone(), options, &[])?;
+                scope.apply(&mut table, options.zone.as_deref());
+                (with_initial_member(table)?, old.ca()?, None)
             }
             Some(old) => {
                 barque_storage::check_format(&old.config.data_dir)?;
+                scope.check_unchanged(&old.config.region, &old.config.account)?;
                 let table = configure(old.table.clone(), options, &[])?;
                 host::check_unchanged(&old.table, &table, &IDENTIFYING_KEYS)?;
                 let ca = old.ca()?.ok_or(
@@ -158,7 +168,7 @@ impl MasterPlan {
             None => {
                 check_no_unknown_data()?;
                 let ca = Path::new(CA_FILE).exists().then(|| authority::read(Path::new(CA_FILE)));
-                (new_installation(options)?, ca.transpose()?, None)
+                (new_installation(options, scope)?, ca.transpose()?, None)
             }
         };
         let config = parse(&table)?;
@@ -210,7 +220,8 @@ impl MasterPlan {
         if let Some(old) = current {
             host::check_unchanged(&old.table, &table, &IDENTIFYING_KEYS)?;
         } else {
-            if let Some(member) = membership::find(&status.masters, &own)? {
+            let member = membership::find(&status.masters, &own)?;
+            if let Some(member) = member {
                 table.insert("zone".into(), member.zone.clone().into());
             }
             check_not_serving(&admin, reused, &status).await?;
@@ -218,6 +229,10 @@ impl MasterPlan {
             let others = masters.iter().filter(|address| **address != own.control_addr);
             table.insert("join".into(), others.cloned().collect::<Vec<_>>().into());
             inherit_settings(&mut table, &ca, &own.name, &status).await?;
+            if options.zone.is_none() && member.is_none() {
+                let region = parse(&table)?.region;
+                scope::set_default_zone(&mut table, &region);
+            }
             let peers =
                 status.masters.iter().filter(|master| master.role == "LEADER" && master.name != own.name);
             checks.raft_ports(peers.map(|master| master.raft.as_str())).await;
@@ -388,8 +403,9 @@ async fn inherit_settings(
     Ok(())
 }
 
-fn new_installation(options: &HostOptions) -> Result<Table, Error> {
+fn new_installation(options: &HostOptions, scope: &ScopeOptions) -> Result<Table, Error> {
     let mut table = configure(Table::new(), options, &[])?;
+    scope.apply(&mut table, options.zone.as_deref());
     table.insert("cluster_id".into(), format!("{:016x}", rand::random::<u64>()).into());
     with_initial_member(table)
 }

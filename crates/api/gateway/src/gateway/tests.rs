@@ -40,7 +40,7 @@ async fn rejects_invalid_credentials_like_aws() {
     let check = async |name: &str, expected: expect_test::Expect| {
         expected.assert_eq(&respond_to(&recorded(name)).await);
     };
-    check("wrong-region", expect![[r#"400 {"__type":"InvalidSignatureException","message":"Credential should be scoped to a valid region, not 'eu-west-1'. This endpoint serves 'us-east-1': set the client's region to it (AWS_REGION=us-east-1), or start a new installation with `barque dev --region eu-west-1 --data-dir DIR`."}"#]]).await;
+    check("wrong-region", expect![[r#"400 {"__type":"InvalidSignatureException","message":"Credential should be scoped to a valid region, not 'eu-west-1'. This endpoint serves 'us-east-1': set the client's region to it (AWS_REGION=us-east-1), or start a new installation with `barque init --region eu-west-1` or `barque dev --region eu-west-1 --data-dir DIR`."}"#]]).await;
     check("unknown-key", expect![[r#"400 {"__type":"UnrecognizedClientException","message":"The security token included in the request is invalid."}"#]]).await;
     check("wrong-secret", expect![[r#"400 {"__type":"InvalidSignatureException","message":"The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details."}"#]]).await;
     check("session-token", expect![[r#"400 {"__type":"UnrecognizedClientException","message":"The security token included in the request is invalid."}"#]]).await;

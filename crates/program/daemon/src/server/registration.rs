@@ -98,6 +98,7 @@ impl RegistrationService for Registrations {
                 conflicting_instance: conflicting.map(|other| other.id.to_string()).unwrap_or_default(),
                 is_connected: own.and_then(|id| state.instance(id)).is_some_and(|own| own.connected),
                 grant: grant.as_ref().map(Grant::to_string).unwrap_or_default(),
+                region: self.operations.scope().region.clone(),
             }
         })))
     }
