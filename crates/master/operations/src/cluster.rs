@@ -16,6 +16,7 @@ use barque_model::{
 use barque_reconcile::{Reservation, reservation};
 use barque_replica::Consistency;
 use barque_state::command::{CommitWith, CreateCluster, DeleteCluster, UpdateCluster};
+use barque_state::store::{Commit, Write};
 use barque_state::{CapacityRejection, Command, Rejection, State};
 use std::sync::Arc;
 
@@ -192,6 +193,8 @@ impl Operations {
             default_namespace.as_deref().map(|text| self.default_namespace(state, text)).transpose()
         });
         let (default_namespace_arn, creation) = resolved.await?.unzip();
+        // Finding the owner reads the state, so it cannot be part of the read above.
+        let creation = creation.map(|commit| commit.map(|commit| charged_to(commit, self.current_owner())));
 
         let command = UpdateCluster {
             name: name.clone(),
@@ -397,4 +400,14 @@ fn view(operations: &Operations, state: &State, cluster: &Arc<Cluster>) -> Clust
         reservation: reservation(state, &cluster.name),
         fargate: fargate_counts,
     }
+}
+
+/// Charges `owner` for the rows that `commit` creates.
+fn charged_to(mut commit: Commit, owner: Option<String>) -> Commit {
+    for write in &mut commit.writes {
+        if let Write::Put { row, .. } = write {
+            Arc::make_mut(row).owner = owner.clone().unwrap_or_default();
+        }
+    }
+    commit
 }

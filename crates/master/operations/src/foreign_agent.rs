@@ -7,17 +7,15 @@
 use crate::instance::InstanceView;
 use crate::{Caller, Consistency, OperationError, Operations, resolve};
 use barque_context::access::{Permission, ResourceType};
-use barque_model::attribute;
 use barque_model::device::Device;
 use barque_model::id::{ClusterName, InstanceId};
 use barque_model::task::NetworkBinding;
 use barque_model::{
     Attribute, ContainerReport, ContainerState, Port, Resources, Tag, TaskReport, TaskStatus, Timestamp,
-    Verbatim, limits, tag,
+    Verbatim, attribute, limits, tag,
 };
-use barque_state::Command;
-use barque_state::State;
 use barque_state::command::{RegisterInstance, ReportTasks};
+use barque_state::{Command, State};
 
 /// Maximum attributes per instance, the same as for agent sessions.
 const ATTRIBUTES_MAX: usize = 256;
@@ -107,6 +105,9 @@ impl Operations {
         let granted: Vec<&str> = granted.copied().collect();
         let claims_role =
             machine.attributes.iter().any(|attribute| granted.contains(&attribute.name.as_str()));
+        // A host in the Fargate pool receives the secrets of other clusters.
+        let claims_pool =
+            machine.attributes.iter().any(|each| each.name == barque_model::fargate::POOL_ATTRIBUTE);
         let required = |_: &State| {
             let register =
                 Permission::new("ecs:RegisterContainerInstance").on_cluster(cluster).tags(&machine.tags);
@@ -114,6 +115,7 @@ impl Operations {
             [register.affects(ResourceType::Instance, &machine.instance)]
                 .into_iter()
                 .chain(claims_role.then_some(grant))
+                .chain(claims_pool.then(|| Permission::new("barque:GrantFargateRole")))
                 .collect()
         };
         let authorized = self.authorize_all(Consistency::Linearizable, required).await?;

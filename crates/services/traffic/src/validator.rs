@@ -73,7 +73,7 @@ impl RoutingValidator for Validator {
         }
 
         let view = View::new(state, master.replica().now(), master.scope(), None);
-        let mut tx = Transaction::new(view, rand::random()).charged_to(master.current_owner());
+        let mut tx = Transaction::new(view, rand::random());
         let namespace = cloud_map::Namespace {
             id: format!("ns-{}", tx.random_string(b"abcdefghijklmnopqrstuvwxyz234567", 16)),
             name: name.to_owned(),

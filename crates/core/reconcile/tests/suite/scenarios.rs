@@ -184,7 +184,7 @@ fn enforces_and_reports_placement_constraints() {
         i2 1 running, i3 1 running
         PRIMARY web:1 IN_PROGRESS"#]],
     );
-    expect![[r#"(service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) encountered error "MemberOf placement constraint unsatisfied.". In detail: not a member of: attribute:ecs.availability-zone != a (3 instances: 2 distinctInstance, 1 memberOf)."#]].assert_eq(&world.events(1));
+    expect![[r#"(service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) encountered error "MemberOf placement constraint unsatisfied.". In detail: not a member of: attribute:ecs.availability-zone != a (3 instances: 2 distinctInstance, 1 memberOf). To run the task, change the constraint, or add the attribute to an agent's `attributes`."#]].assert_eq(&world.events(1));
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn waits_for_capacity_and_reports_missing_resource() {
     let large = world.settle().definition("web", 5000);
     world.deploy(&large).settle();
     expect![[r#"
-        (service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) has insufficient memory available. In detail: memory: 2680 free of 5000 required (1 instance: 1 memory).
+        (service web) was unable to place a task because no container instance met all of its requirements. The closest matching (container-instance *) has insufficient memory available. In detail: memory: 2680 free of 5000 required (1 instance: 1 memory). To run the task, join a host with more memory, or raise an agent's `memory_mib`.
         (service web) has stopped 1 running tasks: (task *)."#]].assert_eq(&world.events(2));
     let planned = world.plan();
     expect!["failed to place 1: 1 instance: 1 memory"].assert_eq(&planned.report.to_string());

@@ -116,12 +116,14 @@ fn new_definition(state: &State, spec: &TaskDefinitionSpec) -> Checked {
 /// redefine their instance.
 fn registration(state: &State, register: &RegisterInstance) -> Checked {
     let mut names = register.attributes.iter().map(|attribute| attribute.name.as_str());
-    if let Some(name) = names
-        .find(|name| [managed::KEYS_CAPABILITY, NODE_CAPABILITY, SECRET_FILES, POOL_ATTRIBUTE].contains(name))
+    if let Some(name) =
+        names.find(|name| [managed::KEYS_CAPABILITY, NODE_CAPABILITY, SECRET_FILES].contains(name))
     {
         return Err(OperationError::invalid(format!("Only Barque's agent can set the attribute '{name}'.")));
     }
-    if state.instance(register.id).is_some_and(|instance| instance.is_in_fargate_pool()) {
+    // Only a caller that may grant the role can claim the attribute.
+    let claims_pool = register.attributes.iter().any(|attribute| attribute.name == POOL_ATTRIBUTE);
+    if !claims_pool && state.instance(register.id).is_some_and(|instance| instance.is_in_fargate_pool()) {
         return Err(OperationError::invalid(
             "The container instance belongs to the Fargate pool. Only its agent can register it.",
         ));

@@ -59,7 +59,10 @@ fn rejects_access_beyond_the_task() {
         }),
         ("shared volume", |spec| add_volume(spec, |volume| volume.scope = Some(VolumeScope::Shared))),
         ("type of the volume", |spec| {
-            spec.volumes.push(Volume { name: "data".into(), source: VolumeSource::AtLaunch })
+            spec.volumes.push(Volume {
+                name: "data".into(),
+                source: VolumeSource::Efs(barque_model::volume::EfsVolume::default()),
+            })
         }),
         ("networkMode host", |spec| spec.network_mode = NetworkMode::Host),
         ("pidMode host", |spec| spec.pid_mode = Some(PidMode::Host)),
@@ -101,4 +104,15 @@ fn container_gets_only_listed_paths_and_no_raw_sockets() {
     let policy = TaskPolicy { allowed_read_only_paths: vec!["/srv/volume".into()], ..untrusted() };
     policy.admit(&mut container).unwrap();
     assert_eq!(container.linux.capabilities_drop, ["NET_RAW"]);
+}
+
+#[test]
+fn fargate_allows_only_its_own_exceptions() {
+    for (capability, is_allowed) in [("SYS_PTRACE", true), ("NET_ADMIN", false)] {
+        let mut spec = spec();
+        linux(&mut spec).capabilities_add.push(capability.into());
+
+        assert_eq!(admit_spec(&spec, false, true).is_ok(), is_allowed, "{capability}");
+        assert!(admit_spec(&spec, false, false).is_err(), "{capability}");
+    }
 }
