@@ -337,3 +337,20 @@ async fn rejects_invalid_settings() {
         assert!(error.code == Code::Validation && error.message.contains(expected), "{operation}: {error}");
     }
 }
+
+#[tokio::test]
+async fn driver_receives_the_mixed_instances_policy() {
+    let fleet = Fleet::start().await;
+    let template = fleet.group().await["LaunchTemplate"]["LaunchTemplateId"].clone();
+    let overrides = json!([{"InstanceType": "r5.large"}, {"InstanceType": "m5.large"}]);
+    let policy = json!({"LaunchTemplate": {"LaunchTemplateSpecification": {"LaunchTemplateId": template, "Version": "1"}, "Overrides": overrides}});
+    fleet.call("UpdateAutoScalingGroup", json!({"MixedInstancesPolicy": policy})).await;
+    fleet.resize(1).await;
+
+    let group = fleet.group().await;
+    let launch = fleet.driver.launched.lock().unwrap()[0].clone();
+    assert_eq!(group["MixedInstancesPolicy"]["LaunchTemplate"]["Overrides"], overrides);
+    assert_eq!(launch.mixed_instances, Some(group["MixedInstancesPolicy"].to_string()));
+    assert_eq!(launch.instance_type, "r5.large");
+    assert!(group["LaunchTemplate"].is_null(), "{group}");
+}

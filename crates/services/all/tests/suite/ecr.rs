@@ -120,14 +120,11 @@ async fn creates_describes_and_deletes_repositories() {
         json!({"repositoryName": "Web"}),
         json!({"repositoryName": "a//b"}),
         json!({"repositoryName": "api", "registryId": "111111111111"}),
-        json!({"repositoryName": "api", "imageScanningConfiguration": {"scanOnPush": true}}),
         json!({"repositoryName": "api", "encryptionConfiguration": {"encryptionType": "KMS"}}),
         json!({"repositoryName": "api", "imageTagMutability": "IMMUTABLE_WITH_EXCLUSION"}),
     ] {
         assert_eq!(ecr.error("CreateRepository", invalid).await, "InvalidParameterException");
     }
-    let scan = json!({"imageScanningConfiguration": {"scanOnPush": true}});
-    assert_eq!(ecr.error("PutImageScanningConfiguration", scan).await, "InvalidParameterException");
     let created = ecr.ok("CreateRepository", json!({"repositoryName": "team/api"})).await;
     assert_eq!(created["repository"]["repositoryUri"], "127.0.0.1:7030/team/api");
     let first = ecr.master.ok("ecr:DescribeRepositories", json!({"maxResults": 1})).await;

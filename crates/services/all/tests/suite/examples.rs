@@ -18,6 +18,7 @@ const FAILING: &[(&str, &str)] = &[
     ("autoscaling:SetInstanceHealth", "ValidationException"),
     ("autoscaling:SetInstanceProtection", "ValidationException"),
     ("autoscaling:TerminateInstanceInAutoScalingGroup", "ValidationException"),
+    ("ecr:DescribeImageScanFindings", "ScanNotFoundException"),
     ("iam:DeleteLoginProfile", "NoSuchEntity"),
     ("sts:AssumeRoleWithWebIdentity", "InvalidIdentityToken"),
 ];

@@ -11,9 +11,12 @@ This page lists every operation of the AWS services that Barque serves besides [
 
 - **supported**: The operation takes effect. A request that sets one of its refused fields is rejected with an error
   that names the field. If values follow `=`, only those values are accepted.
-- **recorded only**: Barque stores and returns the input, which has no other effect.
-- **refused**: The operation returns a 400 error that names it: `UnknownOperationException`, or `InvalidAction` in XML.
-  So does every operation of a service that is not on this page.
+- **recorded only**: Barque stores and returns the input, which has no other effect. The same holds for recorded
+  fields. `barque recorded` lists those in use, each with what does not happen as a result.
+- **refused**: The operation returns a 400 error that names it: `UnknownOperationException`, `InvalidAction` in XML, or
+  `UnsupportedOperation` in EC2. So does every operation of a service that is not on this page.
+
+[Refused settings](refusals.md) gives the reason for each refusal.
 ";
 
 #[test]

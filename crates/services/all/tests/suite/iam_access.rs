@@ -196,3 +196,25 @@ async fn operator_gains_nothing_by_renaming_its_user() {
         master.operations.replica().with_state(|state| state.revocations()["operator/ann"].revoked_at);
     assert!(!is_allowed(&master, &operator(revoked_at.plus_ms(1)), "AttachUserPolicy", attach).await);
 }
+
+#[tokio::test]
+async fn joining_the_fargate_pool_needs_its_own_permission() {
+    let master = Master::start().await;
+    let services = barque_services::build();
+    let call = async |user: &str, actions: &[&str], action: &str, input: Value| {
+        let principal =
+            master.user(user, &[json!({"Effect": "Allow", "Action": actions, "Resource": "*"})]).await;
+        let requester = Requester { principal, access_key_id: None, source: None, is_tls: false };
+        services.invoke(&master.operations, &requester, action, input).await
+    };
+    call("creator", &["ecs:*"], "ecs:CreateCluster", json!({"clusterName": "team"})).await.unwrap();
+
+    let resource = |name| json!({"name": name, "type": "INTEGER", "integerValue": 1024});
+    let host = json!({"cluster": "team", "totalResources": [resource("CPU"), resource("MEMORY")],
+        "attributes": [{"name": barque_model::fargate::POOL_ATTRIBUTE}]});
+    let register = "ecs:RegisterContainerInstance";
+
+    let error = call("team", &["ecs:*", "barque:GrantHostRoles"], register, host.clone()).await.unwrap_err();
+    assert!(error.message.contains("barque:GrantFargateRole"), "{error}");
+    call("operator", &["ecs:*", "barque:Grant*"], register, host).await.unwrap();
+}

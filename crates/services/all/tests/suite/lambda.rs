@@ -273,10 +273,8 @@ async fn rejects_invalid_input_with_its_cause() {
         (json!({"Environment": {"Variables": {"AWS_LAMBDA_RUNTIME_API": "x"}}}), "is reserved"),
         (json!({"Environment": {"Variables": {"LONG": "x".repeat(4096)}}}), "4 KB"),
         (json!({"Timeout": 901}), "Timeout"),
-        (json!({"Publish": true}), "Publish"),
         (json!({"VpcConfig": {"SubnetIds": ["subnet-1"]}}), "VpcConfig"),
         (zipped("AAAA"), "Could not unzip"),
-        (zipped(ZIP), "[functions.runtimes]"),
     ];
     for (changes, cause) in cases {
         let mut input = definition("g");
@@ -315,4 +313,83 @@ async fn upload_deletes_old_zip_files_that_no_function_names() {
     let input = json!({"FunctionName": "g", "Role": ROLE, "Code": {"ZipFile": ZIP}, "Runtime": "python3.13", "Handler": "a.b"});
     master.ok("lambda:CreateFunction", input).await;
     assert_eq!([blobs.head(&paths[0]).await.is_ok(), blobs.head(&paths[1]).await.is_ok()], [false, true]);
+}
+
+#[tokio::test]
+async fn function_without_a_runtime_image_fails_only_when_invoked() {
+    let master = start(&Arc::default()).await;
+    let input = json!({"FunctionName": "g", "Role": ROLE, "Code": {"ZipFile": ZIP}, "Runtime": "python3.13", "Handler": "a.b"});
+    master.ok("lambda:CreateFunction", input).await;
+
+    let error = master.rejected("lambda:Invoke", json!({"FunctionName": "g"})).await;
+    assert!(error.message.contains("[functions.runtimes]"), "{error}");
+}
+
+#[tokio::test]
+async fn version_keeps_its_configuration_and_its_tasks_across_updates() {
+    let master = start(&Arc::default()).await;
+    add_instance(&master).await;
+    let function = json!({"FunctionName": "f"});
+    for _ in 0..2 {
+        assert_eq!(master.ok("lambda:PublishVersion", function.clone()).await["Version"], "1");
+    }
+    master
+        .ok("lambda:CreateAlias", json!({"FunctionName": "f", "Name": "live", "FunctionVersion": "1"}))
+        .await;
+    let live = json!({"FunctionName": format!("{FUNCTION}:live")});
+    let before = master.ok("lambda:Invoke", live.clone()).await;
+
+    master
+        .ok(
+            "lambda:UpdateFunctionConfiguration",
+            json!({"FunctionName": "f", "Environment": {"Variables": {}}, "TracingConfig": {"Mode": "Active"}}),
+        )
+        .await;
+    assert_eq!(master.ok("lambda:Invoke", live.clone()).await, before);
+    assert_eq!(before["ExecutedVersion"], "1");
+    assert_ne!(master.ok("lambda:Invoke", function.clone()).await["Payload"], before["Payload"]);
+    let published = master.ok("lambda:GetFunctionConfiguration", live.clone()).await;
+    assert_eq!(published["Environment"]["Variables"]["TOKEN"], "hunter2");
+    assert_eq!(published["TracingConfig"]["Mode"], "PassThrough");
+
+    assert_eq!(master.ok("lambda:PublishVersion", function.clone()).await["TracingConfig"]["Mode"], "Active");
+    let routing = json!({"AdditionalVersionWeights": {"2": 1.0}});
+    master
+        .ok("lambda:UpdateAlias", json!({"FunctionName": "f", "Name": "live", "RoutingConfig": routing}))
+        .await;
+    assert_eq!(master.ok("lambda:Invoke", live.clone()).await["ExecutedVersion"], "2");
+
+    for qualifier in ["1", "2", "live", "$LATEST"] {
+        master.rejected("lambda:DeleteFunction", json!({"FunctionName": "f", "Qualifier": qualifier})).await;
+    }
+    master.rejected("lambda:UpdateFunctionConfiguration", json!({"FunctionName": "f:1", "Timeout": 9})).await;
+
+    // As on AWS, a permission on the function does not extend to its aliases.
+    let user =
+        master.user("ann", &[json!({"Effect": "Allow", "Action": "lambda:*", "Resource": FUNCTION})]).await;
+    assert_eq!(master.call_as(&user, "lambda:Invoke", live).await.unwrap_err().code, Code::AccessDenied);
+
+    let on_versions = json!({"Effect": "Allow", "Action": "lambda:*", "Resource": format!("{FUNCTION}:*")});
+    let user = master.user("bob", &[on_versions]).await;
+    assert_eq!(
+        master.call_as(&user, "lambda:DeleteFunction", function).await.unwrap_err().code,
+        Code::AccessDenied
+    );
+}
+
+#[tokio::test]
+async fn zip_file_is_kept_until_no_version_names_it() {
+    let master = start(&Arc::default()).await;
+    let count = async || futures::StreamExt::count(master.operations.blobs().unwrap().list(None)).await;
+    let input = json!({"FunctionName": "g", "Role": ROLE, "Code": {"ZipFile": ZIP}, "Runtime": "python3.13", "Handler": "a.b", "Publish": true});
+    master.ok("lambda:CreateFunction", input).await;
+
+    master
+        .ok("lambda:UpdateFunctionCode", json!({"FunctionName": "g", "ZipFile": ZIP, "Publish": true}))
+        .await;
+    assert_eq!(count().await, 2);
+    master.ok("lambda:DeleteFunction", json!({"FunctionName": "g:2"})).await;
+    assert_eq!(count().await, 2);
+    master.ok("lambda:DeleteFunction", json!({"FunctionName": "g"})).await;
+    assert_eq!(count().await, 0);
 }

@@ -92,7 +92,7 @@ async fn unsupported_attributes_accept_only_their_defaults() {
         assert_eq!(elb.call("ModifyLoadBalancerAttributes", input).await, defaults);
     }
     for (key, value) in [
-        ("waf.fail_open.enabled", "true"),
+        ("routing.http.x_amzn_tls_kx.enabled", "true"),
         ("load_balancing.cross_zone.enabled", "false"),
         ("idle_timeout.timeout_seconds", "4001"),
         ("routing.http.desync_mitigation_mode", "off"),

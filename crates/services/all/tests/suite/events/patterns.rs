@@ -62,8 +62,8 @@ fn transformer_quotes_values_outside_strings() {
     let paths = json!({"s": "$.d.s", "n": "$.d.list[1]", "gone": "$.x"});
     let parse =
         |template: &str| Transformer::parse(&json!({"InputPathsMap": paths, "InputTemplate": template}));
-    let transformer = parse(r#"{"s":<s>,"n":<n>,"t":"<s> <n><gone> <b> <aws.events.rule-name>"}"#).unwrap();
+    let transformer = parse(r#"{"s":<s>,"n":<n>,"t":"<s> <n><gone> <b c> <aws.events.rule-name>"}"#).unwrap();
     let output = transformer.render(&json!({"d": {"s": "\"x", "list": [1, 2]}}), "rule/r", 0).unwrap();
-    assert_eq!(output.parse::<Value>().unwrap(), json!({"s": "\"x", "n": 2, "t": "\"x 2 <b> r"}));
+    assert_eq!(output.parse::<Value>().unwrap(), json!({"s": "\"x", "n": 2, "t": "\"x 2 <b c> r"}));
     assert!(parse(r#"{"a":<undefined>}"#).is_err());
 }
