@@ -20,7 +20,7 @@ for service, *case in [
     ("sqs", "list_queues", "ListQueues", "UnknownOperationException"),
     ("sts", "get_session_token", "GetSessionToken", "InvalidAction"),
     ("sns", "list_topics", "ListTopics", "InvalidAction"),
-    ("ec2", "describe_hosts", "DescribeHosts", "InvalidAction"),
+    ("ec2", "describe_hosts", "DescribeHosts", "UnsupportedOperation"),
     ("efs", "describe_file_systems", "GET /2015-02-01/file-systems", "UnknownOperationException"),
     ("route53", "list_hosted_zones", "GET /2013-04-01/hostedzone", "InvalidAction"),
     ("s3", "list_buckets", "GET /", "InvalidAction"),
@@ -32,4 +32,4 @@ for service, *case in [
 client = boto3.client("cloudwatch")
 client._serializer = serialize.create_serializer("smithy-rpc-v2-cbor")
 client._endpoint._response_parser_factory.create_parser = lambda _: parsers.RpcV2CBORParser()
-check(client, "list_dashboards", "ListDashboards", "InvalidAction")
+check(client, "list_metric_streams", "ListMetricStreams", "InvalidAction")

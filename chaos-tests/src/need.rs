@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-pub use barque_test_support::need::{Need, check, require, terraform_dir};
+pub use barque_test_support::need::{Need, check, python, require, terraform_dir};
 
 /// Checks that masters with a data directory below `dir` would accept new data. Otherwise every scenario would
 /// wait for its timeout.

@@ -2,6 +2,7 @@
 
 use crate::command_timeout::{CommandTimeout, Watchdog};
 use crate::installation::DevFile;
+use crate::need::{Need, require};
 use crate::wait::TIMEOUT;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -162,16 +163,18 @@ pub fn aws_ecs(file: &DevFile, arguments: &[&str]) -> Value {
 /// Panics if the command fails.
 #[must_use]
 pub fn aws_terminal(file: &DevFile, arguments: &[&str], typed: &str) -> String {
-    let plugin = concat!(env!("CARGO_MANIFEST_DIR"), "/python/plugin");
-    let path = format!("{plugin}:{}", std::env::var("PATH").unwrap_or_default());
+    require(&[Need::Programs(&["session-manager-plugin"])]);
+
     let mut command = command(file, &file.aws);
     command.args(["-m", "awscli", "ecs", "execute-command", "--interactive"]).args(arguments);
-    command.env("PATH", path).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn_with_timeout().expect("Python should start");
     let mut input = child.stdin.take().expect("stdin should be piped");
     input.write_all(typed.as_bytes()).expect("the input should be written");
-    drop(input);
+
+    // The plugin abandons the session at the end of its input, so the pipe stays open.
     let output = child.wait_with_output().expect("the AWS CLI should exit");
+    drop(input);
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{stdout}{}", String::from_utf8_lossy(&output.stderr));
     stdout

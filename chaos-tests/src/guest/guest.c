@@ -3,6 +3,7 @@
 #include "probe.h"
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <resolv.h>
 #include <signal.h>
@@ -11,6 +12,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -329,11 +331,27 @@ static int shop(void) {
     return web(8080, version);
 }
 
+/* Prints the capacity of the file system of a path in GiB, rounded to the nearest. */
+static int capacity(const char *path) {
+    struct statvfs status;
+    if (statvfs(path, &status)) return 1;
+    return printf("capacity %.0f GiB\n", (double)status.f_blocks * status.f_frsize / (1 << 30)) < 0;
+}
+
+/* Allocates a file in steps of 1 MiB, until that fails or the file has 2 GiB. */
+static int exhaust(const char *path) {
+    int file = open(path, O_CREAT | O_WRONLY, 0600), size_mib = 0, error = 0;
+    while (size_mib < 2048 && !(error = posix_fallocate(file, (off_t)size_mib << 20, 1 << 20))) size_mib++;
+    return printf("allocated %d MiB: %s\n", size_mib, strerror(error)) < 0;
+}
+
 int main(int argc, char **argv) {
     const char *command = argc > 1 ? argv[1] : "";
     if (!strcmp(command, "serve")) return serve(argc > 2 ? atoi(argv[2]) : 80, argc > 3 ? argv[3] : "1");
     if (!strcmp(command, "web") && argc > 3) return web(atoi(argv[2]), argv[3]);
     if (!strcmp(command, "shop")) return shop();
+    if (!strcmp(command, "capacity") && argc > 2) return capacity(argv[2]);
+    if (!strcmp(command, "exhaust") && argc > 2) return exhaust(argv[2]);
     if (!strcmp(command, "work") && argc > 2) return work(atoi(argv[2]));
     if (!strcmp(command, "count")) return count(argc > 2 ? argv[2] : 0);
     if (!strcmp(command, "cat")) return cat();

@@ -9,7 +9,9 @@ use std::process::Command;
 use std::time::Duration;
 
 const SUITE: &str = "bookworm";
-const PACKAGES: &str = "systemd,dbus,passwd,iproute2,procps,nftables,curl";
+const PACKAGES: &str = "systemd,dbus,passwd,iproute2,procps,nftables,curl,e2fsprogs";
+/// Changes with [`PACKAGES`], so that an existing base is not reused.
+const REVISION: u32 = 2;
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(540);
 
 /// Returns the base, and creates it if it does not exist.
@@ -22,7 +24,8 @@ pub(super) fn path() -> PathBuf {
 }
 
 fn location() -> PathBuf {
-    let default = || Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../target/machine-base-{SUITE}"));
+    let default =
+        || Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../target/machine-base-{SUITE}-{REVISION}"));
     std::env::var_os("BARQUE_TEST_MACHINE_BASE").map_or_else(default, PathBuf::from)
 }
 

@@ -8,6 +8,9 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// Terraform's provider has fixed waits of up to a minute per resource.
+const SCRIPT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(9 * 60);
+
 /// A Debian machine. Dropping it cuts its power and destroys its disk; after a panic, it first prints the end
 /// of its journal.
 #[derive(Debug)]
@@ -134,7 +137,7 @@ impl Machine {
     ///
     /// Panics if the machine is off.
     pub fn try_run(&self, script: &str) -> Result<String, Failure> {
-        let output = self.command(script).output_with_timeout().expect("bash should start");
+        let output = self.command(script).output_within(SCRIPT_TIMEOUT).expect("bash should start");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if output.status.success() { Ok(text) } else { Err(Failure(format!("{text}({})", output.status))) }
     }

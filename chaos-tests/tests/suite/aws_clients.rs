@@ -167,13 +167,13 @@ fn tasks(file: &DevFile, instance: &str) {
     aws_ecs(file, &["wait", "tasks-stopped", "--tasks", &first, &third]);
 }
 
-/// Tests `aws ecs execute-command` with the real CLI and the test Session Manager plugin.
+/// Tests `aws ecs execute-command` with the real CLI and AWS's Session Manager plugin.
 fn execute_command(file: &DevFile, task: &str) {
     let run = |command: &str, typed: &str| {
         aws_terminal(file, &["--task", task, "--container", "main", "--command", command], typed)
     };
     let output = run(&format!("{} say one 'two words'", image::PROGRAM), "");
-    assert!(output.contains("two words") && output.contains("exiting"), "{output}");
+    assert!(output.contains("two words") && output.contains("Exiting session"), "{output}");
     // The input appears twice: the terminal echoes it and the program prints it. The last character is EOF.
     let output = run(&format!("{} cat", image::PROGRAM), "ahoy\r\u{4}");
     assert_eq!(output.matches("ahoy").count(), 2, "{output}");

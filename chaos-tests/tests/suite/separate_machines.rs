@@ -1,6 +1,7 @@
 //! Follows the installation guide and the runbooks verbatim, on machines that have their own network, file system
 //! and systemd. `cargo xtask machines` runs these tests.
 
+mod fargate;
 mod forwarding;
 mod incidents;
 mod lifecycle;
@@ -8,13 +9,19 @@ mod maintenance;
 mod network;
 mod routine;
 mod site;
+mod stacks;
 mod upkeep;
 
 use chaos_tests::machines::guide::{Guide, docs_dir};
 
 /// The pages that are tested in addition to all runbooks.
-const GUIDES: [&str; 4] =
-    ["how-to/install.md", "how-to/back-up.md", "how-to/manage-masters.md", "how-to/upgrade.md"];
+const GUIDES: [&str; 5] = [
+    "how-to/install.md",
+    "how-to/migrate-from-aws.md",
+    "how-to/back-up.md",
+    "how-to/manage-masters.md",
+    "how-to/upgrade.md",
+];
 
 /// Each scenario fails unless it has run every block of its `PAGES`. This test is the part of that check that needs
 /// no machines: every page with commands belongs to a scenario, and some scenario refers to each block.
@@ -25,6 +32,7 @@ fn every_documented_command_block_has_a_scenario() {
         include_str!("separate_machines/maintenance.rs"),
         include_str!("separate_machines/routine.rs"),
         include_str!("separate_machines/site.rs"),
+        include_str!("separate_machines/stacks.rs"),
     );
     let sources: String = sources.split_whitespace().collect();
     let runbooks = std::fs::read_dir(docs_dir().join("runbooks")).unwrap();
@@ -39,8 +47,9 @@ fn every_documented_command_block_has_a_scenario() {
     assert!(untested.len() > pages.len(), "{untested:?}");
     untested.retain(|(page, heading, number)| {
         let call: String = format!("step({heading:?},{number})").split_whitespace().collect();
-        let has_scenario =
-            [&incidents::PAGES[..], &maintenance::PAGES, &routine::PAGES].concat().contains(page);
+        let has_scenario = [&incidents::PAGES[..], &maintenance::PAGES, &routine::PAGES, &stacks::PAGES]
+            .concat()
+            .contains(page);
         !(has_scenario && sources.contains(&call))
     });
     assert_eq!(untested, []);

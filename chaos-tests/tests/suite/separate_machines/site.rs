@@ -111,6 +111,34 @@ impl Site {
         self["master-1"].run(&push).lines().last().unwrap().to_owned()
     }
 
+    /// Returns the host's path of the directory that the machines share.
+    pub(super) fn shared_dir(&self) -> std::path::PathBuf {
+        self.network.shared_dir()
+    }
+
+    /// Runs a script of `chaos-tests/python` from the switch, as the administrator of `master-1`.
+    pub(super) fn run_python(&self, script: &str, arguments: &[&str]) {
+        let variables =
+            format!(r#"eval "$(barque env)"; cp "$AWS_CA_BUNDLE" {SHARED_DIR}/ca.pem; env | grep ^AWS_"#);
+        let variables = self["master-1"].run(&variables);
+
+        let mut command = self.network.command(chaos_tests::need::python());
+        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(script)).args(arguments);
+        command.envs(variables.lines().filter_map(|line| line.split_once('=')));
+        command
+            .env("AWS_CA_BUNDLE", self.shared_dir().join("ca.pem"))
+            .env("NO_PROXY", "*")
+            .env("no_proxy", "*");
+
+        let output = command.output_with_timeout().unwrap();
+        String::from_utf8_lossy(&output.stdout).lines().for_each(report::print);
+        assert!(
+            output.status.success(),
+            "{script} {arguments:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+    }
+
     /// Registers a task definition.
     pub(super) fn register(&self, definition: &Value) {
         self["master-1"].run(&format!("echo '{definition}' | barque taskdef register -"));
@@ -124,20 +152,13 @@ impl Site {
         self.machines.get_mut(host).unwrap()
     }
 
-    /// Follows the installation guide on six new machines, and starts the service `web` with a task on each agent.
-    pub(super) fn install(&mut self, guide: &Guide) {
+    /// Follows the installation guide on six new machines, and adds the machine `client`. Returns when it began.
+    pub(super) fn install_hosts(&mut self, guide: &Guide) -> Instant {
         for number in 1..=3 {
             self.add(&format!("master-{number}"), &format!("10.0.{number}.10"));
             self.add(&format!("agent-{number}"), &format!("10.0.{number}.20"));
         }
         self.add_client("client", "10.0.9.10");
-
-        let dir = self.network.shared_dir();
-        let archive = shared_path(&image::archive(&dir));
-        let container = json!({ "name": "main", "image": image::name(&dir), "memory": 32,
-            "command": ["serve", "80", "1"], "portMappings": [{ "containerPort": 80, "hostPort": 8080 }] });
-        let definition = json!({ "family": "web", "containerDefinitions": [container] });
-        self["master-1"].run(&format!("echo '{definition}' > web.json"));
 
         let started = Instant::now();
         let output = guide.step("Create the installation", 1).run(&self["master-1"]);
@@ -150,6 +171,20 @@ impl Site {
         }
         let count = guide.command_count();
         report::figure(&format!("three masters and three agents, in {count} commands"), started.elapsed());
+        started
+    }
+
+    /// Like [`Self::install_hosts`], and starts the service `web` with a task on each agent.
+    pub(super) fn install(&mut self, guide: &Guide) {
+        let started = self.install_hosts(guide);
+
+        let dir = self.network.shared_dir();
+        let archive = shared_path(&image::archive(&dir));
+        let container = json!({ "name": "main", "image": image::name(&dir), "memory": 32,
+            "command": ["serve", "80", "1"], "portMappings": [{ "containerPort": 80, "hostPort": 8080 }] });
+        let definition = json!({ "family": "web", "containerDefinitions": [container] });
+        self["master-1"].run(&format!("echo '{definition}' > web.json"));
+
         for command in [
             &format!("barque image load {archive}"),
             "barque taskdef register web.json",
