@@ -17,7 +17,7 @@ pub(super) struct Operation {
 pub(super) fn all() -> Vec<Operation> {
     let rows = LIST.lines().filter_map(|line| {
         let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-        let [name, state @ ("supported" | "refused"), fields] = cells[..] else {
+        let [name, state @ ("supported" | "refused"), fields, _recorded] = cells[..] else {
             return None;
         };
         let unsupported_fields = fields.split(' ').map(|field| field.trim_matches('`'));

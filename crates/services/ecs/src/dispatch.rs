@@ -135,7 +135,7 @@ pub(super) fn validate_input(
     input: &Value,
 ) -> Result<(), ApiError> {
     if input["deploymentController"]["type"] == "CODE_DEPLOY" {
-        let message = "The deploymentController CODE_DEPLOY is not supported, because this server has no CodeDeploy. Use \
+        let message = "The deploymentController.type CODE_DEPLOY is not supported, because this server has no CodeDeploy. Use \
                        the controller ECS, and set deploymentConfiguration.strategy to BLUE_GREEN, LINEAR or CANARY.";
         return Err(ApiError::new(error::code(ErrorKind::InvalidParameter), message));
     }

@@ -252,7 +252,7 @@ async fn errors_name_the_cause() {
     expect![[r#"
         ClientException: Revision is missing.
         InvalidParameterException: TaskDefinition must be blank.
-        InvalidParameterException: The deploymentController CODE_DEPLOY is not supported, because this server has no CodeDeploy. Use the controller ECS, and set deploymentConfiguration.strategy to BLUE_GREEN, LINEAR or CANARY.
+        InvalidParameterException: The deploymentController.type CODE_DEPLOY is not supported, because this server has no CodeDeploy. Use the controller ECS, and set deploymentConfiguration.strategy to BLUE_GREEN, LINEAR or CANARY.
         InvalidParameterException: The field 'platformVersion' does not support the value '1.2.0'. Specify LATEST or 1.3.0 or 1.4.0."#]]
     .assert_eq(&errors.join("\n"));
 }
