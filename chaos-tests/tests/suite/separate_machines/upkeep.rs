@@ -14,7 +14,7 @@ fn joining_master_inherits_the_settings() {
     let first = &site["master-1"];
     first.run(
         "install -d -o barque /srv/backups; echo planted > backup.key
-        sed -i '1i region = \"eu-west-1\"' /etc/barque/server.toml
+        sed -i -e '1i region = \"eu-west-1\"' -e '/^region /d' /etc/barque/server.toml
         printf '[backup]\nto = \"/srv/backups\"\nkey_file = \"/srv/key\"\n' >> /etc/barque/server.toml
         install -o barque backup.key /srv/key; systemctl restart barque-server",
     );
@@ -154,7 +154,7 @@ fn edited_file_does_not_change_existing_arns() {
     site.register(&json!({ "family": "web", "containerDefinitions": [container] }));
 
     let host = &site["master-1"];
-    host.run("sed -i '1i region = \"eu-west-1\"' /etc/barque/server.toml; systemctl restart barque-server");
+    host.run("sed -i -e '1i region = \"eu-west-1\"' -e '/^region /d' /etc/barque/server.toml; systemctl restart barque-server");
     let settings = host.wait_until("barque config ls");
     assert!(!settings.contains("eu-west-1"), "{settings}");
 
