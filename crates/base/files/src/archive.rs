@@ -64,7 +64,8 @@ impl Write for &ArchiveWriter {
 }
 
 /// Blocking reader for an archive stream.
-pub(crate) struct ArchiveReader {
+#[derive(Debug)]
+pub struct ArchiveReader {
     archive: Archive,
     chunk: Bytes,
     has_ended: bool,
@@ -73,7 +74,9 @@ pub(crate) struct ArchiveReader {
 }
 
 impl ArchiveReader {
-    pub(crate) fn new(archive: Archive) -> Self {
+    /// Creates a reader, which fails at an error or at the truncation of `archive`.
+    #[must_use]
+    pub fn new(archive: Archive) -> Self {
         Self { archive, chunk: Bytes::new(), has_ended: false, failure: None }
     }
 

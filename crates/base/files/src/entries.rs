@@ -23,6 +23,9 @@ use fields::{Records, decimal, invalid, signed, unsigned};
 /// paths to 4 KiB and attribute values to 64 KiB.
 pub const METADATA_BYTES_MAX: u64 = 1 << 20;
 const BLOCK_BYTES: u64 = 512;
+/// The key of a pax record with an extended attribute as `NAME\0VALUE`. `SCHILY.xattr` can represent neither an
+/// empty value nor a name with an equals sign.
+pub(crate) const XATTR_RECORD: &str = "BARQUE.xattr";
 
 /// An entry of an archive, with its extension headers applied.
 pub struct Entry<'a> {
@@ -143,6 +146,10 @@ impl<'a> MetadataReader<'a> {
             None => Timespec { tv_sec: signed(&fields.mtime)?.max(0), tv_nsec: 0 },
         };
         let xattr = |(key, value): &(Vec<u8>, Vec<u8>)| {
+            if key == XATTR_RECORD.as_bytes() {
+                let end = value.iter().position(|byte| *byte == 0)?;
+                return Some((value[..end].to_vec(), value[end + 1..].to_vec()));
+            }
             Some((key.strip_prefix(b"SCHILY.xattr.")?.to_vec(), value.clone()))
         };
         Ok(Entry {

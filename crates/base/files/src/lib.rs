@@ -14,12 +14,12 @@
 //! - A truncated archive is always detected.
 //! - The memory used for the metadata of a tar entry is bounded.
 //!
-//! **Not here**: image layers and their whiteouts (`barque-image`); hard links, which are packed as separate
-//! files; extended attributes; sockets, which tar cannot represent.
+//! **Not here**: image layers and their whiteouts (`barque-image`); sockets, which tar cannot represent.
 //!
 //! **Modules**
 //! - [`pack`](mod@pack) and [`unpack`](mod@unpack) copy files, and [`archive`] streams the archive between
 //!   them.
+//! - [`volume`] copies a whole volume, including its hard links, holes and extended attributes.
 //! - [`path`] resolves paths, `kernel` detects pseudo file systems, and `entries` parses untrusted archives.
 //! - [`durable`] replaces a single file atomically.
 
@@ -32,6 +32,7 @@ mod options;
 pub mod pack;
 pub mod path;
 pub mod unpack;
+pub mod volume;
 
 pub use archive::{Archive, Chunk};
 pub use entries::{Contents, Entry, METADATA_BYTES_MAX, entries};

@@ -1,7 +1,8 @@
 //! Reads the contents of an entry, and expands the holes of a sparse file.
 
 use std::collections::VecDeque;
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::{self, BufWriter, Read, Seek, SeekFrom};
 
 use super::fields::invalid;
 
@@ -31,6 +32,21 @@ impl<'a> Contents<'a> {
         }
         let contents = Self { archive, extents };
         if contents.unread_stored_bytes() == stored_bytes { Ok(contents) } else { Err(invalid_map()) }
+    }
+
+    /// Writes the contents to an empty file, without allocating the holes.
+    pub(crate) fn write_sparse(&mut self, file: &File) -> io::Result<()> {
+        let capacity = usize::try_from(self.unread_stored_bytes().min(256 << 10)).unwrap_or_default();
+        let mut out = BufWriter::with_capacity(capacity, file);
+        let mut end = 0;
+        while let Some((hole, data)) = self.extents.pop_front() {
+            end = out.seek(SeekFrom::Start(end + hole))? + data;
+            if io::copy(&mut Read::take(&mut self.archive, data), &mut out)? < data {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+
+        out.into_inner()?.set_len(end)
     }
 
     /// Returns the number of bytes of this file that remain in the archive.

@@ -4,3 +4,4 @@
 mod malicious;
 mod round_trip;
 mod tree;
+mod volume;
