@@ -53,6 +53,7 @@ pub mod capacity_provider;
 pub mod cluster;
 pub mod container_definition;
 pub mod container_instance;
+pub mod container_labels;
 pub mod deployment;
 pub mod device;
 pub mod error;

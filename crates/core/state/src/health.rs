@@ -1,6 +1,7 @@
 //! Decides when a task counts as healthy. Shared by the planner and by `apply`, which validates its
 //! decisions.
 
+use barque_model::container_labels::{self, KEEP_UNHEALTHY_LABEL};
 use barque_model::{ContainerInstance, HealthStatus, OnDisconnect, Service, Task, TaskDefinition, Timestamp};
 
 /// The effective health of a RUNNING task.
@@ -46,6 +47,7 @@ pub fn evaluate_status(
     };
     match health {
         HealthStatus::Healthy => Health::Healthy,
+        HealthStatus::Unhealthy if keeps_unhealthy_tasks(definition, service) => Health::Pending(None),
         HealthStatus::Unhealthy => {
             let grace_ms = u64::from(service.settings.health_check_grace_period_s) * 1000;
             let grace_ends_at = started_at.plus_ms(grace_ms);
@@ -63,6 +65,16 @@ pub fn evaluate_status(
             }
         }
     }
+}
+
+fn keeps_unhealthy_tasks(definition: Option<&TaskDefinition>, service: &Service) -> bool {
+    definition.is_some_and(|definition| container_labels::is_set(&definition.spec, KEEP_UNHEALTHY_LABEL))
+        && !is_breaker_watching(service)
+}
+
+/// Returns whether the service has a deployment in progress that its circuit breaker can end.
+pub(crate) fn is_breaker_watching(service: &Service) -> bool {
+    service.deployment_configuration.circuit_breaker.enable && service.active_deployment().is_some()
 }
 
 /// Returns whether a service's tasks on `instance` count: the agent is connected, or the service keeps

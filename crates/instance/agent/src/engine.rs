@@ -13,6 +13,7 @@
 //!   shows that its task is not assigned to this instance.
 //! - Concurrent pulls and starts are limited across all tasks.
 
+mod copies;
 mod execute;
 mod image;
 mod observer;

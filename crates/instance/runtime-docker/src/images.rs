@@ -191,6 +191,14 @@ pub(super) async fn find(engine: &Engine, reference: &str) -> Result<Option<Imag
     }))
 }
 
+/// Returns the paths that an image declares as volumes.
+pub(super) async fn volumes(engine: &Engine, reference: &str) -> Result<Vec<String>, RuntimeError> {
+    let call = engine.client.inspect_image(reference);
+    let inspected = with_timeout(engine.config.timeouts.inspect, "inspected", call).await?;
+    let image = inspected.map_err(|error| failure(KIND, &error))?;
+    Ok(image.config.and_then(|config| config.volumes).unwrap_or_default())
+}
+
 /// Reads a progress stream to its end, enforcing the total and inactivity timeouts of a pull.
 async fn drain(
     engine: &Engine,

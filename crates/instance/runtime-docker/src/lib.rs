@@ -315,6 +315,10 @@ impl Runtime for DockerRuntime {
         image_usage::list(&self.engine).await
     }
 
+    async fn image_volumes(&self, reference: &str) -> Result<Vec<String>, RuntimeError> {
+        images::volumes(&self.engine, reference).await
+    }
+
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError> {
         images::remove(&self.engine, reference).await
     }
@@ -442,6 +446,10 @@ impl Runtime for DockerRuntime {
 
     async fn create_shared_volume(&self, name: &str) -> Result<(), RuntimeError> {
         volumes::create_shared(&self.engine, name).await
+    }
+
+    async fn shared_volume_directory(&self, name: &str) -> Result<std::path::PathBuf, RuntimeError> {
+        volumes::directory(&self.engine, name).await
     }
 
     async fn remove_shared_volume(&self, name: &str) -> Result<bool, RuntimeError> {

@@ -108,6 +108,13 @@ pub(super) async fn create_shared(engine: &Engine, name: &str) -> Result<(), Run
     created.await?.map(drop).map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))
 }
 
+/// Returns the directory in which the Docker Engine keeps or mounts a volume.
+pub(super) async fn directory(engine: &Engine, name: &str) -> Result<PathBuf, RuntimeError> {
+    let call = engine.client.inspect_volume(name);
+    let inspected = with_timeout(engine.config.timeouts.inspect, "inspected", call).await?;
+    Ok(inspected.map_err(|error| failure(KIND, &error))?.mountpoint.into())
+}
+
 /// Removes one of the [`shared`] volumes, if it exists. Returns `false` if a container uses it.
 pub(super) async fn remove_shared(engine: &Engine, name: &str) -> Result<bool, RuntimeError> {
     if !shared(engine).await?.iter().any(|volume| volume.name == name) {

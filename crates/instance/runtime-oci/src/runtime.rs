@@ -195,6 +195,12 @@ impl Runtime for OciRuntime {
         images::pulled(&self.host.images).await
     }
 
+    async fn image_volumes(&self, reference: &str) -> Result<Vec<String>, RuntimeError> {
+        let image =
+            self.host.images.get(reference)?.ok_or_else(|| ImageError::NotFound(reference.to_owned()))?;
+        Ok(image.config.config.volumes.keys().cloned().collect())
+    }
+
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError> {
         images::remove(&self.host.images, reference).await
     }
@@ -434,6 +440,11 @@ impl Runtime for OciRuntime {
     async fn create_shared_volume(&self, name: &str) -> Result<(), RuntimeError> {
         let volume = Volume { name: name.to_owned(), ..Volume::default() };
         self.with_shared_volumes(move |volumes| volumes.create(&volume)).await
+    }
+
+    async fn shared_volume_directory(&self, name: &str) -> Result<PathBuf, RuntimeError> {
+        let name = name.to_owned();
+        self.with_shared_volumes(move |volumes| volumes.data(&name)).await
     }
 
     async fn remove_shared_volume(&self, name: &str) -> Result<bool, RuntimeError> {

@@ -34,6 +34,11 @@ impl SharedVolumes {
         self.0.join(name)
     }
 
+    /// Returns the directory that containers mount.
+    pub(super) fn data(&self, name: &str) -> io::Result<PathBuf> {
+        self.directory(plain(name)?).join(DATA).canonicalize()
+    }
+
     pub(super) fn list(&self) -> io::Result<Vec<Volume>> {
         let entries = match fs::read_dir(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -78,6 +78,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// locally and, in a shared runtime, images that were not pulled for this agent's tasks.
     async fn images(&self) -> Result<Vec<PulledImage>, RuntimeError>;
 
+    /// Returns the container paths that an image on this host declares as volumes.
+    async fn image_volumes(&self, _reference: &str) -> Result<Vec<String>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     /// Removes an image reference and any content that no other reference or container uses. Removing a
     /// missing image succeeds. The error for an image that cannot be removed yet is transient.
     async fn remove_image(&self, reference: &str) -> Result<(), RuntimeError>;
@@ -176,6 +181,12 @@ pub trait Runtime: Send + Sync + 'static {
     /// Creates an empty shared volume with the `local` driver, unless a volume of that name exists.
     async fn create_shared_volume(&self, _name: &str) -> Result<(), RuntimeError> {
         Ok(())
+    }
+
+    /// Returns the directory on this host that holds the data of an existing shared volume.
+    async fn shared_volume_directory(&self, name: &str) -> Result<std::path::PathBuf, RuntimeError> {
+        let message = format!("the {} runtime has no directory for the volume {name}", self.name());
+        Err(RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, message))
     }
 
     /// Removes a shared volume and its data, if it exists. The caller must have removed the containers that mount

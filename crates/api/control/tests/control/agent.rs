@@ -86,7 +86,8 @@ async fn serve(
             end(&outbound, -1, "no such image").await
         }
         StreamRequest::ImagePull(params) => {
-            let pulled = ImageLoaded { reference: params.reference, image_id: "sha256:1".into() };
+            let pulled =
+                ImageLoaded { reference: params.reference, image_id: "sha256:1".into(), volumes: Vec::new() };
             outbound.send(frame(Frame::ImageLoaded(pulled))).await?;
             end(&outbound, 0, "").await
         }
@@ -135,7 +136,7 @@ async fn image(
             other => panic!("unexpected {other:?} in an image archive"),
         }
     }
-    let loaded = ImageLoaded { reference: "web:1".into(), image_id: size.to_string() };
+    let loaded = ImageLoaded { reference: "web:1".into(), image_id: size.to_string(), volumes: Vec::new() };
     outbound.send(frame(Frame::ImageLoaded(loaded))).await?;
     end(outbound, 0, "").await
 }

@@ -3,6 +3,7 @@
 use super::{AdvancedConfiguration, LoadBalancer, Routing, ServiceConnect, ServiceRegistry, TargetGroup};
 use crate::arn::Arn;
 use crate::container_definition::PortMapping;
+use crate::container_labels::{self, MANY_PORTS_LABEL, TARGET_GROUPS_MAX};
 use crate::error::Invalid;
 use crate::status::DeploymentStrategy;
 use crate::task_definition::{NetworkMode, TaskDefinitionSpec};
@@ -35,9 +36,11 @@ impl Routing {
         spec: Option<&TaskDefinitionSpec>,
         strategy: DeploymentStrategy,
     ) -> Result<(), Invalid> {
+        let has_many_ports = spec.is_some_and(|spec| container_labels::is_set(spec, MANY_PORTS_LABEL));
+        let count_max = if has_many_ports { TARGET_GROUPS_MAX } else { LOAD_BALANCERS_MAX };
         require!(
-            self.load_balancers.len() <= LOAD_BALANCERS_MAX,
-            "load balancers can have at most {LOAD_BALANCERS_MAX} items."
+            self.load_balancers.len() <= count_max,
+            "load balancers can have at most {count_max} items."
         );
         require!(self.registries.len() <= 1, "service registries can have at most 1 items.");
         let mut arns = BTreeSet::new();

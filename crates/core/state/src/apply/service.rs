@@ -1,5 +1,6 @@
 //! Creates, updates, deletes and closes services. Deployments and events are in the submodules.
 
+mod completion;
 mod deployment;
 mod failure;
 mod history;
@@ -7,6 +8,7 @@ mod image;
 mod progress;
 mod task_set;
 
+pub(super) use completion::on_essential_container_exited;
 pub use deployment::after_step;
 pub(super) use deployment::{advance_deployment, record_events};
 pub(super) use failure::{on_task_exited, on_task_healthy, on_task_running, on_unhealthy_task_stopped};

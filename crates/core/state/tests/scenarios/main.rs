@@ -7,6 +7,7 @@ mod support;
 mod account_setting;
 mod capacity_provider;
 mod cluster;
+mod completion;
 mod device;
 mod iam;
 mod image;

@@ -1,7 +1,8 @@
 //! A text notation for tasks and scenarios.
 //!
 //! A container is written `app image=a essential after=db:HEALTHY start=10 stop=5 health link=db volumes=db
-//! restart=60!0,7`, where the restart policy requires a run of 60 s and an exit code other than 0 or 7.
+//! restart=60!0,7`, where the restart policy requires a run of 60 s and an exit code other than 0 or 7. It can also be
+//! one of Docker's, such as `restart=always`.
 //!
 //! A scenario line is `@MS FACT`. MS is the time, which carries over from the previous line if omitted. FACT
 //! is one of `step`, `sandbox`, `pulled IMAGE`, `created C`, `started C`, `signalled C N`,
@@ -49,6 +50,9 @@ fn container(line: &str) -> ContainerDefinition {
             ("image", image) => definition.image = image.to_owned(),
             ("start", seconds) => definition.start_timeout_s = seconds.parse().ok(),
             ("stop", seconds) => definition.stop_timeout_s = seconds.parse().ok(),
+            ("restart", policy) if policy.starts_with(char::is_alphabetic) => {
+                definition.docker_labels.insert("barque.restart".into(), policy.into());
+            }
             ("restart", policy) => {
                 let (period, ignored) = policy.split_once('!').unwrap_or((policy, ""));
                 definition.restart_policy = Some(RestartPolicy {

@@ -27,6 +27,15 @@ fn restarts_only_after_attempt_period() {
 }
 
 #[test]
+fn docker_policy_restarts_in_place_once_the_container_has_started() {
+    check("always", "@5999 exit app 1", 0, &format!("{ENDED} 1"));
+    check("always", "@6000 exit app 0\n started app\n @6001 exit app 0\n @9000 step\n started app", 2, RUNS);
+    check("on-failure", "@6000 exit app 0", 0, &format!("{ENDED} 0"));
+    check("on-failure:1", "@1001 exit app 1\n started app\n @1002 exit app 1", 1, &format!("{ENDED} 1"));
+    check("no", "@70000 exit app 1", 0, &format!("{ENDED} 1"));
+}
+
+#[test]
 fn reports_restart_count() {
     let scenario = "sandbox\n pulled img-app\n created app\n @1000 started app\n @61000 exit app 1\n started app\n \
                  @121000 exit app 1\n started app";

@@ -176,7 +176,14 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     // The policy limits what users request. The operator has allowed nodes separately, and the files are the agent's.
     container_spec.privileged |= shared.policy_for(state).admit_node(&state.definition, definition)?;
     write_secret_files(shared, state).await?;
-    container_spec.mounts.extend(shared.secret_files.mounts(state.task.id, definition)?);
+    let files = shared.secret_files.mounts(state.task.id, definition)?;
+    let files = Box::pin(super::copies::copy(shared.runtime.as_ref(), &container_spec, files)).await?;
+    container_spec.mounts.extend(files);
+    // The Docker Engine applies a container's limit instead of its task's.
+    let task_pids_max = shared.policy_for(state).pids_max(shared.task_pids_max);
+    if task_pids_max > 0 {
+        container_spec.limits.pids_max = container_spec.limits.pids_max.min(task_pids_max);
+    }
     // The task's overrides take precedence over secrets, and both over environment files.
     for (name, value) in shared.secrets.variables(&state.task, definition).await? {
         if let Entry::Vacant(variable) = container_spec.environment.entry(name) {
@@ -198,7 +205,7 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
     let _volumes = if has_shared_volumes { Some(shared.shared_volumes.read().await) } else { None };
     let _permit = shared.starts.acquire().await;
     gpu::assign(&mut container_spec, &state.task, &shared.gpus);
-    if let Some(name) = spec::host_name(&shared.scope.lock(), &state.task) {
+    if let Some(name) = spec::host_name(&shared.scope.lock(), &state.task, &state.definition) {
         container_spec.hostname = name;
     }
     container_spec.logs = logs;

@@ -4,7 +4,9 @@ mod linux;
 mod storage;
 
 use barque_model::task::NetworkBinding;
-use barque_model::{ContainerDefinition, Resources, Scope, Task, TaskDefinition, TaskId, task_definition};
+use barque_model::{
+    ContainerDefinition, Resources, Scope, Task, TaskDefinition, TaskId, container_labels, task_definition,
+};
 use barque_runtime::{
     ContainerId, ContainerSpec, DNS_ADDR, HostPort, Interface, LogSettings, NetworkMode, PortMapping,
     Protocol, ResourceLimits, RuntimeError, RuntimeErrorKind, SandboxSpec, TaskKey,
@@ -43,7 +45,7 @@ pub(super) fn sandbox(
         revision: definition.id.revision,
         generation,
         network_mode,
-        hostname: host_name(scope, task).unwrap_or_default(),
+        hostname: host_name(scope, task, definition).unwrap_or_default(),
         security_groups: task.interface.map(|_| security_groups(task)).unwrap_or_default(),
         pid_mode: linux::pid_mode(definition.spec.pid_mode),
         ipc_mode: linux::ipc_mode(definition.spec.ipc_mode),
@@ -88,8 +90,10 @@ fn interface(task: &Task) -> Result<Interface, RuntimeError> {
 }
 
 /// Returns the host name for containers of a task that has its own network interface.
-pub(super) fn host_name(scope: &Scope, task: &Task) -> Option<String> {
-    task.interface.map(|interface| interface.private_dns_name(&scope.region))
+pub(super) fn host_name(scope: &Scope, task: &Task, definition: &TaskDefinition) -> Option<String> {
+    let interface = task.interface?;
+    let labelled = definition.spec.containers.iter().find_map(container_labels::hostname);
+    Some(labelled.map_or_else(|| interface.private_dns_name(&scope.region), str::to_owned))
 }
 
 /// Builds a container spec from its definition and the task's overrides. Fails for features that no runtime
@@ -118,7 +122,7 @@ pub(super) fn container(
         secret_names: Vec::new(),
         working_directory: definition.working_directory.clone(),
         user: definition.user.clone(),
-        hostname: definition.hostname.clone(),
+        hostname: container_labels::hostname(definition).unwrap_or(&definition.hostname).to_owned(),
         readonly_root_filesystem: definition.readonly_root_filesystem == Some(true),
         privileged: definition.privileged == Some(true),
         labels: definition.docker_labels.clone(),
@@ -135,6 +139,7 @@ pub(super) fn container(
             swap_mib: linux.max_swap_mib,
             // As in ECS, swappiness is ignored unless swap is configured.
             swappiness: linux.max_swap_mib.and(linux.swappiness),
+            pids_max: container_labels::pids_limit(definition).unwrap_or_default(),
             ..ResourceLimits::default()
         },
         mounts: storage::mounts(task_definition, definition)?,

@@ -17,9 +17,9 @@ pub(super) async fn serve(
     let loader = loader.ok_or(StreamError::ImageLoadUnsupported)?;
     let archive = receive(spool, "image-", ".tar", input).await?;
     for image in loader.load(&archive).await.map_err(StreamError::Provider)? {
-        caller
-            .send(Frame::ImageLoaded(ImageLoaded { reference: image.reference, image_id: image.image_id }))
-            .await?;
+        let loaded =
+            ImageLoaded { reference: image.reference, image_id: image.image_id, volumes: Vec::new() };
+        caller.send(Frame::ImageLoaded(loaded)).await?;
     }
     Ok(0)
 }

@@ -27,6 +27,7 @@ pub(super) async fn serve(
         image = pull => image?,
         () = wait_for_disconnect(input) => return Err(StreamError::CallerDisconnected),
     };
-    caller.send(Frame::ImageLoaded(ImageLoaded { reference, image_id: image.image_id })).await?;
+    let volumes = shared.runtime.image_volumes(&reference).await?;
+    caller.send(Frame::ImageLoaded(ImageLoaded { reference, image_id: image.image_id, volumes })).await?;
     Ok(0)
 }

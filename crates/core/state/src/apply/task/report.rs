@@ -50,6 +50,7 @@ pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -
 /// The fields from before a report that determine which events are emitted.
 struct PreviousState {
     had_run: bool,
+    was_terminating: bool,
     is_registered: bool,
     health: HealthStatus,
 }
@@ -58,6 +59,7 @@ impl PreviousState {
     fn of(task: &Task) -> Self {
         Self {
             had_run: task.times.started_at.is_some(),
+            was_terminating: task.is_terminating(),
             is_registered: task.is_registered(),
             health: task.health,
         }
@@ -82,6 +84,9 @@ fn emit_events(change: &mut Change<'_>, report: &TaskReport, before: PreviousSta
     let has_healthy_targets = task.target_status().is_none_or(|status| status == HealthStatus::Healthy);
     if task.health == HealthStatus::Healthy && before.health != HealthStatus::Healthy && has_healthy_targets {
         service::on_task_healthy(change, &task);
+    }
+    if !before.was_terminating && task.stop_code == Some(StopCode::EssentialContainerExited) {
+        service::on_essential_container_exited(change, &task);
     }
     if task.is_stopped() && stopped_unexpectedly(&task) {
         service::on_task_exited(change, &task);
