@@ -100,9 +100,10 @@ impl TaskRun {
     fn started(&mut self, container: String, started: Started) {
         self.complete_action(&Action::Start { container: container.clone() });
         self.complete_action(&Action::Restart { container: container.clone() });
+        let has_exited = self.exited_early.remove(&container);
         let Some(progress) = self.container_mut(&container) else { return };
         progress.may_run = false;
-        if progress.phase == Phase::Restarting {
+        if progress.phase == Phase::Restarting && !has_exited {
             progress.exit_code = None;
             progress.reason.clear();
         }
@@ -113,8 +114,9 @@ impl TaskRun {
         if progress.image_digest.is_empty() {
             progress.image_digest = started.image_digest;
         }
-        // The exit may have been reported before the start.
-        progress.phase = progress.phase.max(Phase::Running);
+        if !has_exited {
+            progress.phase = progress.phase.max(Phase::Running);
+        }
     }
 
     /// Records a container's exit. `exit_code` is `None` if it is unknown.
@@ -150,6 +152,9 @@ impl TaskRun {
         }
         if oom_killed {
             OUT_OF_MEMORY.clone_into(&mut progress.reason);
+        }
+        if self.is_starting(container) {
+            self.exited_early.insert(container.to_owned());
         }
         self.in_flight.retain(|action, _| !matches!(action, Action::Signal { container: c, .. } | Action::CheckHealth { container: c } if c == container));
     }

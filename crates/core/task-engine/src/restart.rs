@@ -3,6 +3,7 @@
 //! ECS requires only that the container ran for its `restartAttemptPeriod`. A container that keeps failing
 //! would then load its neighbours and its dependencies indefinitely, so the delay between restarts grows.
 
+use crate::Action;
 use crate::retry::backoff_ms;
 use crate::run::{ContainerProgress, Phase, TaskRun};
 use barque_model::container_labels::Restart;
@@ -23,7 +24,7 @@ impl TaskRun {
         let since = if progress.phase == Phase::Restarting {
             self.restart_due(progress)
         } else {
-            progress.started_at?
+            progress.started_at.unwrap_or(at)
         };
         if self.progress.stop.is_some() || !is_restarted(definition, progress, exit_code?, at.since_ms(since))
         {
@@ -32,6 +33,13 @@ impl TaskRun {
         let consecutive =
             if at.since_ms(since) < BACKOFF_RESET_MS { progress.consecutive_restarts } else { 0 };
         Some(consecutive.saturating_add(1))
+    }
+
+    /// Returns whether an action that starts or restarts a container is in flight.
+    pub(crate) fn is_starting(&self, name: &str) -> bool {
+        self.in_flight.keys().any(
+            |action| matches!(action, Action::Start { container } | Action::Restart { container } if container == name),
+        )
     }
 
     /// Returns when an exited container is restarted: immediately the first time, then with a backoff that

@@ -24,6 +24,8 @@ pub struct TaskRun {
     /// Containers that received SIGTERM since the agent started. After an agent restart the signal is sent
     /// again.
     pub(crate) sigterm_sent: BTreeSet<String>,
+    /// Containers whose exit was reported before the result of the action that started them.
+    pub(crate) exited_early: BTreeSet<String>,
     pub(crate) is_queued: bool,
 }
 
@@ -193,6 +195,7 @@ impl TaskRun {
             in_flight: BTreeMap::new(),
             retries: BTreeMap::new(),
             sigterm_sent: BTreeSet::new(),
+            exited_early: BTreeSet::new(),
             is_queued: false,
         }
     }

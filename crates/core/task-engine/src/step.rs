@@ -177,7 +177,7 @@ impl TaskRun {
                     let due = self.restart_due(progress);
                     if due > now {
                         step.wake(due);
-                    } else {
+                    } else if !self.is_starting(&container) {
                         self.issue(step, Action::Restart { container }, now);
                     }
                 }

@@ -36,6 +36,23 @@ fn docker_policy_restarts_in_place_once_the_container_has_started() {
 }
 
 #[test]
+fn exit_that_overtakes_its_start_is_followed_by_a_restart() {
+    let created = "sandbox\n pulled img-app\n created app\n";
+    let run = |scenario: &str| {
+        let (actions, summary) =
+            outcome("app essential restart=on-failure:2", &format!("{created}{scenario}"));
+        (actions.iter().filter(|action| *action == "restart:app").count(), summary)
+    };
+
+    assert_eq!(run("@1000 exit app 1").0, 0, "the start is still in flight");
+    assert_eq!(run("@1000 exit app 1\n started app"), (1, format!("{RUNS} restarted 1")));
+
+    let twice = "@1000 started app\n @1001 exit app 1\n @1002 exit app 1\n started app\n @9000 step";
+    assert_eq!(run(twice), (2, format!("{RUNS} restarted 2")));
+    assert_eq!(run(&format!("{twice}\n exit app 1\n started app")), (2, format!("{ENDED} 1 restarted 2")));
+}
+
+#[test]
 fn reports_restart_count() {
     let scenario = "sandbox\n pulled img-app\n created app\n @1000 started app\n @61000 exit app 1\n started app\n \
                  @121000 exit app 1\n started app";

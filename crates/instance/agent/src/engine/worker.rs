@@ -380,6 +380,12 @@ impl Worker {
             report.last_status = TaskStatus::Provisioning;
         }
         if self.reported.as_ref() == Some(&report) {
+            // The report is the same before and after a restart in place, but the view is not.
+            let is_restarting =
+                |view: Arc<TaskView>| view.containers.iter().any(|it| it.phase == Phase::Restarting);
+            if self.shared.views.get(self.run.id()).is_some_and(is_restarting) {
+                self.shared.views.put(TaskView::new(&self.state, &self.run, report));
+            }
             return;
         }
         self.observer.report(&report);
