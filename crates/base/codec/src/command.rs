@@ -19,6 +19,7 @@ mod tag;
 mod task;
 mod task_definition;
 mod task_set;
+mod volume;
 
 use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
@@ -76,6 +77,7 @@ impl ToProto<Replicated> for Command {
             Self::CreateSecurityGroup(command) => Wire::CreateSecurityGroup(command.to_proto()),
             Self::ChangeSecurityGroupRules(command) => Wire::ChangeSecurityGroupRules(command.to_proto()),
             Self::DeleteSecurityGroup(command) => Wire::DeleteSecurityGroup(command.to_proto()),
+            Self::ChangeVolume(command) => Wire::ChangeVolume(command.to_proto()),
             Self::RevokeIdentity(command) => Wire::RevokeIdentity(command.to_proto()),
             Self::RecordCalls(command) => Wire::RecordCalls(command.to_proto()),
             Self::RecordMasterEvent(command) => Wire::RecordMasterEvent(command.to_proto()),
@@ -138,6 +140,7 @@ impl FromProto<Replicated> for Command {
             Wire::CreateSecurityGroup(proto) => Self::CreateSecurityGroup(decode(proto)?),
             Wire::ChangeSecurityGroupRules(proto) => Self::ChangeSecurityGroupRules(decode(proto)?),
             Wire::DeleteSecurityGroup(proto) => Self::DeleteSecurityGroup(decode(proto)?),
+            Wire::ChangeVolume(proto) => Self::ChangeVolume(decode(proto)?),
             Wire::RevokeIdentity(proto) => Self::RevokeIdentity(decode(proto)?),
             Wire::RecordCalls(proto) => Self::RecordCalls(decode(proto)?),
             Wire::RecordMasterEvent(proto) => Self::RecordMasterEvent(decode(proto)?),

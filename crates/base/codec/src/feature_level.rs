@@ -85,6 +85,7 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::CreateSecurityGroup(_)
         | Command::ChangeSecurityGroupRules(_)
         | Command::DeleteSecurityGroup(_)
+        | Command::ChangeVolume(_)
         | Command::RevokeIdentity(_)
         | Command::RecordCalls(_)
         | Command::RaiseFeatureLevel(_)

@@ -146,6 +146,7 @@ fn records(parts: &StateParts) -> impl Iterator<Item = Box<dyn FnOnce() -> Value
         .chain(lazy_records(parts.security_groups.iter().map(|value| &**value), Value::SecurityGroup))
         .chain(lazy_records(parts.alarms.iter().map(|value| &**value), Value::Alarm))
         .chain(lazy_records(&parts.revocations, Value::Revocation))
+        .chain(lazy_records(parts.volumes.iter().map(|value| &**value), Value::Volume))
         .chain(lazy_records(&parts.rows, Value::Row))
         .chain(lazy_records(
             Some(&parts.audit).filter(|head| **head != AuditHead::default()),
@@ -186,6 +187,7 @@ fn decode_value(value: Value) -> Result<Insertion, DecodeError> {
         Value::Request(proto) => owned(proto, |parts, value| parts.requests.push(value)),
         Value::Alarm(proto) => shared(proto, |parts| &mut parts.alarms),
         Value::Revocation(proto) => owned(proto, |parts, value| parts.revocations.push(value)),
+        Value::Volume(proto) => shared(proto, |parts| &mut parts.volumes),
         Value::Row(proto) => owned(proto, |parts, value| parts.rows.push(value)),
         Value::AuditHead(proto) => owned(proto, |parts, value| parts.audit = value),
         Value::AccountSetting(proto) => owned(proto, |parts, value| parts.account_settings.push(value)),

@@ -28,6 +28,7 @@ pub mod error;
 pub mod id;
 mod network;
 mod past_event;
+mod persistent_volume;
 mod placement;
 pub mod release;
 mod report;

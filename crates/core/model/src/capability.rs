@@ -37,6 +37,10 @@ pub const VPCS: &str = "barque.capability.vpcs";
 /// The host can serve the Service Connect aliases of its tasks.
 pub const SERVICE_CONNECT: &str = "ecs.capability.service-connect-v1";
 
+/// The agent mounts EFS file systems.
+pub const EFS: &str = "ecs.capability.efs";
+/// The agent applies the access points and policies of EFS file systems.
+pub const EFS_AUTHORIZATION: &str = "ecs.capability.efsAuth";
 /// The host can deliver secrets as files in memory.
 pub const SECRET_FILES: &str = "barque.capability.secret-files";
 
@@ -276,13 +280,9 @@ fn volume_attributes(source: &VolumeSource) -> Vec<String> {
             let driver = format!("ecs.capability.docker-plugin.{}", driver.replace(':', "."));
             return [driver].into_iter().chain(settings).collect();
         }
-        VolumeSource::Efs(EfsVolume { iam: Some(true), .. }) => {
-            &["ecs.capability.efs", "ecs.capability.efsAuth"]
-        }
-        VolumeSource::Efs(efs) if !efs.access_point_id.is_empty() => {
-            &["ecs.capability.efs", "ecs.capability.efsAuth"]
-        }
-        VolumeSource::Efs(_) => &["ecs.capability.efs"],
+        VolumeSource::Efs(EfsVolume { iam: Some(true), .. }) => &[EFS, EFS_AUTHORIZATION],
+        VolumeSource::Efs(efs) if !efs.access_point_id.is_empty() => &[EFS, EFS_AUTHORIZATION],
+        VolumeSource::Efs(_) => &[EFS],
         VolumeSource::FsxWindows(_) => &["ecs.capability.fsxWindowsFileServer"],
         VolumeSource::S3Files(_) => &["barque.capability.s3files-volumes"],
         VolumeSource::AtLaunch => &[LAUNCH_VOLUMES],

@@ -13,7 +13,8 @@
 //! **Modules**
 //! - Naming: [`id`], [`arn`].
 //! - Capacity: [`cluster`], [`container_instance`], [`capacity_provider`], [`fargate`].
-//! - Tasks: [`task_definition`], [`container_definition`], [`volume`], [`task`], [`on_disconnect`].
+//! - Tasks: [`task_definition`], [`container_definition`], [`volume`], [`persistent_volume`], [`task`],
+//!   [`on_disconnect`].
 //! - Services: [`service`], [`deployment`], [`rollout`], [`task_set`], [`rebalancing`], [`healthy_after`],
 //!   [`alarm`].
 //! - Networking: [`network`], [`routing`], [`vpc`], [`security_group`], [`prefix`], [`short_names`].
@@ -68,6 +69,7 @@ pub mod managed;
 pub mod network;
 pub mod on_disconnect;
 pub mod past_event;
+pub mod persistent_volume;
 pub mod placement;
 pub mod prefix;
 pub mod rebalancing;
@@ -115,6 +117,7 @@ pub use network::{
 };
 pub use on_disconnect::OnDisconnect;
 pub use past_event::PastEvent;
+pub use persistent_volume::{PersistentVolume, VolumeConstraint, VolumeHold, VolumeKey};
 pub use placement::{PlacementConstraint, PlacementRules, PlacementStrategy};
 pub use report::{ContainerReport, TaskReport};
 pub use resource::{Port, Protocol, Resources};

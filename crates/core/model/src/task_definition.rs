@@ -143,6 +143,14 @@ impl TaskDefinitionSpec {
         })
     }
 
+    /// Returns the EFS volumes, each with its name.
+    pub fn efs_volumes(&self) -> impl Iterator<Item = (&str, &crate::volume::EfsVolume)> {
+        self.volumes.iter().filter_map(|volume| {
+            let crate::volume::VolumeSource::Efs(efs) = &volume.source else { return None };
+            Some((volume.name.as_str(), efs))
+        })
+    }
+
     /// Creates a definition with the given containers and defaults for all other fields.
     #[must_use]
     pub fn new(family: Family, containers: Vec<ContainerDefinition>) -> Self {

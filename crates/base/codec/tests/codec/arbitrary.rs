@@ -1,7 +1,9 @@
 //! Proptest strategies for every value in the log and in snapshots. They generate anything the types allow,
 //! meaningful or not, because everything that encodes must decode.
 
-use barque_model::{HookFunction, Routing, RoutingChange, TargetHealth};
+use barque_model::{
+    HookFunction, PersistentVolume, Routing, RoutingChange, TargetHealth, VolumeHold, VolumeKey,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -1224,6 +1226,27 @@ pub(crate) fn audit_record() -> impl Strategy<Value = AuditRecord> {
     )
 }
 
+fn persistent_volume() -> impl Strategy<Value = PersistentVolume> {
+    let key = prop_oneof![
+        text().prop_map(VolumeKey::FileSystem),
+        service_key().prop_map(|key| VolumeKey::Shared { cluster: key.cluster, name: key.name.to_string() }),
+    ];
+    let labels = btree_map(text(), text(), 0..3);
+    let hold = of((any::<u64>(), time()).prop_map(|(id, until)| VolumeHold { id, until }));
+
+    (key, instance_id(), text(), any::<u64>(), any::<bool>(), labels, hold).prop_map(
+        |(key, home, home_name, generation, is_provisioned, labels, hold)| PersistentVolume {
+            key,
+            home,
+            home_name,
+            generation,
+            is_provisioned,
+            labels,
+            hold,
+        },
+    )
+}
+
 fn revocation() -> impl Strategy<Value = Revocation> {
     (text(), time()).prop_map(|(identity, revoked_at)| Revocation { identity, revoked_at })
 }
@@ -1330,6 +1353,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
             vec(security_group().prop_map(Arc::new), up_to(3)),
             (
                 vec(revocation(), up_to(3)),
+                vec(persistent_volume().prop_map(Arc::new), up_to(3)),
                 (any::<u64>(), any::<[u8; 32]>()).prop_map(|(count, digest)| AuditHead { count, digest }),
                 crate::store::any_rows(),
             ),
@@ -1348,7 +1372,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                 let (now, last_applied, feature_level, digest) = scalars;
                 let (closed_services, tokens, requests, account_settings, network, alarms, groups, access) =
                     rest;
-                let (revocations, audit, rows) = access;
+                let (revocations, volumes, audit, rows) = access;
                 let (task_definitions, last_revisions) = task_definitions;
                 StateParts {
                     now,
@@ -1371,6 +1395,7 @@ pub(crate) fn parts() -> impl Strategy<Value = StateParts> {
                     alarms,
                     security_groups: groups,
                     revocations,
+                    volumes,
                     audit,
                     rows,
                 }

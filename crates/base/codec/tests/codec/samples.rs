@@ -1,7 +1,8 @@
 //! One sample per command with every field set. Their encodings are in `tests/golden`, so they must never
 //! change.
 
-use barque_model::{Routing, RoutingChange, TargetHealth};
+use barque_model::{Routing, RoutingChange, TargetHealth, VolumeHold, VolumeKey};
+use barque_state::command::{ChangeVolume, VolumeChange};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -279,7 +280,23 @@ fn lifecycle_steps() -> Vec<(&'static str, Command)> {
                 since: Some(Timestamp(1_700_000_000_000)),
             }),
         ),
+        (
+            "change_volume",
+            volume(VolumeChange::Create { home: INSTANCE, labels: [("a".into(), "b".into())].into() }),
+        ),
+        ("change_volume-hold", volume(VolumeChange::Hold(VolumeHold { id: 7, until: Timestamp(1200) }))),
+        ("change_volume-release", volume(VolumeChange::Release { id: 7 })),
+        (
+            "change_volume-relocate",
+            volume(VolumeChange::Relocate { id: 7, home: INSTANCE, is_new_copy: true }),
+        ),
+        ("change_volume-delete", volume(VolumeChange::Delete)),
     ]
+}
+
+fn volume(change: VolumeChange) -> Command {
+    let key = VolumeKey::Shared { cluster: "default".parse().unwrap(), name: "db".into() };
+    Command::ChangeVolume(ChangeVolume { key, change })
 }
 
 fn configuration() -> DeploymentConfiguration {

@@ -2,9 +2,9 @@
 
 use crate::container_definition::ContainerDefinition;
 use crate::error::Invalid;
-use crate::id;
 use crate::task_definition::TaskDefinitionSpec;
 use crate::volume::{DockerVolume, EfsVolume, Volume, VolumeScope, VolumeSource};
+use crate::{id, persistent_volume};
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
@@ -118,6 +118,15 @@ fn check_docker_volume(name: &str, docker: &DockerVolume) -> Result<(), Invalid>
     if docker.autoprovision.is_some() && docker.scope != Some(VolumeScope::Shared) {
         return Err(Invalid::client(format!(
             "Invalid 'dockerVolumeConfiguration' of volume '{name}': autoprovision is only for the scope 'shared'."
+        )));
+    }
+    if docker.is_persistent() {
+        return persistent_volume::validate(name, &docker.recorded_labels());
+    }
+    if docker.labels.contains_key(persistent_volume::LABEL) {
+        return Err(Invalid::client(format!(
+            "Invalid 'dockerVolumeConfiguration' of volume '{name}': the label barque.persistent requires the scope \
+             'shared'."
         )));
     }
     Ok(())
