@@ -13,6 +13,8 @@ use core::fmt;
 /// them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FilterFailure {
+    /// A persistent volume is elsewhere or unavailable, for this reason.
+    Volume(String),
     /// The instance is not ACTIVE.
     NotActive(InstanceStatus),
     /// The instance's agent is disconnected.
@@ -71,6 +73,7 @@ impl FilterFailure {
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
+            Self::Volume(_) => "RESOURCE:VOLUME",
             Self::NotActive(_) => "INACTIVE",
             Self::Disconnected => "AGENT",
             Self::FullDisk => "RESOURCE:DISK",
@@ -96,7 +99,8 @@ impl FilterFailure {
             Self::Device { free_thousandths: free, required_thousandths: required, .. } => {
                 Some((*free, *required))
             }
-            Self::NotActive(_)
+            Self::Volume(_)
+            | Self::NotActive(_)
             | Self::Disconnected
             | Self::FullDisk
             | Self::PortInUse(_)
@@ -124,7 +128,8 @@ impl FilterFailure {
             Self::NotMember { .. } => {
                 Some("change the constraint, or add the attribute to an agent's `attributes`")
             }
-            Self::NotActive(_)
+            Self::Volume(_)
+            | Self::NotActive(_)
             | Self::Disconnected
             | Self::FullDisk
             | Self::Device { .. }
@@ -138,6 +143,7 @@ impl FilterFailure {
     /// Returns a short label for counting in a summary.
     fn label(&self) -> String {
         match self {
+            Self::Volume(_) => "volume".into(),
             Self::NotActive(status) => status.to_string(),
             Self::Disconnected => "disconnected".into(),
             Self::FullDisk => "full disk".into(),
@@ -159,6 +165,7 @@ impl FilterFailure {
 impl fmt::Display for FilterFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Volume(cause) => f.write_str(cause),
             Self::NotActive(status) => write!(f, "status: {status}"),
             Self::Disconnected => f.write_str("its agent is not connected"),
             Self::FullDisk => f.write_str("a disk on the instance is nearly full"),

@@ -13,6 +13,7 @@ mod memory;
 mod ports;
 mod status;
 mod subnets;
+mod volumes;
 
 pub(crate) use fargate::check as is_open;
 
@@ -27,8 +28,10 @@ struct Filter {
     explain: fn(&Request, &Candidate) -> Option<FilterFailure>,
 }
 
-/// Fit checks come before constraints, as in ECS. [`FilterFailure`] has the same order.
-const FILTERS: [Filter; 13] = [
+/// Volumes come first, so that the closest instance is their home. Fit checks come before constraints, as in ECS.
+/// [`FilterFailure`] has the same order.
+const FILTERS: [Filter; 14] = [
+    Filter { check: volumes::check, explain: volumes::explain },
     Filter { check: status::check, explain: status::explain },
     Filter { check: connected::check, explain: connected::explain },
     Filter { check: disks::check, explain: disks::explain },

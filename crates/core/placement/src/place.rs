@@ -41,6 +41,25 @@ pub struct Placed {
 /// Capacity that stopping tasks are releasing is used last, because a task placed there must wait for them.
 #[must_use]
 pub fn place(request: &Request, view: &mut View, seed: u64) -> Placement {
+    let Some(volumes) = request.volumes.as_ref().filter(|_| request.count > 1) else {
+        return place_batch(request, view, seed);
+    };
+
+    // The first task decides the home of a new volume, and takes an exclusive one.
+    let mut placement = place_batch(&Request { count: 1, ..request.clone() }, view, seed);
+    let Some(home) = placement.placed.first().and_then(|first| view.get(first.instance)) else {
+        let unplaced = placement.unplaced.map(|failure| PlacementFailure { count: request.count, ..failure });
+        return Placement { unplaced, ..placement };
+    };
+
+    let volumes = Some(volumes.after_first_task(home.instance.id, &home.instance.name));
+    let rest = place_batch(&Request { count: request.count - 1, volumes, ..request.clone() }, view, seed);
+
+    placement.placed.extend(rest.placed.iter().map(|placed| Placed { slot: placed.slot + 1, ..*placed }));
+    Placement { unplaced: rest.unplaced, ..placement }
+}
+
+fn place_batch(request: &Request, view: &mut View, seed: u64) -> Placement {
     let tie_breaker = TieBreaker::new(view.candidates().len(), seed);
     // The searches do not account for a request's outgoing tasks and penalties.
     let indexed_result = if request.outgoing.is_empty() && request.penalties.is_empty() {

@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use barque_model::placement::{PlacementConstraint, PlacementStrategy, SpreadField};
 use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
 use barque_model::{
-    Attribute, ClusterName, InstanceId, Port, Resources, Routing, TaskOverride, VpcId, attribute, capability,
-    fargate,
+    Attribute, ClusterName, InstanceId, Port, Resources, Routing, TaskOverride, VolumeConstraint, VpcId,
+    attribute, capability, fargate,
 };
 use barque_query::{Expr, ParseError};
 
@@ -28,6 +28,8 @@ pub struct Request {
     pub ports: Vec<Port>,
     /// Those of `ports` on which a load balancer listens, with the instance of each of its nodes.
     pub listener_ports: BTreeSet<(InstanceId, Port)>,
+    /// What the persistent volumes of the tasks require, if they have any.
+    pub volumes: Option<VolumeConstraint>,
     /// Network interfaces per task: 1 in `awsvpc` mode, otherwise 0.
     pub interfaces: u32,
     /// Zones of the allowed subnets; `None` means any.
@@ -75,6 +77,7 @@ impl Request {
             devices: Devices::required_by(spec, &TaskOverride::default()),
             ports: spec.static_ports(),
             listener_ports: BTreeSet::new(),
+            volumes: None,
             interfaces: u32::from(spec.network_mode == NetworkMode::Awsvpc),
             zones: None,
             group: group.into(),
@@ -163,6 +166,12 @@ impl Request {
         let taken = self.ports.iter().flat_map(|&port| nodes(port).map(move |instance| (instance, port)));
         self.listener_ports = taken.collect();
         self
+    }
+
+    /// Keeps the tasks with their persistent volumes.
+    #[must_use]
+    pub fn with_volumes(self, volumes: Option<VolumeConstraint>) -> Self {
+        Self { volumes, ..self }
     }
 
     /// Adapts the request to `FARGATE` tasks of `cluster` on the pool. It must have its strategies.

@@ -315,6 +315,14 @@ pub(crate) fn loss_held(key: &ServiceKey, lost: u32, instances: u32) -> String {
     )
 }
 
+/// Specific to Barque: in ECS, no volume restricts placement.
+pub(crate) fn pinned(key: &ServiceKey, volume: &str) -> String {
+    format!(
+        "(service {}) runs all its tasks on one instance, which has the only copy of the volume {volume}.",
+        key.name
+    )
+}
+
 pub(crate) fn unplaced(key: &ServiceKey, failure: &PlacementFailure) -> String {
     let name = &key.name;
     let prefix = format!("(service {name}) {UNPLACED}");
@@ -346,6 +354,7 @@ pub(crate) fn has_unplaced(service: &Service) -> bool {
 /// Returns ECS's wording for a filter failure, which includes no amounts.
 fn ecs_reason(filter_failure: &FilterFailure) -> String {
     match filter_failure {
+        FilterFailure::Volume(_) => "cannot mount a volume of your task".into(),
         FilterFailure::NotActive(status) => format!("is {status}"),
         FilterFailure::Disconnected => "encountered error \"AGENT\"".into(),
         FilterFailure::FullDisk => "has insufficient disk space available".into(),

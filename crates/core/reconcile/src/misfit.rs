@@ -26,6 +26,11 @@ pub fn misfit(state: &State, service: &Service) -> Option<PlacementFailure> {
     // These depend on other tasks, which can start and stop.
     request.member_of.retain(|expression| !barque_placement::queries_task_groups(expression));
     request.listener_ports.clear();
+    if let Some(volumes) = &mut request.volumes {
+        // A lost home needs the operator. The other obstacles pass.
+        let home = volumes.home.as_ref().and_then(|(home, _)| state.instance(*home));
+        volumes.obstacle.take_if(|_| home.is_some_and(|home| home.connected));
+    }
 
     let shares = ProviderShares {
         launch_type: service.launch_type,

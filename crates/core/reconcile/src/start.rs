@@ -147,6 +147,14 @@ impl Start {
         }
         if !self.assignments.is_empty() {
             plan.note(Note::Starting(self.count()));
+
+            let pinned =
+                self.request.volumes.as_ref().map(|volumes| message::pinned(&service.key, &volumes.volume));
+            if let Some(pinned) =
+                pinned.filter(|text| service.events.iter().all(|event| event.message != *text))
+            {
+                plan.record(&service.key, Vec::from([pinned]));
+            }
         }
         if let Some(failure) = &self.failure {
             plan.note(Note::Unplaced(failure.clone()));
@@ -177,6 +185,7 @@ pub(crate) fn request(
     let request = request
         .with_zones(state.network().zones(network))
         .with_routing(service.routing_of(deployment.id))
+        .with_volumes(state.volume_constraint(&service.key.cluster, &definition.spec))
         .with_listeners(|port| {
             crate::listeners::instances(state, port, Some((&service.key.cluster, &service.key.name)))
         })

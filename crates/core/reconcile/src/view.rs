@@ -77,8 +77,11 @@ pub fn scope(
     launch_type: LaunchType,
     request: Request,
 ) -> (ClusterName, Request) {
-    let request = if state.uses_pool(launch_type) { request.on_fargate_pool(cluster) } else { request };
-    (state.hosts_for(cluster, launch_type).into_owned(), request)
+    if state.uses_pool_with(launch_type, request.volumes.is_some()) {
+        (barque_model::fargate::pool(), request.on_fargate_pool(cluster))
+    } else {
+        (cluster.clone(), request)
+    }
 }
 
 /// Prepares a request for callers that invoke [`place`] directly.

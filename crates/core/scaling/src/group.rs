@@ -88,6 +88,8 @@ pub struct Member {
     pub launched_at_ms: u64,
     /// Whether it is protected from scale-in.
     pub is_protected: bool,
+    /// Whether it has the only copy of a volume. The group then terminates it only if it is marked unhealthy.
+    pub has_volumes: bool,
     /// Whether it has been marked unhealthy.
     pub is_unhealthy: bool,
     /// Whether its launch template or configuration differs from the one that the group would use now.

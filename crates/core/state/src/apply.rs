@@ -18,6 +18,7 @@ mod store;
 mod tag;
 mod task;
 mod task_definition;
+mod volume;
 mod vpc;
 
 pub use service::after_step;
@@ -120,6 +121,7 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
         Command::CreateSecurityGroup(command) => security_group::create(change, command),
         Command::ChangeSecurityGroupRules(command) => security_group::change_rules(change, command),
         Command::DeleteSecurityGroup(command) => security_group::delete(change, command),
+        Command::ChangeVolume(command) => volume::change(change, command),
         Command::RevokeIdentity(command) => revocation::revoke(change, command),
         Command::RecordCalls(command) => audit::record(change, command),
         Command::RecordMasterEvent(command) => Ok(record_master_event(change, command)),

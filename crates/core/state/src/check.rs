@@ -52,6 +52,7 @@ fn check_indexes(state: &State, violations: &mut Vec<String>) {
         ("services", rebuilt.services == state.services),
         ("tokens", rebuilt.tokens == state.tokens),
         ("requests", rebuilt.requests == state.requests),
+        ("volumes", rebuilt.volumes == state.volumes),
         ("alarms", rebuilt.alarms == state.alarms),
         ("revocations", rebuilt.revocations == state.revocations),
         ("account settings", rebuilt.account_settings == state.account_settings),

@@ -20,6 +20,7 @@ pub mod tag;
 pub mod task;
 pub mod task_definition;
 pub mod task_set;
+pub mod volume;
 
 pub use account_setting::SetAccountSetting;
 pub use alarm::SetAlarmState;
@@ -50,6 +51,7 @@ pub use task_definition::{
     DeleteTaskDefinition, DeregisterTaskDefinition, PurgeTaskDefinitions, RegisterTaskDefinition,
 };
 pub use task_set::{CreateTaskSet, DeleteTaskSet, PromoteTaskSet, ScaleTaskSet};
+pub use volume::{ChangeVolume, VolumeChange};
 
 /// A command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,6 +144,8 @@ pub enum Command {
     ChangeSecurityGroupRules(ChangeSecurityGroupRules),
     /// See [`DeleteSecurityGroup`].
     DeleteSecurityGroup(DeleteSecurityGroup),
+    /// See [`ChangeVolume`].
+    ChangeVolume(ChangeVolume),
     /// See [`RevokeIdentity`].
     RevokeIdentity(RevokeIdentity),
     /// See [`RecordCalls`].

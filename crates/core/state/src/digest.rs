@@ -131,6 +131,10 @@ impl Fold {
                 if let Some(instance) = state.instance(*id) {
                     self.instance(instance);
                 }
+                for volume in state.volumes_on(*id) {
+                    self.text(&volume.copy_name());
+                    self.write_u64(volume.hold.map_or(0, |hold| hold.id));
+                }
             }
             Event::TaskQueued(task)
             | Event::TaskStarted(task)

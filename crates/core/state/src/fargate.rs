@@ -23,6 +23,13 @@ impl State {
         launch_type == LaunchType::Fargate && self.store().get(&key()).is_some()
     }
 
+    /// Like [`State::uses_pool`], for tasks that may have persistent volumes. Those always use the pool, because a
+    /// dedicated machine is deleted with its task.
+    #[must_use]
+    pub fn uses_pool_with(&self, launch_type: LaunchType, has_volumes: bool) -> bool {
+        self.uses_pool(launch_type) || (has_volumes && launch_type == LaunchType::Fargate)
+    }
+
     /// Returns the name under which the instances for a cluster's tasks are indexed: that of the cluster, or
     /// [`fargate::pool`].
     #[must_use]

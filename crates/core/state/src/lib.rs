@@ -86,6 +86,7 @@ mod routing;
 mod state;
 mod subject;
 mod table;
+pub mod volume;
 
 pub use apply::{NetworkTables, after_step};
 pub use barque_store as store;

@@ -6,6 +6,7 @@ use crate::table::{
     InstanceSummary, Instances, Requests, SecurityGroups, Services, TaskSummary, Tasks, Tokens, Usage,
     service_key,
 };
+use crate::volume::Volumes;
 use alloc::borrow::{Cow, ToOwned};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -17,9 +18,9 @@ use barque_model::id::{
 use barque_model::security_group::groups_of;
 use barque_model::{
     AccountSetting, AccountSettingName, Alarm, AuditHead, CapacityProvider, Cluster, ContainerInstance,
-    LaunchType, Network, NetworkConfiguration, Revocation, SchedulingStrategy, SecurityGroup,
-    SecurityGroupId, Service, ServiceStatus, Subnet, Task, TaskDefinition, TaskDefinitionStatus, TaskStatus,
-    Timestamp,
+    LaunchType, Network, NetworkConfiguration, PersistentVolume, Revocation, SchedulingStrategy,
+    SecurityGroup, SecurityGroupId, Service, ServiceStatus, Subnet, Task, TaskDefinition,
+    TaskDefinitionStatus, TaskStatus, Timestamp,
 };
 use barque_store::{Store, VersionedRow};
 
@@ -52,6 +53,7 @@ pub struct State {
     pub(crate) network: Arc<Network>,
     pub(crate) security_groups: SecurityGroups,
     pub(crate) revocations: Arc<BTreeMap<String, Revocation>>,
+    pub(crate) volumes: Arc<Volumes>,
     pub(crate) audit: AuditHead,
     pub(crate) store: Store,
 }
@@ -99,6 +101,8 @@ pub struct StateParts {
     pub security_groups: Vec<Arc<SecurityGroup>>,
     /// Revocations, sorted by identity.
     pub revocations: Vec<Revocation>,
+    /// Persistent volumes, sorted by key.
+    pub volumes: Vec<Arc<PersistentVolume>>,
     /// The head of the audit trail.
     pub audit: AuditHead,
     /// The rows of the resource store, sorted by key.
@@ -174,7 +178,8 @@ impl State {
             let service = service_key(task).and_then(|key| self.services.get(&key));
             service.is_some_and(|service| service.scheduling_strategy == SchedulingStrategy::Daemon)
         };
-        self.tasks.on_instance(instance).all(|task| task.is_stopped() || is_daemon(task))
+        !self.has_volumes(instance)
+            && self.tasks.on_instance(instance).all(|task| task.is_stopped() || is_daemon(task))
     }
 
     /// Returns a task definition revision.
@@ -571,6 +576,7 @@ impl State {
             alarms: self.alarms.values().cloned().collect(),
             security_groups: self.security_groups.non_initial(),
             revocations: self.revocations.values().cloned().collect(),
+            volumes: self.volumes().cloned().collect(),
             audit: self.audit,
             rows: Vec::new(),
         }
@@ -592,6 +598,9 @@ impl State {
         };
         for group in parts.security_groups {
             state.security_groups.put(group);
+        }
+        for volume in parts.volumes {
+            Arc::make_mut(&mut state.volumes).put(volume);
         }
         state.alarms.extend(parts.alarms.into_iter().map(|alarm| (alarm.name.clone(), alarm)));
         let revocations =

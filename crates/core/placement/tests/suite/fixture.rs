@@ -97,6 +97,7 @@ pub(crate) fn request(text: &str) -> Request {
         resources: Resources { cpu_units: 0, memory_mib: 0 },
         ports: Vec::new(),
         listener_ports: Default::default(),
+        volumes: None,
         interfaces: 0,
         zones: None,
         group: "web".into(),

@@ -90,7 +90,7 @@ pub fn assign(
     let parts = distribute(strategy, present, request.count).into_iter();
     let mut batch = BatchAssignment::default();
     if launch_type == LaunchType::Fargate {
-        batch = if state.uses_pool(launch_type) {
+        batch = if state.uses_pool_with(launch_type, request.volumes.is_some()) {
             let Placement { placed, unplaced } = place_on_pool(placer, state, cluster, request, seed);
             BatchAssignment {
                 assignments: placed.iter().map(|placed| TaskAssignment::on(placed.instance)).collect(),

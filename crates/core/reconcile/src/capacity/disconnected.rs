@@ -8,11 +8,13 @@ use barque_state::command::DeregisterInstance;
 
 /// Returns forced deregistrations for instances whose agents have been disconnected for `after_ms`. If many
 /// disconnected together, a network failure is more likely than that many dead hosts, so those are left for
-/// an operator.
+/// an operator. So is the home of a volume, which could not return with its data.
 #[must_use]
 pub fn instances_to_deregister(state: &State, now: Timestamp, after_ms: u64) -> Vec<DeregisterInstance> {
     let is_expired = |instance: &ContainerInstance| {
-        !instance.connected && now.since_ms(instance.connectivity_changed_at) >= after_ms
+        !instance.connected
+            && !state.has_volumes(instance.id)
+            && now.since_ms(instance.connectivity_changed_at) >= after_ms
     };
     let mut commands = Vec::new();
     for cluster in state.clusters().filter(|cluster| cluster.active) {

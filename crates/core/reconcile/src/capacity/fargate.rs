@@ -51,7 +51,8 @@ pub(crate) fn prospective_instances(
     service: &Service,
     request: &Request,
 ) -> Vec<Arc<ContainerInstance>> {
-    let has_machines = service.launch_type == LaunchType::Fargate && !state.uses_pool(service.launch_type);
+    let has_machines = service.launch_type == LaunchType::Fargate
+        && !state.uses_pool_with(service.launch_type, request.volumes.is_some());
     let zones = request.zones.iter().flatten().filter(|_| has_machines);
     let machine = |(number, zone): (u128, &String)| {
         let request = Request { zones: Some(Vec::from([zone.clone()])), ..request.clone() };

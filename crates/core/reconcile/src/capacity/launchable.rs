@@ -9,7 +9,7 @@ use super::scaling::has_scaling_group;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use barque_model::id::ClusterName;
-use barque_model::{ContainerInstance, InstanceStatus, attribute, fargate};
+use barque_model::{ContainerInstance, InstanceId, InstanceStatus, attribute, fargate};
 use barque_placement::{Candidate, Devices, FilterFailure, Request, check};
 use barque_state::State;
 
@@ -22,6 +22,11 @@ pub fn new_machine_failure(
     group: &str,
     request: &Request,
 ) -> Option<FilterFailure> {
+    // No new machine has the data of an existing volume.
+    let volumes = request.volumes.as_ref();
+    if let Some(cause) = volumes.and_then(|volumes| volumes.failure(InstanceId(0))) {
+        return Some(FilterFailure::Volume(cause));
+    }
     if has_scaling_group(state, group) {
         return None;
     }

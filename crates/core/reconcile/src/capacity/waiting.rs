@@ -109,7 +109,7 @@ fn place_batch(placer: &dyn Placer, state: &State, plan: &mut Plan, batch: &Batc
     let Some(request) = request(state, batch) else { return 0 };
     let Some(first) = batch.tasks.first() else { return 0 };
     // A `FARGATE` task may have begun to wait before the machine driver was removed.
-    let placement = if state.uses_pool(first.launch_type) {
+    let placement = if state.uses_pool_with(first.launch_type, request.volumes.is_some()) {
         place_on_pool(placer, state, &first.cluster, &request, seed)
     } else {
         place_in_group(placer, state, &first.cluster, (&request, request.count), &batch.group, seed)
@@ -138,6 +138,7 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
     let request = request
         .with_zones(state.network().zones(network))
         .with_routing(first.routing.as_deref())
+        .with_volumes(state.volume_constraint(&first.cluster, &definition.spec))
         .with_listeners(|port| {
             crate::listeners::instances(
                 state,

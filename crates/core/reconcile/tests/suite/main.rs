@@ -23,5 +23,6 @@ mod scenarios;
 mod stages;
 mod task_sets;
 mod view_cache;
+mod volumes;
 mod wake;
 mod world;

@@ -38,7 +38,9 @@ fn next(group: &Group, (index, member): (usize, &Member), now_ms: u64) -> Option
     let is_lost = match member.agent {
         Agent::Absent => true,
         Agent::Connected => false,
-        Agent::DisconnectedSince(since_ms) => now_ms.saturating_sub(since_ms) >= LOST_AFTER_MS,
+        Agent::DisconnectedSince(since_ms) => {
+            !member.has_volumes && now_ms.saturating_sub(since_ms) >= LOST_AFTER_MS
+        }
     };
     let has_expired = |hook: &super::Hook| hook.deadline_ms <= now_ms;
     let are_hooks_done = member.hooks.iter().all(has_expired);

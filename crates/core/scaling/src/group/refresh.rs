@@ -81,6 +81,7 @@ pub(super) fn plan(group: &Group, members: &[Member], now_ms: u64) -> Vec<Step> 
     let budget = ready.saturating_sub(refresh.bounds(group.desired).1).min(BATCH_MAX);
     let batch =
         remaining().filter(|(_, member)| !member.is_protected || refresh.replaces_protected.is_some());
+    let batch = batch.filter(|(_, member)| !member.has_volumes);
     let steps: Vec<Step> =
         batch.take(budget).map(|(index, _)| Step::Terminate(index, Reason::Refresh)).collect();
     let is_stalled = now_ms.saturating_sub(refresh.progress_at_ms) >= STALL_TIMEOUT_MS + refresh.warmup_ms;

@@ -21,6 +21,7 @@ pub(super) fn plan(group: &Group, members: &[Member]) -> Vec<Step> {
         steps.push(Step::Launch(zone.clone()));
     }
     live.retain(|(_, member)| !member.is_protected || member.phase == Phase::Pending);
+    live.retain(|(_, member)| !member.has_volumes);
     for _ in (target..size).take(BATCH_MAX).filter(|_| !group.suspended.terminate) {
         // A launch that the driver has not accepted is cancelled before any machine is terminated.
         let rank = |member: &Member| {

@@ -26,6 +26,13 @@ fn scales_in_fullest_zone_then_oldest_template_and_spares_protected() {
 }
 
 #[test]
+fn spares_the_home_of_a_volume_even_if_it_is_lost() {
+    let home = Member { has_volumes: true, agent: Agent::DisconnectedSince(0), ..member("a") };
+    let members = [home, member("b")];
+    assert_eq!(plan(&group(0), &members, LOST_AFTER_MS), [Step::Terminate(1, Reason::ScaleIn)]);
+}
+
+#[test]
 fn terminates_after_drain_and_hooks() {
     let hooks = vec![Hook { deadline_ms: 1000, abandons: true }];
     let busy = Member { phase: Phase::TerminatingWait, needs_draining: true, hooks, ..member("a") };

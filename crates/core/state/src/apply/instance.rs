@@ -1,7 +1,7 @@
 //! Container instances.
 
 use super::change::{Change, active_cluster};
-use super::{network, store, task};
+use super::{network, store, task, volume};
 use crate::command::{
     DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected, StopTasks,
 };
@@ -204,6 +204,9 @@ pub(super) fn deregister(change: &mut Change<'_>, command: &DeregisterInstance) 
     let live: Vec<TaskId> = tasks.filter(|task| !task.is_stopped()).map(|task| task.id).collect();
     if !live.is_empty() && !command.force {
         return Err(Rejection::InstanceHasTasks(id));
+    }
+    if !command.force {
+        volume::check_no_volumes(change.state, id)?;
     }
     for task in live {
         task::mark_lost(change, task);

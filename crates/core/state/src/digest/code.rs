@@ -57,6 +57,7 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::RecordMasterEvent(_) => 720,
         Command::Commit(_) => 760,
         Command::CommitWith(_) => 761,
+        Command::ChangeVolume(_) => 880,
     }
 }
 

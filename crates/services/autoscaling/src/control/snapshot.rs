@@ -19,8 +19,10 @@ const LAUNCH_RETRY_MS: u64 = 60_000;
 /// The container instance that an instance's agent registered.
 pub(super) struct Container {
     pub(super) instance: Arc<ContainerInstance>,
-    /// Whether it has no tasks other than daemons.
+    /// Whether it has no volumes, and no tasks other than daemons.
     pub(super) is_idle: bool,
+    /// Whether it is the home of a persistent volume.
+    pub(super) has_volumes: bool,
     /// Whether it has tasks of any kind.
     pub(super) has_tasks: bool,
 }
@@ -80,6 +82,7 @@ impl Snapshot {
             phase_at_ms: instance.phase_at_ms,
             launched_at_ms: instance.launched_at_ms,
             is_protected: instance.is_protected,
+            has_volumes: container.is_some_and(|container| container.has_volumes),
             is_unhealthy: instance.is_unhealthy,
             is_outdated: instance.source.as_ref() != current,
             is_surplus: is_managed && container.is_none_or(|container| container.is_idle),
@@ -155,7 +158,13 @@ fn containers(state: &State, group: &str, instances: &[Instance]) -> Vec<Option<
             Err(_) => by_name.get(instance.id.as_str()).copied(),
         }?;
         let has_tasks = state.tasks_on(registered.id).any(|task| !task.is_stopped());
-        Some(Container { instance: Arc::clone(registered), is_idle: state.is_idle(registered.id), has_tasks })
+        let has_volumes = state.has_volumes(registered.id);
+        Some(Container {
+            instance: Arc::clone(registered),
+            is_idle: state.is_idle(registered.id),
+            has_volumes,
+            has_tasks,
+        })
     };
     instances.iter().map(container).collect()
 }

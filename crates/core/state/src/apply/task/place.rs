@@ -2,10 +2,11 @@
 
 use super::device;
 use super::start::{
-    TaskRequirements, check_attributes, check_fit, check_launch_type, find_available_instance, initial_status,
+    TaskRequirements, check_attributes, check_fit, check_launch_type, find_available_instance,
+    initial_status, uses_pool,
 };
 use crate::apply::change::{Change, task_ref};
-use crate::apply::{network, task_definition};
+use crate::apply::{network, task_definition, volume};
 use crate::command::PlaceTasks;
 use crate::entry::Output;
 use crate::event::Event;
@@ -39,6 +40,7 @@ pub(in crate::apply) fn place(change: &mut Change<'_>, command: &PlaceTasks) -> 
         });
         if let Some(task) = placed {
             network::record_address(change, &task);
+            volume::record_homes(change, &task);
             change.emit(Event::TaskStarted(task_ref(&task)));
             accepted.push(task);
         }
@@ -64,9 +66,11 @@ fn check_placement(
         required: task.reserved,
         ports: &task.ports,
     };
-    let instance = find_available_instance(state, cluster, task.launch_type, instance)?;
+    let is_pooled = uses_pool(state, cluster, task.launch_type, &task.definition);
+    let instance = find_available_instance(state, cluster, is_pooled, instance)?;
     let definition = task_definition::find(state, &task.definition)?;
-    check_launch_type(state, instance, task.launch_type, task.reserved)?;
+    volume::check_placement(state, cluster, &definition.spec, instance.id)?;
+    check_launch_type(state, instance, task.launch_type, is_pooled, task.reserved)?;
     check_attributes(instance, definition, &task.overrides)?;
     check_fit(state, instance, &requirements)?;
     let devices = device::assign(state, instance, definition, &task.overrides)?;

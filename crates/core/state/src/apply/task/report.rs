@@ -5,7 +5,7 @@
 use super::routing::record_registrations;
 use super::transition::{request_stop, set_stopped};
 use crate::apply::change::{Change, task_ref, truncate_reason};
-use crate::apply::service;
+use crate::apply::{service, volume};
 use crate::command::ReportTasks;
 use crate::entry::Output;
 use crate::event::Event;
@@ -50,6 +50,7 @@ pub(in crate::apply) fn report(change: &mut Change<'_>, command: &ReportTasks) -
 /// The fields from before a report that determine which events are emitted.
 struct PreviousState {
     had_run: bool,
+    had_started_container: bool,
     was_terminating: bool,
     is_registered: bool,
     health: HealthStatus,
@@ -59,6 +60,7 @@ impl PreviousState {
     fn of(task: &Task) -> Self {
         Self {
             had_run: task.times.started_at.is_some(),
+            had_started_container: has_started_container(task),
             was_terminating: task.is_terminating(),
             is_registered: task.is_registered(),
             health: task.health,
@@ -78,6 +80,9 @@ fn emit_events(change: &mut Change<'_>, report: &TaskReport, before: PreviousSta
     } else {
         Event::TaskUpdated(reference)
     });
+    if !before.had_started_container && has_started_container(&task) {
+        volume::mark_provisioned(change, &task);
+    }
     if reached_running {
         service::on_task_running(change, &task);
     }
@@ -93,6 +98,12 @@ fn emit_events(change: &mut Change<'_>, report: &TaskReport, before: PreviousSta
     } else if task.is_stopped() && task.failed_health_checks() {
         service::on_unhealthy_task_stopped(change, &task);
     }
+}
+
+/// Returns whether a container of the task may have written to its volumes.
+fn has_started_container(task: &Task) -> bool {
+    let has_started = |it: &ContainerState| it.last_status == TaskStatus::Running || it.exit_code.is_some();
+    task.times.started_at.is_some() || task.containers.iter().any(has_started)
 }
 
 /// Returns whether the task stopped without being asked to.

@@ -2,6 +2,7 @@
 
 use super::device;
 use crate::apply::change::{Change, active_cluster, task_ref};
+use crate::apply::volume;
 use crate::apply::{capacity_provider, instance, network, security_group, task_definition};
 use crate::command::{ClientToken, CompleteCall, NewTask, StartTasks};
 use crate::entry::Output;
@@ -21,8 +22,8 @@ use barque_model::task_definition::validate_overrides;
 use barque_model::{
     Attribute, ContainerInstance, ContainerState, DeploymentStatus, DesiredStatus, HealthStatus,
     InstanceStatus, Invalid, LaunchType, NetworkInterface, OnDisconnect, PlacementRules, Port, Resources,
-    Routing, SchedulingStrategy, ServiceStatus, TargetHealth, Task, TaskDefinition, TaskOverride, TaskStatus,
-    attribute, capability,
+    Routing, SchedulingStrategy, ServiceStatus, TargetHealth, Task, TaskDefinition, TaskDefinitionId,
+    TaskOverride, TaskStatus, attribute, capability,
 };
 
 /// Starts the tasks in order, so later ones see the reservations of earlier ones. The client token is
@@ -42,6 +43,7 @@ pub(in crate::apply) fn start(change: &mut Change<'_>, command: &StartTasks) -> 
                 let task = Arc::new(build_task(change, &command.cluster, new, admitted));
                 change.state.tasks.insert(Arc::clone(&task));
                 network::record_address(change, &task);
+                volume::record_homes(change, &task);
                 let reference = task_ref(&task);
                 if task.is_waiting() {
                     if task.launch_type == LaunchType::Fargate {
@@ -105,8 +107,9 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
             return Err(CapacityRejection::ProviderNotFound(provider.clone()).into());
         }
     }
+    let is_pooled = uses_pool(state, cluster, new.launch_type, &new.definition);
     let instance = match new.instance {
-        Some(id) => Some(find_available_instance(state, cluster, new.launch_type, id)?),
+        Some(id) => Some(find_available_instance(state, cluster, is_pooled, id)?),
         None if new.capacity_provider.is_some() || new.launch_type == LaunchType::Fargate => None,
         None => return Err(Invalid::parameter("An unplaced task requires a capacity provider.").into()),
     };
@@ -124,7 +127,8 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
     let mut devices = Vec::new();
     let mut interface = None;
     if let Some(instance) = instance {
-        check_launch_type(state, instance, new.launch_type, reserved)?;
+        volume::check_placement(state, cluster, &definition.spec, instance.id)?;
+        check_launch_type(state, instance, new.launch_type, is_pooled, reserved)?;
         check_attributes(instance, definition, &new.overrides)?;
         let group = &new.group;
         let distinct_instance = new.distinct_instance;
@@ -140,15 +144,29 @@ fn admit(state: &State, cluster: &ClusterName, new: &NewTask) -> Result<Admitted
     Ok(Admitted { definition: Arc::clone(definition), reserved, ports, devices, interface })
 }
 
+/// Returns whether a task of this definition runs on the Fargate pool.
+pub(super) fn uses_pool(
+    state: &State,
+    cluster: &ClusterName,
+    launch_type: LaunchType,
+    definition: &TaskDefinitionId,
+) -> bool {
+    let definition = state.task_definition(definition);
+    let has_volumes =
+        definition.is_some_and(|it| state.persistent_volumes(cluster, &it.spec).next().is_some());
+    state.uses_pool_with(launch_type, has_volumes)
+}
+
 /// Checks that `FARGATE` tasks run only where their disk space is limited or on Fargate instances of their size, and
 /// that other tasks do not run on those.
 pub(super) fn check_launch_type(
     state: &State,
     instance: &ContainerInstance,
     launch_type: LaunchType,
+    is_pooled: bool,
     size: Resources,
 ) -> Result<(), Rejection> {
-    if state.uses_pool(launch_type) {
+    if is_pooled {
         let attribute = Attribute { name: capability::EPHEMERAL_STORAGE.into(), value: None };
         if instance.has_attribute(&attribute) {
             return Ok(());
@@ -195,10 +213,10 @@ pub(super) fn check_attributes(
 pub(super) fn find_available_instance<'a>(
     state: &'a State,
     cluster: &ClusterName,
-    launch_type: LaunchType,
+    is_pooled: bool,
     id: InstanceId,
 ) -> Result<&'a ContainerInstance, Rejection> {
-    let instance = if state.uses_pool(launch_type) {
+    let instance = if is_pooled {
         state
             .instance(id)
             .filter(|instance| instance.is_in_fargate_pool())
