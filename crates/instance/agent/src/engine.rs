@@ -21,6 +21,7 @@ mod pulls;
 mod spec;
 mod supervisor;
 mod view;
+mod volumes;
 mod worker;
 
 pub(crate) use spec::{container_id, each_port, uses_dns_port};
@@ -32,6 +33,7 @@ use crate::checkpoint::{Checkpoint, StateLocation, TaskState};
 use crate::clock::{Clock, LastContact};
 use crate::config::{AgentConfig, AwsLogs};
 use crate::endpoint::{EndpointLocator, Issuer, MetadataFiles};
+use crate::file_system::FileSystems;
 use crate::firelens::LogRouters;
 use crate::function::Functions;
 use crate::gpu::Gpu;
@@ -48,10 +50,10 @@ use barque_log_driver::{Access, DRIVERS};
 use barque_model::container_definition::LogDriver;
 use barque_model::{Attribute, ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
-use barque_runtime::{PullBehavior, Runtime, SecurityGroups, TaskNetwork};
+use barque_runtime::{ContainerId, PullBehavior, Runtime, SecurityGroups, TaskNetwork};
 use barque_task_engine::{Reservations, Settings};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -95,9 +97,14 @@ pub(crate) struct Shared {
     limits_storage: bool,
     pub(crate) secrets: TaskSecrets,
     secret_files: SecretFiles,
+    pub(crate) task_volumes: volumes::TaskVolumes,
+    /// `None` if the host has no place for mount points.
+    pub(crate) file_systems: Option<FileSystems>,
     /// Held exclusively while a shared volume is deleted, and shared while a container that may mount one is
     /// created.
     pub(crate) shared_volumes: RwLock<()>,
+    /// The containers that are paused for the backup of a volume.
+    pub(crate) paused: watch::Sender<BTreeSet<ContainerId>>,
     /// Maximum number of stopped tasks that keep their containers and logs.
     pub(crate) stopped_tasks_max: usize,
     /// Credentials by role.
@@ -189,7 +196,10 @@ impl Shared {
             log_client: LogClient::new(masters.clone()),
             builtin_registry: BuiltinRegistry::new(masters.clone(), stop.clone()),
             secrets: TaskSecrets::new(config.secrets.clone(), Pool::new(config), masters),
+            task_volumes: volumes::TaskVolumes::default(),
+            file_systems: secret_files.root().map(FileSystems::new),
             secret_files,
+            paused: watch::Sender::default(),
             shared_volumes: RwLock::new(()),
             stopped_tasks_max: config.stopped_tasks_max,
             roles: config.roles.clone(),

@@ -97,6 +97,9 @@ pub(crate) fn attributes(
     capabilities.push(barque_model::fargate::POOL_ATTRIBUTE.to_owned());
     if SecretFiles::detect().root().is_some() {
         capabilities.extend([capability::SECRET_FILES, managed::KEYS_CAPABILITY].map(str::to_owned));
+        if runtime.name() != "sim" {
+            capabilities.extend([capability::EFS, capability::EFS_AUTHORIZATION].map(str::to_owned));
+        }
     }
     for name in capabilities.into_iter().filter(allowed) {
         add(Attribute { name, value: None });

@@ -7,6 +7,7 @@
 //!   the task stops, and read again if a reboot has removed them.
 
 use crate::checkpoint::TaskState;
+use crate::file_system::FileSystems;
 use crate::task_client::InitializationError;
 use crate::task_secrets::TaskSecrets;
 use barque_model::container_definition::Secret;
@@ -89,10 +90,12 @@ impl SecretFiles {
         Ok(self.files(task, container)?.into_iter().map(mount).collect())
     }
 
-    /// Removes the files of a task that starts no more containers.
+    /// Removes the files of a task that starts no more containers, and the mount points that it has beside them.
     pub(crate) fn remove(&self, task: TaskId) {
-        let Some(directory) = self.root.as_ref().map(|root| root.join(task.to_string())) else { return };
-        if let Err(error) = fs::remove_dir_all(directory)
+        let Some(root) = &self.root else { return };
+        FileSystems::new(root).unmount(task);
+
+        if let Err(error) = fs::remove_dir_all(root.join(task.to_string()))
             && error.kind() != io::ErrorKind::NotFound
         {
             tracing::warn!(%error, %task, "failed to remove the secret files of a task");

@@ -6,6 +6,7 @@ use barque_model::task::UNREADABLE_SECRETS_REASON;
 use barque_proto::agent::v1::task_service_client::TaskServiceClient;
 use barque_proto::agent::v1::{GetFunctionPackageRequest, GetFunctionPackageResponse};
 use barque_proto::agent::v1::{GetRegistryLoginRequest, GetTaskSecretsRequest, GetTaskSecretsResponse};
+use barque_proto::agent::v1::{GetTaskVolumesRequest, GetTaskVolumesResponse};
 use barque_runtime::RegistryCredentials;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -47,6 +48,14 @@ impl TaskClient {
     pub(crate) async fn secrets(&self, task: TaskId) -> Result<GetTaskSecretsResponse, InitializationError> {
         self.call(|mut client, instance| async move {
             client.get_task_secrets(GetTaskSecretsRequest { instance, task: task.to_string() }).await
+        })
+        .await
+    }
+
+    /// Has a master authorize the task's mounts and locate its volumes.
+    pub(crate) async fn volumes(&self, task: TaskId) -> Result<GetTaskVolumesResponse, InitializationError> {
+        self.call(|mut client, instance| async move {
+            client.get_task_volumes(GetTaskVolumesRequest { instance, task: task.to_string() }).await
         })
         .await
     }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// The services that masters serve besides ECS, by the suffixes of their SDK variables `AWS_ENDPOINT_URL_*`. The
 /// general variable would also redirect S3 and every other service that is elsewhere.
-const SERVICES: &str = "ACM APPLICATION_AUTO_SCALING AUTO_SCALING CLOUDWATCH CLOUDWATCH_EVENTS CLOUDWATCH_LOGS EC2 ECR EKS \
+const SERVICES: &str = "ACM APPLICATION_AUTO_SCALING AUTO_SCALING CLOUDWATCH CLOUDWATCH_EVENTS CLOUDWATCH_LOGS EC2 ECR EFS EKS \
     ELASTIC_LOAD_BALANCING ELASTIC_LOAD_BALANCING_V2 EVENTBRIDGE IAM LAMBDA SCHEDULER SECRETS_MANAGER SERVICEDISCOVERY SSM STS";
 
 /// The issuer of a task's credentials.

@@ -2,7 +2,7 @@
 //!
 //! **Invariants**
 //! - A file is copied once per version, so the container's changes outlast its task.
-//! - No content that a container wrote is deleted.
+//! - No content that a container wrote is replaced or deleted.
 //! - No link in a volume leads outside it.
 
 use barque_files::open_in_root;
@@ -22,8 +22,8 @@ use std::path::{Path, PathBuf};
 /// The file in a volume's root that maps each copied path to the SHA-256 of the version that was copied.
 const RECORD: &str = ".barque-copies";
 const TEMPORARY: &str = ".barque-copy";
-/// Appended to the name of a file that the container had changed when a new version replaced it.
-const REPLACED_SUFFIX: &str = ".barque-old";
+/// Appended to the name of the new version of a file that the container has changed.
+const CONFLICT_SUFFIX: &str = ".barque-new";
 /// The limit on each read. A secret is smaller, so a longer file differs from it within this length.
 const READ_BYTES_MAX: u64 = 1 << 20;
 
@@ -132,8 +132,8 @@ fn replace(
         return Ok(false);
     }
     if found.is_some() && found != previous {
-        let aside = format!("{name}.{:.8}{REPLACED_SUFFIX}", found.unwrap_or_default());
-        rfs::renameat(&parent, name, &parent, aside)?;
+        tracing::warn!(path, "keeping a file that a container has changed; the new version is beside it");
+        return write(&parent, &format!("{name}{CONFLICT_SUFFIX}"), content, attributes).map(|()| true);
     }
     write(&parent, name, content, attributes).map(|()| true)
 }
@@ -226,8 +226,7 @@ mod tests {
         );
 
         copy(&[("edited", "2")]);
-        assert_eq!(content("edited").unwrap(), "2");
-        assert_eq!(content(&format!("edited.{:.8}.barque-old", digest(b"edit"))).unwrap(), "edit");
+        assert_eq!(["edited", "edited.barque-new"].map(content), [Some("edit".into()), Some("2".into())]);
     }
 
     #[test]

@@ -65,6 +65,7 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             let sandbox = admit_sandbox(shared, state)?;
             Box::pin(shared.secrets.check(state)).await?;
             write_secret_files(shared, state).await?;
+            Box::pin(super::volumes::prepare(shared, state)).await?;
             let _permit = shared.starts.acquire().await;
             runtime.create_sandbox(&sandbox).await?;
             Ok(Fact::SandboxCreated)
@@ -103,7 +104,17 @@ async fn run_action(shared: &Shared, state: &Arc<TaskState>, action: &Action) ->
             Ok(Fact::Signalled { container: container.clone(), signal: *signal })
         }
         Action::CheckHealth { container } => {
-            let check = check_health(shared, id, definition(state, container)?).await?;
+            let checked = container_id(id, container);
+            let mut paused = shared.paused.subscribe();
+            let check = tokio::select! {
+                biased;
+                // A container that is paused for a backup cannot answer, so its last result stands.
+                () = async { drop(paused.wait_for(|paused| paused.contains(&checked)).await) } => {
+                    let unanswered = HealthCheck { exit_code: -1, output: "The container is paused.".to_owned() };
+                    shared.views.last_check(id, container).unwrap_or(unanswered)
+                }
+                check = check_health(shared, id, definition(state, container)?) => check?,
+            };
             let is_healthy = check.exit_code == 0;
             shared.views.put_check(id, container, check);
             Ok(Fact::HealthChecked { container: container.clone(), is_healthy })
@@ -175,6 +186,7 @@ async fn create(shared: &Shared, state: &Arc<TaskState>, container: &str) -> Res
             .await?;
     // The policy limits what users request. The operator has allowed nodes separately, and the files are the agent's.
     container_spec.privileged |= shared.policy_for(state).admit_node(&state.definition, definition)?;
+    Box::pin(super::volumes::attach(shared, state, definition, &mut container_spec)).await?;
     write_secret_files(shared, state).await?;
     let files = shared.secret_files.mounts(state.task.id, definition)?;
     let files = Box::pin(super::copies::copy(shared.runtime.as_ref(), &container_spec, files)).await?;
@@ -286,6 +298,7 @@ pub(super) async fn remove_sandbox(shared: &Shared, task: &TaskKey) -> Result<()
     shared.runtime.remove_sandbox(task).await?;
     if let Ok(task) = task.0.parse() {
         shared.secret_files.remove(task);
+        shared.task_volumes.remove_task(task);
         shared.functions.remove_task(task).await;
     }
     if let Some(files) = &shared.metadata_files {

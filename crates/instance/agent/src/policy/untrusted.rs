@@ -84,7 +84,9 @@ fn admit_volume(Volume { name, source }: &Volume, is_managed: bool) -> Result<()
                 &format!("the shared volume {name}"),
             )
         }
-        VolumeSource::Efs(_) | VolumeSource::FsxWindows(_) | VolumeSource::S3Files(_) => {
+        // A master authorizes each mount, and the operator chooses the storage.
+        VolumeSource::Efs(_) => Ok(()),
+        VolumeSource::FsxWindows(_) | VolumeSource::S3Files(_) => {
             allow(false, &format!("the type of the volume {name}"))
         }
     }

@@ -31,6 +31,13 @@ impl TaskService for Control {
         delivery.unwrap_or_else(|| Err(Status::unimplemented(""))).map(Response::new)
     }
 
+    async fn get_task_volumes(
+        &self,
+        _: Request<wire::GetTaskVolumesRequest>,
+    ) -> Reply<wire::GetTaskVolumesResponse> {
+        Ok(Response::new(wire::GetTaskVolumesResponse::default()))
+    }
+
     async fn get_registry_login(
         &self,
         _: Request<wire::GetRegistryLoginRequest>,

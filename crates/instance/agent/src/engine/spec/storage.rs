@@ -7,8 +7,8 @@ use barque_runtime::{
     Mount, MountSource, RuntimeError, RuntimeErrorKind, Tmpfs, Volume, VolumeScope, VolumesFrom,
 };
 
-/// Builds a container's mounts. Fails for volume types that no runtime supports, which placement never
-/// assigns here.
+/// Builds a container's mounts, except those of EFS volumes, which the agent provides. Fails for volume types that no
+/// runtime supports, which placement never assigns here.
 pub(super) fn mounts(
     definition: &TaskDefinition,
     container: &ContainerDefinition,
@@ -26,7 +26,9 @@ pub(super) fn mounts(
             read_only: mount.read_only == Some(true),
         })
     };
-    container.mount_points.iter().map(mount).collect()
+
+    let is_efs = |name: &str| definition.spec.efs_volumes().any(|(own, _)| own == name);
+    container.mount_points.iter().filter(|point| !is_efs(&point.source_volume)).map(mount).collect()
 }
 
 fn source(volume: &volume::Volume) -> Option<MountSource> {

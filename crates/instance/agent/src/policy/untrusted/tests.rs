@@ -61,7 +61,7 @@ fn rejects_access_beyond_the_task() {
         ("type of the volume", |spec| {
             spec.volumes.push(Volume {
                 name: "data".into(),
-                source: VolumeSource::Efs(barque_model::volume::EfsVolume::default()),
+                source: VolumeSource::S3Files(barque_model::volume::S3FilesVolume::default()),
             })
         }),
         ("networkMode host", |spec| spec.network_mode = NetworkMode::Host),
