@@ -5,6 +5,7 @@
 //! connection, because a slow reader would otherwise fill the shared flow control window and block heartbeats
 //! and other streams.
 
+mod archive;
 mod container;
 mod error;
 mod exec;
@@ -26,6 +27,7 @@ use crate::config::{AgentConfig, ImageLoader};
 use crate::engine::Shared;
 use crate::session_view::{MasterConnector, SessionView};
 use crate::stream::machine::{Invocations, MachineAccess};
+use archive::Archives;
 use barque_identity::Isolation;
 use barque_model::Timestamp;
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
@@ -66,6 +68,7 @@ pub(crate) struct Streams {
     loader: Option<Arc<dyn ImageLoader>>,
     access: Arc<MachineAccess>,
     invocations: Arc<Invocations>,
+    archives: Arc<Archives>,
     isolation: Isolation,
     /// Directory for incoming image archives.
     spool: PathBuf,
@@ -93,6 +96,7 @@ impl Streams {
             loader: config.image_loader.clone(),
             access: Arc::new(access),
             invocations: Arc::new(Invocations::new(shared, tasks.clone(), ssm_commands)),
+            archives: Archives::start(shared, config.state.mountable_dir(), tasks.clone()),
             isolation: config.security.isolation().clone(),
             spool: spool_dir(config),
             permits,
@@ -205,6 +209,7 @@ impl Streams {
                 function::serve(&self.shared, request, input, caller).await
             }
             Some(StreamRequest::Volumes(request)) => volumes::serve(&self.shared, request, caller).await,
+            Some(StreamRequest::VolumeArchive(request)) => self.archives.serve(request, input, caller).await,
             None => Err(StreamError::Unsupported),
         }
     }

@@ -29,6 +29,7 @@ mod error;
 mod events;
 mod exec;
 mod failure;
+mod freezer;
 mod image_usage;
 mod images;
 mod link_local;
@@ -421,6 +422,14 @@ impl Runtime for DockerRuntime {
         // The Docker Engine copies the stop signal from the image.
         let signal = config.stop_signal.filter(|signal| !signal.is_empty());
         self.kill(id, signal.as_deref().unwrap_or("SIGTERM")).await
+    }
+
+    async fn pause_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
+        freezer::pause(&self.engine, id).await
+    }
+
+    async fn resume_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
+        freezer::resume(&self.engine, id).await
     }
 
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {

@@ -3,7 +3,10 @@
 //! Each is a sparse ext4 image that the task's shim mounts through a loop device. The mount is in the shim's namespace,
 //! and the kernel releases the device with the last mount, so even a killed shim leaks neither.
 
+use crate::host::unavailable;
 use crate::layout::{TaskDir, TaskRecord};
+use barque_host::privileges::is_rootless;
+use barque_runtime::{RuntimeError, RuntimeErrorKind};
 use linux_raw_sys::loop_device::{
     LO_FLAGS_AUTOCLEAR, LO_FLAGS_DIRECT_IO, LOOP_CONFIGURE, LOOP_CTL_GET_FREE, loop_config,
 };
@@ -56,8 +59,32 @@ fn sizes_gib(record: &TaskRecord) -> impl Iterator<Item = (&str, u32)> {
     record.ephemeral_storage_gib.map(|size_gib| ("", size_gib)).into_iter().chain(volumes)
 }
 
+/// Creates the file systems of a task, if it has any.
+pub(crate) async fn provision(task: &TaskDir, record: &TaskRecord) -> Result<(), RuntimeError> {
+    if record.ephemeral_storage_gib.is_none() && record.volume_sizes_gib.is_empty() {
+        return Ok(());
+    }
+
+    let task = task.clone();
+    let record = record.clone();
+    let created =
+        tokio::task::spawn_blocking(move || create_all(&task, &record)).await.map_err(unavailable)?;
+    created.map_err(|error| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, error.to_string()))
+}
+
+/// Returns whether this host can limit the disk space of tasks. `tasks` is the directory of all tasks.
+pub(crate) async fn is_supported(tasks: &Path) -> bool {
+    if is_rootless() {
+        return false;
+    }
+
+    let tasks = tasks.to_owned();
+    let Ok(result) = tokio::task::spawn_blocking(move || probe(&tasks)).await else { return false };
+    result.inspect_err(|error| tracing::warn!(%error, "this host cannot run Fargate tasks")).is_ok()
+}
+
 /// Creates the images that a task lacks. Blocks on the disk.
-pub(crate) fn create_all(task: &TaskDir, record: &TaskRecord) -> Result<(), DiskError> {
+fn create_all(task: &TaskDir, record: &TaskRecord) -> Result<(), DiskError> {
     sizes_gib(record)
         .try_for_each(|(volume, size_gib)| create(&task.disk_image(volume), u64::from(size_gib) << 30))
 }

@@ -90,7 +90,7 @@ impl OciRuntime {
             images: ImageStore::open(&config.images)?,
             bridge: Bridge::new(config.bridge.clone()),
             task_networks,
-            supports_disks: supports_disks(&tasks).await,
+            supports_disks: disk::is_supported(&tasks).await,
             cgroups: CgroupLayout::detect().map_err(unavailable)?,
             events: EventHub::default(),
             metadata_listeners: MetadataListeners::default(),
@@ -278,7 +278,7 @@ impl Runtime for OciRuntime {
             }
         };
         if host.shim_or_recover(&sandbox.task).await?.is_none() {
-            create_disks(&task, &record).await?;
+            disk::provision(&task, &record).await?;
             cgroup::limit_task(&host.cgroups, &record.cgroup, &limits).map_err(unavailable)?;
             host.spawn_shim(&task).await?;
         }
@@ -413,6 +413,26 @@ impl Runtime for OciRuntime {
         let record = self.host.container_record(id).ok_or_else(|| not_found(id))?;
         let signal = if record.stop_signal == 0 { SIGTERM } else { record.stop_signal };
         self.signal_container(id, signal).await
+    }
+
+    async fn pause_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
+        let record = self.host.container_record(id).ok_or_else(|| not_found(id))?;
+        let cgroups = self.host.cgroups.clone();
+        if !cgroups.dir("freezer", &record.cgroup).is_some_and(|dir| dir.exists()) {
+            return Err(unavailable(
+                "the container has no freezer cgroup, which needs an agent that runs as root",
+            ));
+        }
+
+        let frozen = tokio::task::spawn_blocking(move || cgroup::Frozen::new(&cgroups, &record.cgroup)).await;
+        frozen.map_err(unavailable)?.map(cgroup::Frozen::persist).map_err(unavailable)
+    }
+
+    async fn resume_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
+        if let Some(record) = self.host.container_record(id) {
+            cgroup::Frozen::thaw(&self.host.cgroups, &record.cgroup);
+        }
+        Ok(())
     }
 
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
@@ -654,29 +674,6 @@ impl Runtime for OciRuntime {
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
         Ok(Box::new(access::connect(&self.host, id, port).await?))
     }
-}
-
-async fn create_disks(task: &TaskDir, record: &TaskRecord) -> Result<(), RuntimeError> {
-    if record.ephemeral_storage_gib.is_none() && record.volume_sizes_gib.is_empty() {
-        return Ok(());
-    }
-
-    let task = task.clone();
-    let record = record.clone();
-    let created =
-        tokio::task::spawn_blocking(move || disk::create_all(&task, &record)).await.map_err(unavailable)?;
-    created.map_err(|error| RuntimeError::new(RuntimeErrorKind::CannotCreateContainer, error.to_string()))
-}
-
-/// Returns whether this host can limit the disk space of tasks. `tasks` is the directory of all tasks.
-async fn supports_disks(tasks: &Path) -> bool {
-    if is_rootless() {
-        return false;
-    }
-
-    let tasks = tasks.to_owned();
-    let Ok(result) = tokio::task::spawn_blocking(move || disk::probe(&tasks)).await else { return false };
-    result.inspect_err(|error| tracing::warn!(%error, "this host cannot run Fargate tasks")).is_ok()
 }
 
 fn is_apparmor_enabled() -> bool {

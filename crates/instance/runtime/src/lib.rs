@@ -134,6 +134,17 @@ pub trait Runtime: Send + Sync + 'static {
         self.signal_container(id, SIGTERM).await
     }
 
+    /// Suspends all processes of a container, and returns once none runs. They stay suspended after the agent exits.
+    /// The default suits a runtime without processes.
+    async fn pause_container(&self, _id: &ContainerId) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
+    /// Resumes the processes of a container. Succeeds if the container is not paused, or does not exist.
+    async fn resume_container(&self, _id: &ContainerId) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
     /// Removes an exited container and its writable layer. Its logs are retained until the sandbox is
     /// removed.
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError>;

@@ -57,6 +57,8 @@ pub(super) enum StreamError {
     WorkingDirectory(PathBuf),
     #[error(transparent)]
     Files(#[from] FilesError),
+    #[error(transparent)]
+    Volume(#[from] super::archive::ArchiveError),
     #[error("the copy was aborted: {operation} timed out after {seconds} s")]
     CopyTimeout { operation: &'static str, seconds: u64 },
     #[error("{0} is not a valid port")]

@@ -92,6 +92,7 @@ async fn forward_frame(frame: StreamFrame, to_command: &mpsc::Sender<ExecInput>)
             | Frame::ImageLoaded(_)
             | Frame::Invocation(_)
             | Frame::Volume(_)
+            | Frame::VolumeProgress(_)
             | Frame::File(_)
             | Frame::Connected(_)
             | Frame::End(_),

@@ -5,7 +5,8 @@ use crate::engine::{Shared, TaskView, container_id};
 use barque_model::TaskStatus;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::volumes_request::Change;
-use barque_proto::agent::v1::{SharedVolume, VolumesRequest};
+use barque_proto::agent::v1::{NfsDirectory, SharedVolume, VolumesRequest};
+use barque_runtime::{RuntimeError, RuntimeErrorKind};
 use std::sync::Arc;
 
 /// The exit code for a volume that cannot be deleted because it is in use.
@@ -23,6 +24,10 @@ pub(super) async fn serve(shared: &Shared, request: VolumesRequest, caller: &Cal
         Some(Change::Delete(volume)) => {
             tracing::info!(principal, volume, "deleting a shared volume");
             delete(shared, &volume).await
+        }
+        Some(Change::DeleteDirectory(directory)) => {
+            tracing::info!(principal, name = directory.name, "deleting the directory of a file system");
+            delete_directory(shared, directory).await
         }
     }
 }
@@ -57,9 +62,18 @@ async fn delete(shared: &Shared, name: &str) -> Outcome {
     Ok(if shared.runtime.remove_shared_volume(name).await? { 0 } else { EXIT_IN_USE })
 }
 
+async fn delete_directory(shared: &Shared, directory: NfsDirectory) -> Outcome {
+    let failed = |cause: String| RuntimeError::new(RuntimeErrorKind::Unavailable, cause);
+
+    let file_systems =
+        shared.file_systems.as_ref().ok_or_else(|| failed("the host has no writable tmpfs".into()))?;
+    file_systems.delete(directory).await.map_err(|error| failed(error.to_string()))?;
+    Ok(0)
+}
+
 /// Returns the tasks that name a volume, including stopped ones.
-fn users(shared: &Shared, name: &str) -> Vec<Arc<TaskView>> {
+pub(super) fn users(shared: &Shared, name: &str) -> Vec<Arc<TaskView>> {
     let mut tasks = shared.views.all();
-    tasks.retain(|task| task.state.definition.spec.shared_volumes().any(|own| own == name));
+    tasks.retain(|task| shared.task_volumes.uses(task, name));
     tasks
 }

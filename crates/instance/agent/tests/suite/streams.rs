@@ -49,6 +49,7 @@ pub(crate) fn text(frames: &[Frame]) -> String {
         | Frame::OutputEnd(_)
         | Frame::Invocation(_)
         | Frame::Volume(_)
+        | Frame::VolumeProgress(_)
         | Frame::End(_) => format!("{frame:?}"),
     };
     frames.iter().map(part).collect()

@@ -45,6 +45,19 @@ impl Frozen {
         }
         Ok(frozen)
     }
+
+    /// Leaves the cgroup frozen until [`Frozen::thaw`] is called, by any process.
+    pub fn persist(self) {
+        let mut frozen = std::mem::ManuallyDrop::new(self);
+        drop(std::mem::take(&mut frozen.0));
+    }
+
+    /// Resumes the processes of a cgroup, if it exists.
+    pub fn thaw(cgroups: &CgroupLayout, group: &str) {
+        if let Some(dir) = cgroups.dir("freezer", group) {
+            thaw(&dir);
+        }
+    }
 }
 
 impl Drop for Frozen {
