@@ -16,8 +16,8 @@ use barque_proto::agent::v1::task_service_server::TaskService;
 use barque_proto::agent::v1::{
     GetFunctionPackageRequest, GetFunctionPackageResponse, GetRegistryLoginRequest, GetRegistryLoginResponse,
     GetRoleCredentialsRequest, GetRoleCredentialsResponse, GetTaskSecretsRequest, GetTaskSecretsResponse,
-    GetTaskTagsRequest, GetTaskTagsResponse, ProtectTaskRequest, ProtectTaskResponse, ReviewAccessRequest,
-    ReviewAccessResponse,
+    GetTaskTagsRequest, GetTaskTagsResponse, GetTaskVolumesRequest, GetTaskVolumesResponse,
+    ProtectTaskRequest, ProtectTaskResponse, ReviewAccessRequest, ReviewAccessResponse,
 };
 use futures::stream::{self, BoxStream, StreamExt};
 use std::net::IpAddr;
@@ -107,6 +107,19 @@ impl TaskService for Api {
             let task = self.live_task(extensions, "barque:GetTaskSecrets", instance, task).await?;
             let definition = self.admit_delivery(&task)?;
             self.task_secrets(&task, &definition.spec, source(extensions)).await
+        })
+        .await
+    }
+
+    async fn get_task_volumes(
+        &self,
+        request: Request<GetTaskVolumesRequest>,
+    ) -> Result<Response<GetTaskVolumesResponse>, Status> {
+        let GetTaskVolumesRequest { instance, task } = request.get_ref();
+        self.read(true, async {
+            let task = self.live_task(request.extensions(), "barque:GetTaskVolumes", instance, task).await?;
+            let definition = self.admit_delivery(&task)?;
+            self.operations.task_volumes(&task, &definition.spec).await.map_err(status)
         })
         .await
     }

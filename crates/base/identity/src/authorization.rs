@@ -29,7 +29,7 @@ const NOT_GRPC: &str = "this port serves only gRPC: use grpc.health.v1.Health, o
 
 /// The authorization table: gRPC path prefixes and their permitted callers. A caller needs one matching
 /// entry, so paths that are not listed are denied.
-pub const PERMISSIONS: [(&str, Access); 19] = [
+pub const PERMISSIONS: [(&str, Access); 20] = [
     ("/barque.control.v1.", Access::Only(Role::Operator)),
     ("/barque.agent.v1.AgentService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.LogService/", Access::Only(Role::Agent)),
@@ -39,6 +39,7 @@ pub const PERMISSIONS: [(&str, Access); 19] = [
     ("/barque.agent.v1.CertificateService/", Access::Any),
     // The service itself requires a join token or an agent certificate.
     ("/barque.agent.v1.RegistrationService/", Access::Any),
+    ("/barque.backup.v1.VolumeBackupService/", Access::Only(Role::Master)),
     ("/barque.blobs.v1.BlobService/", Access::Only(Role::Master)),
     ("/barque.dns.v1.ZoneService/", Access::Only(Role::Agent)),
     ("/barque.peer.v1.PeerService/", Access::Only(Role::Master)),

@@ -161,6 +161,8 @@ const UNTYPED_KEYS: &str = "application-autoscaling:scalable-dimension applicati
     eks:bootstrapselfmanagedaddons eks:clustername eks:deletionprotection eks:endpointprivateaccess \
     eks:endpointpublicaccess eks:kubernetesgroups eks:kubernetesversion eks:namespaces eks:policyarn \
     eks:principalarn eks:supporttype eks:username \
+    elasticfilesystem:accessedviamounttarget elasticfilesystem:accesspointarn elasticfilesystem:createaction \
+    elasticfilesystem:encrypted elasticfilesystem:resourcetag/ \
     elasticloadbalancing:createaction elasticloadbalancing:listenerprotocol elasticloadbalancing:resourcetag/ \
     elasticloadbalancing:scheme elasticloadbalancing:securitygroup elasticloadbalancing:securitypolicy \
     elasticloadbalancing:subnet \

@@ -225,6 +225,7 @@ impl From<BackupError> for OperationError {
     fn from(error: BackupError) -> Self {
         let kind = match &error {
             BackupError::Store { .. } | BackupError::NotReady(_) => ErrorKind::Unavailable,
+            BackupError::Source(_) => ErrorKind::Client,
             BackupError::WrongSecret
             | BackupError::Incomplete { .. }
             | BackupError::Damaged(_)

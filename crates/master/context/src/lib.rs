@@ -32,6 +32,7 @@ pub mod routing_validator;
 pub mod settings;
 pub mod task_role;
 pub mod user_store;
+pub mod volume;
 pub mod webhook;
 
 mod attach;
@@ -78,6 +79,7 @@ pub struct MasterContext {
     ecs_api: Option<ecs_api::EcsApiFactory>,
     package_source: Option<Arc<dyn function::PackageSource>>,
     secret_source: Option<Arc<dyn managed::SecretSource>>,
+    mount_authorizer: Option<Arc<dyn volume::MountAuthorizer>>,
     pending_commit: Option<Arc<Commit>>,
     webhooks: Arc<webhook::Implementations>,
     locals: Arc<local::Locals>,
@@ -113,6 +115,7 @@ impl MasterContext {
             ecs_api: None,
             package_source: None,
             secret_source: None,
+            mount_authorizer: None,
             pending_commit: None,
             webhooks: Arc::default(),
             locals: Arc::default(),

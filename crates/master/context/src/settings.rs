@@ -4,6 +4,7 @@ use crate::blobs::BlobSetting;
 use crate::function::FunctionSettings;
 use crate::{DEFAULT_LOAD_BALANCER_DOMAIN, MasterContext};
 use barque_backup::Backups;
+use barque_backup::volume::VolumeBackups;
 use barque_model::healthy_after::HEALTHY_AFTER_S;
 use object_store::ObjectStore;
 use std::sync::Arc;
@@ -16,6 +17,8 @@ pub struct Settings {
     pub healthy_after_s: u32,
     /// The backup service. Backup operations fail without one.
     pub backups: Option<Backups>,
+    /// The backups of volumes, in the same store.
+    pub volume_backups: Option<VolumeBackups>,
     /// The blob store. Read it through [`MasterContext::blobs`].
     pub blobs: Option<Arc<dyn ObjectStore>>,
     /// How the blob store was selected.
@@ -31,6 +34,7 @@ impl Default for Settings {
         Self {
             healthy_after_s: HEALTHY_AFTER_S,
             backups: None,
+            volume_backups: None,
             blobs: None,
             blob_setting: BlobSetting::default(),
             load_balancer_domain: DEFAULT_LOAD_BALANCER_DOMAIN.to_owned(),

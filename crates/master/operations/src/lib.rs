@@ -30,6 +30,7 @@ pub mod master;
 pub mod network;
 pub mod page;
 pub mod past_event;
+pub mod persistent_volume;
 pub mod placement;
 pub mod policy;
 pub mod revocation;
@@ -47,6 +48,7 @@ pub mod upgrade;
 pub mod usage;
 pub mod user;
 pub mod volume;
+pub mod volume_backup;
 pub mod watch;
 
 mod authorization;

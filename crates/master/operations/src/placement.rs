@@ -139,7 +139,7 @@ impl Operations {
         self.read(consistency, |state| {
             let cluster = &resolve::cluster(state, self.scope(), cluster)?.name;
             let (request, launch_type) = self.request(state, cluster, plan)?;
-            let is_on_pool = state.uses_pool(launch_type);
+            let is_on_pool = state.uses_pool_with(launch_type, request.volumes.is_some());
             let (hosts, request) = view::scope(state, cluster, launch_type, request);
             let request = view::prepare_request(state, &hosts, request);
             let mut view = view::for_cluster(state, &hosts, &request);
@@ -235,6 +235,7 @@ impl Operations {
             .with_attributes(&definition.requires_attributes)
             .with_zones(state.network().zones(network))
             .with_routing(service.map(|service| &service.routing))
+            .with_volumes(state.volume_constraint(cluster, &definition.spec))
             .with_listeners(|port| {
                 barque_reconcile::listeners::instances(
                     state,
@@ -247,7 +248,8 @@ impl Operations {
             .with_strategies(strategies);
         let mut request = request.with_overrides(&definition.spec, &plan.overrides);
         let launch_type = service.map_or(LaunchType::Ec2, |service| service.launch_type);
-        if launch_type == LaunchType::Fargate && !state.uses_pool(launch_type) {
+        if launch_type == LaunchType::Fargate && !state.uses_pool_with(launch_type, request.volumes.is_some())
+        {
             let group = Some(prospective_instance(cluster, &request).name);
             request.attributes.push(Attribute { name: attribute::INSTANCE_GROUP.into(), value: group });
         }

@@ -489,6 +489,10 @@ impl Operations {
         let launch_type = resolved.launch.launch_type;
         let present = count_by_provider(&started.tasks);
         let shares = ProviderShares { launch_type, strategy: &resolved.strategy, present: &present };
+        // An earlier round, or a concurrent call, may have given a volume its home.
+        let volumes = state.volume_constraint(&resolved.cluster, &resolved.definition.spec);
+        let request = &request.clone().with_volumes(volumes);
+
         let placement = assign(self.replica(), state, &resolved.cluster, request, shares, rand::random());
         let unplaced = placement.unplaced.as_ref().map_or(0, |failure| failure.count);
         Scheduler::RunTask.count(placement.assignments.len() as u64, unplaced.into());

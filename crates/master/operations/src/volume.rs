@@ -1,18 +1,14 @@
 //! Operations on the shared volumes of instances. Only an instance's agent knows which volumes exist.
 
 use crate::{Caller, ErrorKind, OperationError, Operations, managed};
+use barque_model::PersistentVolume;
 use barque_model::managed::{NAME_PREFIX, PRINCIPAL, is_managed_service};
+use barque_model::persistent_volume::parse_copy_name;
 use barque_model::{InstanceId, ServiceStatus, TaskDefinitionId};
-use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::volumes_request::Change;
 use barque_proto::agent::v1::{SharedVolume, VolumesRequest};
 use barque_state::State;
-
-/// The exit code with which an agent reports that a volume is in use (`proto/barque/agent/v1/machine.proto`).
-const EXIT_IN_USE: i32 = 1;
-/// Maximum number of volumes that are accepted from an agent.
-const VOLUMES_MAX: usize = 10_000;
+use std::sync::Arc;
 
 impl Operations {
     /// Lists the shared volumes of an instance, ordered by name.
@@ -37,6 +33,11 @@ impl Operations {
         name: &str,
     ) -> Result<(), OperationError> {
         validate_name(name)?;
+        if parse_copy_name(name).0 != name {
+            return Err(OperationError::invalid(
+                "Names that end with `.gNUMBER` are reserved for the copies of volumes.",
+            ));
+        }
         if caller.principal != PRINCIPAL {
             managed::unreserved("shared volume name", name)?;
         }
@@ -64,37 +65,6 @@ impl Operations {
             VolumesRequest { caller: caller.principal.clone(), change: Some(Change::Delete(name.into())) };
         self.request_volumes(instance, request).await.map(drop)
     }
-
-    async fn request_volumes(
-        &self,
-        instance: InstanceId,
-        request: VolumesRequest,
-    ) -> Result<Vec<SharedVolume>, OperationError> {
-        let mut stream = self.streams().open(instance, StreamRequest::Volumes(request)).await?;
-        let mut volumes = Vec::new();
-        loop {
-            match stream.from_agent.recv().await.and_then(|frame| frame.frame) {
-                Some(Frame::Volume(volume)) if volumes.len() < VOLUMES_MAX => volumes.push(volume),
-                Some(Frame::End(end)) if !end.error.is_empty() => {
-                    return Err(OperationError::client(end.error));
-                }
-                Some(Frame::End(end)) if end.exit_code == EXIT_IN_USE => {
-                    let message =
-                        "The volume cannot be deleted, because a container uses it. Stop that first.";
-                    return Err(OperationError::new(ErrorKind::ResourceInUse, message));
-                }
-                Some(Frame::End(_)) => return Ok(volumes),
-                Some(_) => {
-                    let message = format!("The agent did not send a list of at most {VOLUMES_MAX} volumes.");
-                    return Err(OperationError::client(message));
-                }
-                None => {
-                    let message = "The connection to the agent was lost. Try again.";
-                    return Err(OperationError::new(ErrorKind::TargetNotConnected, message));
-                }
-            }
-        }
-    }
 }
 
 /// The agent repeats the check for tasks, but it does not know those that have only just been placed.
@@ -115,6 +85,32 @@ fn check_unused(
             return Err(managed::denied("volume", &name));
         }
     }
+
+    let is_incoming = |volume: &&Arc<PersistentVolume>| {
+        volume.hold_at(state.now()).is_some_and(|hold| volume.key.copy_name(hold.id) == name)
+    };
+    if let Some(volume) = state.volumes().find(is_incoming) {
+        let message = format!(
+            "The volume {name} is receiving the data of {}. Wait for its move or restore.",
+            volume.key.name()
+        );
+        return Err(OperationError::new(ErrorKind::ResourceInUse, message));
+    }
+
+    let recorded = || state.volumes_on(instance).filter(|volume| volume.is_provisioned);
+    if let Some(volume) = recorded().find(|volume| volume.copy_name() == name) {
+        let persistent = volume.key.name();
+        let message = format!(
+            "The volume {name} has the data of the persistent volume {persistent}. Delete that with `barque volume rm \
+             --persistent {persistent}`."
+        );
+        return Err(OperationError::new(ErrorKind::ResourceInUse, message));
+    }
+    // The tasks use a later copy.
+    if recorded().any(|volume| volume.key.name() == name) {
+        return Ok(());
+    }
+
     let user = state.tasks_on(instance).find(|task| !task.is_stopped() && names_volume(&task.definition));
     user.map_or(Ok(()), |task| {
         let message = format!("The volume {name} cannot be deleted, because the task {} uses it.", task.id);

@@ -109,6 +109,7 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.agent.v1.LogService: agent
         barque.agent.v1.NameService: agent
         barque.agent.v1.TaskService: agent
+        barque.backup.v1.VolumeBackupService: master
         barque.blobs.v1.BlobService: master
         barque.control.v1.Users: operator
         barque.control.v1.Policies: operator
@@ -135,6 +136,8 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.control.v1.Drills: operator
         barque.control.v1.Machines: operator
         barque.control.v1.Resources: operator
+        barque.control.v1.VolumeBackups: operator
+        barque.control.v1.Volumes: operator
         barque.raft.v1.RaftService: master
         barque.peer.v1.PeerService: master
         barque.peer.v1.SettingsService: master

@@ -90,7 +90,9 @@ pub(crate) fn global_facts(scope: &Scope, requester: &Requester, now: Timestamp)
     let mut insert = |key: &str, value: String| facts.insert(key.to_owned(), ConditionValue::One(value));
     insert("aws:RequestedRegion", scope.region.clone());
     insert("aws:ResourceAccount", scope.account.clone());
-    insert("aws:SecureTransport", requester.is_tls.to_string());
+    // A request over loopback crosses no network, and `barque dev` has no TLS by default.
+    let is_secure = requester.is_tls || requester.source.is_some_and(|source| source.is_loopback());
+    insert("aws:SecureTransport", is_secure.to_string());
     insert("aws:ViaAWSService", false.to_string());
     insert("aws:EpochTime", (now.0 / 1000).to_string());
     if let Ok(now) = jiff::Timestamp::from_second(i64::try_from(now.0 / 1000).unwrap_or(i64::MAX)) {

@@ -11,10 +11,13 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 /// The actions that a resource's policy cannot deny to the root user, so that no policy is permanent.
-const POLICY_ACTIONS: [&str; 6] = [
+const POLICY_ACTIONS: [&str; 9] = [
     "ecr:DeleteRepositoryPolicy",
     "ecr:GetRepositoryPolicy",
     "ecr:SetRepositoryPolicy",
+    "elasticfilesystem:DeleteFileSystemPolicy",
+    "elasticfilesystem:DescribeFileSystemPolicy",
+    "elasticfilesystem:PutFileSystemPolicy",
     "secretsmanager:DeleteResourcePolicy",
     "secretsmanager:GetResourcePolicy",
     "secretsmanager:PutResourcePolicy",

@@ -11,13 +11,14 @@ use std::collections::BTreeSet;
 
 /// For each service, the action that stands for using one of its resources, and an operation and its member from
 /// whose permission the resource's tags are taken.
-const USES: [(&str, &str, &str); 13] = [
+const USES: [(&str, &str, &str); 14] = [
     ("acm:DescribeCertificate", "acm:ListTagsForCertificate", "CertificateArn"),
     ("autoscaling:SetDesiredCapacity", "", ""),
     ("cloudwatch:DescribeAlarms", "cloudwatch:ListTagsForResource", "ResourceARN"),
     ("ec2:CreateNetworkInterface", "ec2:DeleteTags", "Resources"),
     ("ecr:BatchGetImage", "ecr:ListTagsForResource", "resourceArn"),
     ("ecs:RunTask", "", ""),
+    ("elasticfilesystem:ClientMount", "elasticfilesystem:ListTagsForResource", "ResourceId"),
     ("elasticloadbalancing:RegisterTargets", "elasticloadbalancing:RemoveTags", "ResourceArns"),
     ("events:PutEvents", "events:ListTagsForResource", "ResourceARN"),
     ("lambda:InvokeFunction", "lambda:ListTags", "Resource"),

@@ -41,6 +41,8 @@ pub enum ResourceType {
     RolesOf,
     /// A role that ECS itself assumes for a service. Checked with `iam:PassRole`.
     ServiceRole,
+    /// A shared volume of the call's cluster, by name.
+    Volume,
     /// A security group, by ID or name.
     SecurityGroup,
     /// The default VPC.
@@ -118,6 +120,11 @@ impl NameResolver<'_> {
             ResourceType::Named => {
                 name.map(|name| Resource::new(name.split_whitespace().collect::<Vec<_>>().join("_")))
             }
+            ResourceType::Volume => self.cluster.as_ref().map(|cluster| {
+                let name = name.filter(|name| barque_model::id::is_name(name)).unwrap_or("*");
+                let arn = self.scope.arn("ecs", format_args!("volume/{cluster}/{name}"));
+                Resource { cluster: Some(cluster.clone()), ..Resource::new(arn) }
+            }),
             ResourceType::RolesOf => return self.roles_of(name.unwrap_or_default()),
             ResourceType::User => Some(self.user(name.and_then(|name| UserName::new(name).ok()).as_ref())),
             ResourceType::UserOfKey => {
@@ -197,6 +204,7 @@ impl NameResolver<'_> {
             | ResourceType::Role
             | ResourceType::RolesOf
             | ResourceType::ServiceRole
+            | ResourceType::Volume
             | ResourceType::SecurityGroup
             | ResourceType::DefaultVpc
             | ResourceType::User
@@ -302,6 +310,7 @@ impl NameResolver<'_> {
             ResourceType::Service => format!("service/{cluster}/*"),
             ResourceType::Task => format!("task/{cluster}/*"),
             ResourceType::Instance => format!("container-instance/{cluster}/*"),
+            ResourceType::Volume => format!("volume/{cluster}/*"),
             ResourceType::CapacityProvider => "capacity-provider/*".to_owned(),
             ResourceType::TaskDefinition | ResourceType::Family => format!("task-definition/{}", family()),
             ResourceType::TaskSet => format!("task-set/{cluster}/{service}/*"),

@@ -23,6 +23,8 @@ pub(crate) struct Builder<'a> {
     state: &'a State,
     cluster: Option<&'a str>,
     permission: Permission,
+    /// The shared volumes that the tasks declare.
+    volumes: Vec<String>,
 }
 
 impl Operations {
@@ -34,7 +36,7 @@ impl Operations {
         permission: Permission,
     ) -> Builder<'a> {
         let permission = permission.in_cluster(cluster).key("ecs:enable-ebs-volumes", Some(false));
-        Builder { operations: self, state, cluster, permission }
+        Builder { operations: self, state, cluster, permission, volumes: Vec::new() }
     }
 
     /// Returns the permission of `RegisterTaskDefinition`.
@@ -79,7 +81,7 @@ impl Operations {
         Some(self.scope().arn("ecs", format_args!("task-definition/{family}:{revision}")))
     }
 
-    /// Returns the ARNs of the secrets, log groups and repositories that a definition uses.
+    /// Returns the ARNs of the secrets, log groups, repositories and file systems that a definition uses.
     fn references_of(&self, spec: &TaskDefinitionSpec) -> Vec<String> {
         let scope = self.scope();
         let mut arns = Vec::new();
@@ -94,6 +96,14 @@ impl Operations {
             let path = container.image.split_once('/').filter(is_built_in);
             let repository = path.and_then(|(_, path)| path.split([':', '@']).next());
             arns.extend(repository.map(|name| scope.arn("ecr", format_args!("repository/{name}"))));
+        }
+
+        for (_, efs) in spec.efs_volumes() {
+            let access_point = Some(("access-point", &efs.access_point_id)).filter(|(_, id)| !id.is_empty());
+            let resources = [("file-system", &efs.file_system_id)].into_iter().chain(access_point);
+            arns.extend(
+                resources.map(|(kind, id)| scope.arn("elasticfilesystem", format_args!("{kind}/{id}"))),
+            );
         }
         arns
     }
@@ -122,7 +132,10 @@ fn secret_arn(scope: &Scope, reference: &str) -> String {
 
 impl Builder<'_> {
     pub(crate) fn build(self) -> Vec<Permission> {
-        vec![self.permission]
+        let mount = Permission::new("barque:MountVolume")
+            .in_cluster(self.cluster)
+            .on(ResourceType::Volume, &self.volumes);
+        [self.permission].into_iter().chain((!self.volumes.is_empty()).then_some(mount)).collect()
     }
 
     fn with(self, change: impl FnOnce(Permission) -> Permission) -> Self {
@@ -167,7 +180,8 @@ impl Builder<'_> {
         let spec = &definition.spec;
         let arn = scope.task_definition(&definition.id);
         let size = spec.reserved_with(overrides);
-        let builder = self.with(|permission| {
+        let volumes = spec.shared_volumes().map(str::to_owned).collect();
+        let builder = Self { volumes, ..self }.with(|permission| {
             permission
                 .on(ResourceType::RolesOf, [&arn])
                 .key("ecs:task-definition", Some(&arn))
