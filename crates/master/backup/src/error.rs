@@ -33,6 +33,9 @@ pub enum BackupError {
         /// Number of blobs that it lacks.
         missing: usize,
     },
+    /// The data to back up did not arrive completely.
+    #[error("{0}")]
+    Source(String),
     /// The current state is unavailable.
     #[error("the state is not available for a backup: {0}")]
     NotReady(String),

@@ -19,7 +19,8 @@
 //! `barque restore` (`barque`).
 //!
 //! Modules: `file` defines the format, `store` accesses a directory or S3, `name` handles naming and
-//! retention, `scheduler` creates backups, and `alarm` reports those that fail or are overdue.
+//! retention, `scheduler` creates backups, and `alarm` reports those that fail or are overdue. [`volume`] stores the backups
+//! of persistent volumes.
 
 mod alarm;
 mod error;
@@ -27,6 +28,7 @@ mod file;
 mod name;
 mod scheduler;
 mod store;
+pub mod volume;
 
 pub use error::BackupError;
 pub use file::Backup;

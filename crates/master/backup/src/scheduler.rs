@@ -100,7 +100,7 @@ struct Creator {
 
 /// Returns the name prefix of a cluster's backups. It is recomputed each time, because a new master learns
 /// the former cluster IDs from its first snapshot.
-fn prefix(replica: &Replica, cluster_id: &str) -> String {
+pub(crate) fn prefix(replica: &Replica, cluster_id: &str) -> String {
     name::prefix(cluster_id, &replica.consensus().former_cluster_ids())
 }
 
@@ -444,7 +444,7 @@ async fn next_requests(requests: &mut mpsc::Receiver<Reply>) -> Vec<Reply> {
 }
 
 /// Runs CPU-intensive work on a blocking thread.
-async fn run_blocking<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, BackupError> + Send + 'static,
 ) -> Result<T, BackupError> {
     let result = tokio::task::spawn_blocking(work).await;

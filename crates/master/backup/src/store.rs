@@ -79,6 +79,11 @@ impl Store {
         &self.location
     }
 
+    /// Returns the path of a store that is a directory.
+    pub(crate) fn directory(&self) -> Option<&std::path::Path> {
+        (!self.location.starts_with(SCHEME)).then(|| self.location.as_ref())
+    }
+
     /// Returns the directory or bucket. Backups are at its top level.
     #[must_use]
     pub fn objects(&self) -> Arc<dyn ObjectStore> {
@@ -128,7 +133,7 @@ impl Store {
         self.objects.delete(&Path::from(name)).await.map_err(|error| self.failed(&error))
     }
 
-    fn failed(&self, reason: &dyn std::fmt::Display) -> BackupError {
+    pub(crate) fn failed(&self, reason: &dyn std::fmt::Display) -> BackupError {
         BackupError::Store { location: self.location.clone(), reason: reason.to_string() }
     }
 }

@@ -33,6 +33,8 @@ pub enum AlarmKind {
     BackupFailed,
     /// A scheduled backup is long past due.
     BackupOverdue,
+    /// The scheduled backup of a persistent volume is long past due.
+    VolumeBackupOverdue,
     /// The CA's root certificate expires soon or has expired.
     CaExpiring,
     /// The certificate for AWS clients expires soon or has expired.
@@ -77,7 +79,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// All kinds.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::NoQuorum,
         Self::MasterUnreachable,
         Self::MasterLagging,
@@ -85,6 +87,7 @@ impl AlarmKind {
         Self::BlobsDegraded,
         Self::BackupFailed,
         Self::BackupOverdue,
+        Self::VolumeBackupOverdue,
         Self::CaExpiring,
         Self::CertificateExpiring,
         Self::AgentsDisconnected,
@@ -118,6 +121,7 @@ impl AlarmKind {
             Self::BlobsDegraded => "blobs_degraded",
             Self::BackupFailed => "backup_failed",
             Self::BackupOverdue => "backup_overdue",
+            Self::VolumeBackupOverdue => "volume_backup_overdue",
             Self::CaExpiring => "ca_expiring",
             Self::CertificateExpiring => "certificate_expiring",
             Self::AgentsDisconnected => "agents_disconnected",
