@@ -184,6 +184,15 @@ groups:
           summary: "A scheduled backup of {{ $labels.installation }} is overdue."
           runbook: deploy/docs/runbooks/alerts.md#barquebackupoverdue
 
+      - alert: BarqueVolumeBackupOverdue
+        expr: max by (installation) (barque_alarms{kind="volume_backup_overdue"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The scheduled backup of a volume of {{ $labels.installation }} is overdue."
+          runbook: deploy/docs/runbooks/alerts.md#barquevolumebackupoverdue
+
   - name: barque-workloads
     rules:
       - alert: BarqueAgentDown

@@ -347,6 +347,23 @@ tests:
           - labels: ALERTS{alertname="BarqueBackupOverdue",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
+  - name: BarqueVolumeBackupOverdue
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="volume_backup_overdue"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueVolumeBackupOverdue",alertstate="firing"}
+        eval_time: 39m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueVolumeBackupOverdue",alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueVolumeBackupOverdue",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueAgentDown
     interval: 1m
     input_series:

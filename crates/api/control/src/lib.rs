@@ -81,6 +81,8 @@ mod tasks;
 mod telemetry;
 mod users;
 mod view;
+mod volume_backups;
+mod volumes;
 mod watches;
 
 pub use access::{actions, mutating_action};
@@ -117,6 +119,8 @@ use barque_proto::control::v1::task_definitions_server::TaskDefinitionsServer;
 use barque_proto::control::v1::task_sets_server::TaskSetsServer;
 use barque_proto::control::v1::tasks_server::TasksServer;
 use barque_proto::control::v1::users_server::UsersServer;
+use barque_proto::control::v1::volume_backups_server::VolumeBackupsServer;
+use barque_proto::control::v1::volumes_server::VolumesServer;
 use barque_proto::control::v1::watches_server::WatchesServer;
 use barque_service_kit::{Catalog, Services};
 use tonic::service::Routes;
@@ -151,6 +155,7 @@ pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog, serv
     Routes::new(guarded!(ClustersServer))
         .add_service(guarded!(InstancesServer))
         .add_service(guarded!(MachinesServer))
+        .add_service(guarded!(VolumesServer))
         .add_service(guarded!(CapacityProvidersServer))
         .add_service(guarded!(TaskDefinitionsServer))
         .add_service(guarded!(TasksServer))
@@ -170,6 +175,7 @@ pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog, serv
         .add_service(guarded!(IdentitiesServer))
         .add_service(guarded!(AuditServer))
         .add_service(guarded!(BackupsServer))
+        .add_service(guarded!(VolumeBackupsServer))
         .add_service(guarded!(DrillsServer))
         .add_service(guarded!(ConsoleServer))
         .add_service(guarded!(SummariesServer))

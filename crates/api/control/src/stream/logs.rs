@@ -41,6 +41,7 @@ async fn next(state: State) -> Option<(Result<LogsResponse, Status>, State)> {
             | Frame::ImageLoaded(_)
             | Frame::Invocation(_)
             | Frame::Volume(_)
+            | Frame::VolumeProgress(_)
             | Frame::File(_)
             | Frame::Connected(_),
         )

@@ -81,6 +81,7 @@ async fn serve(
         StreamRequest::Fault(_)
         | StreamRequest::Invocation(_)
         | StreamRequest::Function(_)
+        | StreamRequest::VolumeArchive(_)
         | StreamRequest::Volumes(_) => end(&outbound, -1, "unsupported").await,
         StreamRequest::ImagePull(params) if params.reference == "none" => {
             end(&outbound, -1, "no such image").await
