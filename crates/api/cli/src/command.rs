@@ -46,6 +46,7 @@ mod top;
 mod upgrade;
 mod user;
 mod volume;
+mod volume_backup;
 
 pub use revocation::Revocation;
 
@@ -189,7 +190,7 @@ impl Command {
             Self::Taskdef(command) => command.run(decode).await.map(success),
             Self::Task(command) => command.run().await.map(success),
             Self::Service(command) => command.run().await.map(success),
-            Self::Compose(command) => command.run(decode).await.map(success),
+            Self::Compose(command) => command.run(decode).await,
             Self::Lb(command) => command.run().await.map(success),
             Self::Taskset(command) => command.run().await.map(success),
             Self::Network(command) => command.run().await.map(success),

@@ -35,7 +35,13 @@ pub enum Instance {
     /// Show an instance
     Show(InstanceArgs),
     /// Move service tasks off an instance and stop placing tasks on it
-    Drain(InstanceArgs),
+    Drain {
+        #[command(flatten)]
+        one: InstanceArgs,
+        /// First move the instance's persistent volumes to this instance [default: ask on a terminal]
+        #[arg(long, value_name = "INSTANCE")]
+        move_volumes_to: Option<String>,
+    },
     /// Resume placing tasks on an instance
     Activate(InstanceArgs),
     /// Run a command on the hosts of instances, outside containers, and show their output
@@ -114,7 +120,7 @@ impl Instance {
                     .output
                     .print(&found, |found| found.instance.as_ref().map(render_details).unwrap_or_default())
             }
-            Self::Drain(one) => set_status(one, "DRAINING").await,
+            Self::Drain { one, move_volumes_to } => drain(one, move_volumes_to).await,
             Self::Activate(one) => set_status(one, "ACTIVE").await,
             Self::Attributes { one, set, remove } => attributes(one, set, remove).await,
             Self::Profile { one, set, remove } => {
@@ -150,6 +156,14 @@ async fn list(filter: String, scope: CommonArgs) -> Result<(), Error> {
             return scope.output.print(&all, |all| render_table(&all.instances));
         }
     }
+}
+
+/// Moves the volumes first, because their tasks would otherwise be down until the operator has answered.
+async fn drain(one: InstanceArgs, move_volumes_to: Option<String>) -> Result<(), Error> {
+    let channel = one.scope.target.connect().await?;
+    super::volume_backup::offer_moves(channel, &one.scope.cluster, &one.instance, move_volumes_to).await?;
+
+    set_status(one, "DRAINING").await
 }
 
 async fn set_status(InstanceArgs { instance, scope }: InstanceArgs, status: &str) -> Result<(), Error> {
