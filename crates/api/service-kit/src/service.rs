@@ -131,9 +131,10 @@ impl Service {
     /// Lets operations that have been added accept and return recorded members.
     #[must_use]
     pub fn recorded_fields(mut self, table: &'static RecordedFields) -> Self {
-        for name in table.written_by {
+        for (index, name) in table.written_by.iter().enumerate() {
+            let accepted = table.fields.iter().filter(|field| index == 0 || !field.is_immutable);
             let mut handler = self.handlers.remove(name).expect("the operation has been added");
-            handler.fields.extend(table.fields.iter().map(|field| field.path));
+            handler.fields.extend(accepted.map(|field| field.path));
             handler.recorded = Some(table);
             self = self.add(name, handler);
         }
@@ -231,7 +232,8 @@ impl Service {
     #[must_use]
     pub fn support(&self, operation: &str) -> Option<Support<'_>> {
         let handler = self.handlers.get(operation)?;
-        let recorded_count = handler.recorded.map_or(0, |table| table.fields.len());
+        let recorded = handler.recorded.iter().flat_map(|table| table.fields);
+        let recorded_count = recorded.filter(|field| handler.fields.contains(&field.path)).count();
 
         Some(Support {
             fields: &handler.fields,

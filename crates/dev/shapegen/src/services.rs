@@ -3,6 +3,7 @@
 mod application_autoscaling;
 mod autoscaling;
 mod cloudwatch;
+mod efs;
 mod eks;
 mod events;
 mod lambda;
@@ -46,6 +47,7 @@ pub const DROPPED_PATTERNS: &[(&str, &str)] = &[
     ("cloud-map", "NamespaceNamePrivate"),
     ("cloud-map", "ServiceName"),
     ("application-autoscaling", "ScheduledActionName"),
+    ("efs", "Path"),
     ("events", "PathParameter"),
     ("lambda", "Alias"),
     ("lambda", "S3Bucket"),
@@ -112,6 +114,7 @@ pub const SERVICES: &[Service] = &[
     application_autoscaling::SERVICE,
     autoscaling::SERVICE,
     cloudwatch::SERVICE,
+    efs::SERVICE,
     eks::SERVICE,
     events::SERVICE,
     events::SCHEDULER,

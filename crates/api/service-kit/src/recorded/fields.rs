@@ -15,13 +15,14 @@ pub struct Field {
     returned_as: &'static str,
     default_json: &'static str,
     consequence: &'static str,
+    pub(crate) is_immutable: bool,
 }
 
 impl Field {
     /// Describes the member at a dotted path of structures. `consequence` says what does not happen as a result.
     #[must_use]
     pub const fn new(path: &'static str, consequence: &'static str) -> Self {
-        Self { path, returned_as: path, default_json: "null", consequence }
+        Self { path, returned_as: path, default_json: "null", consequence, is_immutable: false }
     }
 
     /// Sets the value that Barque does implement, and therefore does not record. `false` and `""` are never recorded.
@@ -34,6 +35,12 @@ impl Field {
     #[must_use]
     pub const fn returned_as(self, returned_as: &'static str) -> Self {
         Self { returned_as, ..self }
+    }
+
+    /// Marks a member that only the first of the operations accepts, which creates the resource.
+    #[must_use]
+    pub const fn immutable(self) -> Self {
+        Self { is_immutable: true, ..self }
     }
 
     fn is_default(&self, value: &Value) -> bool {
