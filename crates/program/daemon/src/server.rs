@@ -8,6 +8,7 @@ pub mod blobs;
 mod cloudwatch_export;
 mod config;
 mod config_file;
+pub mod efs;
 pub mod encryption;
 pub mod functions;
 mod grants;
@@ -203,7 +204,8 @@ async fn serve(
     let operations =
         operations.configure(|master| barque_services::install(blobs.install(master).with_sealer(sealer)));
     let operations = operations.configure(|master| administrator::install_root_key(&config, master));
-    let backups = BackupService::new(&config.name, &blobs.embedded, &cluster_id, authority.as_ref());
+    let backups =
+        BackupService::new(&config.name, &blobs.embedded, &security, &cluster_id, authority.as_ref());
     let settings = Settings::start(&operations, &config, table, &blobs, backups).await?;
     let traffic = Traffic::new(operations.to_context(), security.clone());
     let services = barque_services::build();
@@ -214,7 +216,8 @@ async fn serve(
     let credentials = UserKeys::new(operations.to_context(), administrator);
     let (api, gateway) = front_ends(&operations, &services, cluster_id, credentials, listeners_stop.clone());
     let grpc =
-        routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
+        routes(&operations, backup::serve_volume_backups(api, &operations), &dispatcher, authority, &gateway)
+            .add_service(blobs.embedded.service());
     let grpc = traffic.add_services(grpc).add_service(SettingsServiceServer::from_arc(settings.clone()));
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 

@@ -219,6 +219,12 @@ impl Layout {
                 api_rate_administrators: 1000,
                 disk_free_percent_min: 10,
                 kubernetes: barque_daemon::server::kubernetes::KubernetesConfig::default(),
+                // The data of a development installation needs neither a second disk nor encryption.
+                efs: barque_daemon::server::efs::EfsConfig {
+                    local_volumes: true,
+                    waive_encryption: true,
+                    ..Default::default()
+                },
                 functions: barque_daemon::server::functions::FunctionsConfig {
                     runtimes: options.function_runtimes.iter().cloned().collect(),
                     ..Default::default()

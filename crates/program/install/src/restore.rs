@@ -270,6 +270,7 @@ fn open(bytes: Vec<u8>, secret: &[u8]) -> Result<Backup, Error> {
         | BackupError::DroppedFormat(_)
         | BackupError::Incomplete { .. }
         | BackupError::Store { .. }
+        | BackupError::Source(_)
         | BackupError::NotReady(_) => error.into(),
     })
 }

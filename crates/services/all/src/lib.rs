@@ -9,6 +9,7 @@
 
 pub use barque_acm::first_certificate_expiry;
 pub use barque_cloud_map::ZoneServer;
+pub use barque_efs::{Settings as EfsSettings, configure as configure_efs};
 pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};
 pub use barque_elb::first_impaired_load_balancer;
 pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks};
@@ -29,6 +30,7 @@ pub fn all() -> Vec<Service> {
         barque_secrets_manager::service(),
         barque_ecr::service(),
         barque_ec2::service(),
+        barque_efs::service(),
         barque_acm::service(),
         barque_elb::service(),
         barque_elb::classic_service(),
@@ -42,7 +44,8 @@ pub fn all() -> Vec<Service> {
         barque_eks::snapshot_service(),
         barque_events::service(),
         barque_events::scheduler_service(),
-        barque_service_kit::recorded::service().recorded_settings(barque_ecs::recorded_settings),
+        barque_volumes::register(barque_service_kit::recorded::service())
+            .recorded_settings(barque_ecs::recorded_settings),
     ]
 }
 
@@ -70,6 +73,7 @@ pub fn routes(master: &MasterContext, services: &Services) -> axum::Router {
 #[must_use]
 pub fn install(master: MasterContext) -> MasterContext {
     let master = barque_eks::install(barque_lambda::install(barque_ecs::install(master)));
+    let master = barque_efs::install(master);
     let master = master.with_reference_resolver(std::sync::Arc::new(Services::new(all())));
     barque_iam::install(master).with_routing_validator(std::sync::Arc::new(barque_traffic::Validator))
 }

@@ -2,9 +2,10 @@
 
 use crate::error::Error;
 use crate::secret;
+use barque_backup::volume::VolumeBackups;
 use barque_backup::{BackupPolicy, Backups, Origin, S3, Store};
 use barque_blobs::Blobs;
-use barque_identity::CertificateAuthority;
+use barque_identity::{CertificateAuthority, Security};
 use barque_operations::Operations;
 use barque_replica::AlarmKind;
 use futures::FutureExt;
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
+use tonic::service::Routes;
 
 const OPEN_TIMEOUT: Duration = Duration::from_secs(8);
 const DIRECTORY_MARKER: &str = ".barque-backups";
@@ -119,6 +121,7 @@ impl BackupConfig {
 pub(super) struct BackupService {
     origin: Origin,
     blobs: Blobs,
+    security: Security,
     running: Option<(BackupConfig, AbortOnDropHandle<()>)>,
 }
 
@@ -126,6 +129,7 @@ impl BackupService {
     pub(super) fn new(
         name: &str,
         blobs: &Blobs,
+        security: &Security,
         cluster_id: &str,
         authority: Option<&Arc<CertificateAuthority>>,
     ) -> Self {
@@ -138,7 +142,7 @@ impl BackupService {
             }),
             attachments: None,
         };
-        Self { origin, blobs: blobs.clone(), running: None }
+        Self { origin, blobs: blobs.clone(), security: security.clone(), running: None }
     }
 
     /// Replaces the scheduler if the settings have changed.
@@ -158,7 +162,10 @@ impl BackupService {
         };
 
         let replica = operations.replica().clone();
-        operations.update_settings(|settings| settings.backups = None);
+        operations.update_settings(|settings| {
+            settings.backups = None;
+            settings.volume_backups = None;
+        });
         if let Some((_, task)) = self.running.take() {
             task.abort();
             let _ = task.await;
@@ -171,12 +178,28 @@ impl BackupService {
             config.include_blobs.then(|| self.blobs.attachments(store.clone(), policy.secret.clone()));
         let origin = Origin { attachments, ..self.origin.clone() };
 
+        let volume_backups = VolumeBackups::new(
+            replica.clone(),
+            self.security.clone(),
+            store.clone(),
+            policy.secret.clone(),
+            origin.cluster_id.clone(),
+        );
         let (backups, scheduler) = Backups::new(replica.clone(), store, policy, origin);
         let task = tokio::spawn(async move { replica.supervise("backups", scheduler.run().map(drop)).await });
         self.running = Some((config.clone(), AbortOnDropHandle::new(task)));
-        operations.update_settings(|settings| settings.backups = Some(backups));
+        operations.update_settings(|settings| {
+            settings.backups = Some(backups);
+            settings.volume_backups = Some(volume_backups);
+        });
         Ok(())
     }
+}
+
+/// Adds the service through which the other masters reach this master's backups of volumes.
+pub(super) fn serve_volume_backups(routes: Routes, operations: &Operations) -> Routes {
+    let master = operations.to_context();
+    routes.add_service(barque_backup::volume::service(move || master.settings().volume_backups.clone()))
 }
 
 fn default_every_s() -> u64 {

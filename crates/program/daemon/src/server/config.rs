@@ -15,6 +15,7 @@ mod reference;
 
 use super::backup::BackupConfig;
 use super::blobs::BlobsConfig;
+use super::efs::EfsConfig;
 use super::encryption::EncryptionConfig;
 use super::functions::FunctionsConfig;
 use super::kubernetes::KubernetesConfig;
@@ -159,6 +160,9 @@ pub struct ServerConfig {
     /// Storage of CloudWatch metrics.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub metrics: MetricsConfig,
+    /// Where the data of EFS file systems is.
+    #[serde(default, skip_serializing_if = "super::logs::is_default")]
+    pub efs: EfsConfig,
     /// Where and how Lambda functions run.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub functions: FunctionsConfig,

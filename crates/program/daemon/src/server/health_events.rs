@@ -117,6 +117,7 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         AlarmKind::BlobsDegraded => "blobs",
         AlarmKind::BackupFailed => "failed backup",
         AlarmKind::BackupOverdue => "overdue backup",
+        AlarmKind::VolumeBackupOverdue => "overdue volume backup",
         AlarmKind::CaExpiring => "CA expiry",
         AlarmKind::CertificateExpiring => "certificate expiry",
         AlarmKind::DiskStalled => "stalled disk",

@@ -292,6 +292,7 @@ impl Settings {
         barque_services::allow_api_destination_networks(operations, networks.collect());
         let networks = config.outbound_networks.iter().filter_map(|network| network.parse().ok());
         barque_services::allow_outbound_networks(operations, networks.collect());
+        barque_services::configure_efs(operations, config.efs.settings());
         barque_services::configure_kubernetes(operations, config.kubernetes.settings());
         operations.set_rate_limits(config.rate_limits());
         operations.update_settings(|settings| {

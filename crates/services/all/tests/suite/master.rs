@@ -47,6 +47,9 @@ impl Master {
                 .with_blobs(Arc::new(object_store::memory::InMemory::new()))
                 .with_rate_limits(RateLimits { users: 0, administrators: 0 })
         });
+        let efs = barque_services::EfsSettings { allows_local_volumes: true, ..Default::default() };
+        barque_services::configure_efs(&operations, efs);
+
         Self { operations, services: barque_services::build(), data }
     }
 

@@ -3,6 +3,7 @@
 mod cluster;
 mod files;
 mod managed;
+mod volumes;
 
 use barque_model::ClusterName;
 use barque_state::Command;

@@ -321,6 +321,7 @@ async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                         | AgentFrame::ImageLoaded(_)
                         | AgentFrame::Invocation(_)
                         | AgentFrame::Volume(_)
+                        | AgentFrame::VolumeProgress(_)
                         | AgentFrame::File(_)
                         | AgentFrame::Connected(_)
                         | AgentFrame::OutputEnd(_),

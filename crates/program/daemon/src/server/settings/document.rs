@@ -14,13 +14,14 @@ use toml::{Table, Value};
 pub const KIND: &str = "settings:installation";
 
 /// The top-level keys that running masters take from the document.
-pub(crate) const LIVE_KEYS: [&str; 17] = [
+pub(crate) const LIVE_KEYS: [&str; 18] = [
     "api_destination_networks",
     "api_rate_administrators",
     "api_rate_users",
     "backup",
     "blobs",
     "deregister_after_s",
+    "efs",
     "functions",
     "healthy_after_s",
     "kubernetes",

@@ -7,7 +7,7 @@ use barque_model::{Attribute, ClusterName, InstanceId, Resources, Verbatim};
 use barque_proto::agent::v1::task_service_client::TaskServiceClient;
 use barque_proto::agent::v1::{
     GetRegistryLoginRequest, GetRegistryLoginResponse, GetRoleCredentialsRequest, GetRoleCredentialsResponse,
-    GetTaskSecretsRequest, GetTaskSecretsResponse,
+    GetTaskSecretsRequest, GetTaskSecretsResponse, GetTaskVolumesRequest, GetTaskVolumesResponse,
 };
 use barque_proto::control::v1::instances_client::InstancesClient;
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
@@ -86,6 +86,8 @@ impl Cluster {
         let cluster = ClusterName::new("default").expect("the name is valid");
         master.propose(Command::CreateCluster(CreateCluster { name: cluster.clone(), tags: vec![] })).await;
         let capabilities = [
+            barque_model::capability::EFS,
+            barque_model::capability::EFS_AUTHORIZATION,
             barque_model::capability::SECRET_FILES,
             barque_model::managed::KEYS_CAPABILITY,
             "com.amazonaws.ecs.capability.task-iam-role",
@@ -166,6 +168,11 @@ impl Agent<'_> {
     pub(super) async fn secrets(&self) -> Result<GetTaskSecretsResponse, Status> {
         let request = self.request(|instance, task| GetTaskSecretsRequest { instance, task });
         self.client().get_task_secrets(request).await.map(Response::into_inner)
+    }
+
+    pub(super) async fn volumes(&self) -> Result<GetTaskVolumesResponse, Status> {
+        let request = self.request(|instance, task| GetTaskVolumesRequest { instance, task });
+        self.client().get_task_volumes(request).await.map(Response::into_inner)
     }
 
     pub(super) async fn login(&self) -> Result<GetRegistryLoginResponse, Status> {
