@@ -9,6 +9,7 @@ x-database-client: &database-client
 services:
   proxy:
     image: ${PROXY_IMAGE:-nginx:1.28}
+    restart: always
     ports: ["${PORT:-8080}:80"]
     volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]
     networks: [front]
@@ -20,6 +21,7 @@ services:
     build:
       context: app
       args: [BASE_IMAGE]
+    restart: always
     init: true
     networks: [front, back]
     healthcheck:
@@ -46,6 +48,7 @@ services:
 
   db:
     image: ${DATABASE_IMAGE:-postgres:17}
+    restart: always
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/db-password
     secrets: [db-password]

@@ -1,8 +1,9 @@
 //! Renders services as the inputs of `RegisterTaskDefinition`, `CreateService` and `RunTask`.
 
-use crate::names::{PROJECT_TAG, SERVICE_TAG};
-use crate::project::{Mode, NetworkMode, Project, Service, Storage};
+use crate::names::{DIRECTORY_LABEL, PROJECT_LABEL, PROJECT_TAG, REPLICAS_TAG, SERVICE_LABEL, SERVICE_TAG};
+use crate::project::{Mode, NetworkMode, Project, Service, Storage, Volume};
 use barque_model::healthy_after::HEALTHY_AFTER_TAG;
+use barque_model::persistent_volume::{self, DRIVER_LABEL, HOST_PATH_LABEL};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +15,6 @@ const GRACE_PERIOD_S: u32 = 300;
 pub enum Reference {
     /// The image that is built for a service, by the service's name.
     Image(String),
-    /// The host name of the instance that holds a volume, by the volume's name.
-    Instance(String),
     /// The `valueFrom` of a secret, by its name.
     Secret(String),
     /// The ID of a security group, by its name.
@@ -41,7 +40,6 @@ impl Resolved {
     pub fn get(&self, reference: &Reference) -> String {
         let (kind, name) = match reference {
             Reference::Image(name) => ("Image", name),
-            Reference::Instance(name) => ("Instance", name),
             Reference::Secret(name) => ("Secret", name),
             Reference::SecurityGroup(name) => ("SecurityGroup", name),
             Reference::TargetGroup(name) => ("TargetGroup", name),
@@ -72,10 +70,10 @@ impl Project {
                 "awslogs-region": resolved.region, "awslogs-stream-prefix": "compose"}});
         }
         let mut definition = Value::Object(service.definition.clone());
-        for (name, volume) in self.volumes.iter().filter(|(name, _)| service.volumes.contains(*name)) {
-            let autoprovision = volume.storage != Storage::Local && !volume.is_external;
-            let mut configuration =
-                json!({"scope": "shared", "autoprovision": autoprovision, "driver": volume.driver});
+        for (name, volume) in self.declared_volumes(service) {
+            let autoprovision = volume.storage != Storage::Unbound || !volume.is_external;
+            let mut configuration = json!({"scope": "shared", "autoprovision": autoprovision,
+                "driver": volume.driver, "labels": self.volume_labels(volume)});
             if !volume.driver_options.is_empty() {
                 configuration["driverOpts"] = json!(volume.driver_options);
             }
@@ -100,11 +98,6 @@ impl Project {
         request["cluster"] = json!(self.names.cluster);
         request["taskDefinition"] = json!(name);
         request["tags"] = self.tags(service);
-        if let Some(volume) = self.bound_volumes(service).next() {
-            let expression =
-                format!("ec2InstanceId == '{}'", resolved.get(&Reference::Instance(volume.clone())));
-            push(&mut request["placementConstraints"], json!({"type": "memberOf", "expression": expression}));
-        }
         if service.network_mode == NetworkMode::Awsvpc {
             let targets = (!service.ports.is_empty()).then(|| self.names.targets_group());
             let names = service.networks.iter().cloned().chain(targets);
@@ -127,6 +120,9 @@ impl Project {
             &mut request["tags"],
             json!({"key": HEALTHY_AFTER_TAG, "value": service.healthy_after_s.to_string()}),
         );
+        if service.mode == Mode::Replicated {
+            push(&mut request["tags"], json!({"key": REPLICAS_TAG, "value": service.replicas.to_string()}));
+        }
         let groups: BTreeMap<_, _> =
             service.ports.iter().map(|port| (&port.target_group, port.target)).collect();
         let balancers = groups.into_iter().map(|(group, port)| {
@@ -137,6 +133,20 @@ impl Project {
         request["healthCheckGracePeriodSeconds"] =
             json!(if service.ports.is_empty() { 0 } else { GRACE_PERIOD_S });
         request
+    }
+
+    /// Returns the labels with which a volume is created.
+    #[must_use]
+    pub fn volume_labels(&self, volume: &Volume) -> BTreeMap<String, String> {
+        let labels = [
+            (persistent_volume::LABEL, (volume.storage != Storage::Unbound).then(|| "true".to_owned())),
+            (PROJECT_LABEL, (!volume.is_external).then(|| self.names.owner())),
+            (SERVICE_LABEL, volume.service.clone()),
+            (DIRECTORY_LABEL, volume.is_directory.then(|| "true".to_owned())),
+            (DRIVER_LABEL, (volume.storage == Storage::Driver).then(|| volume.driver.clone())),
+            (HOST_PATH_LABEL, volume.host_path.clone()),
+        ];
+        labels.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
     }
 
     fn tags(&self, service: &Service) -> Value {

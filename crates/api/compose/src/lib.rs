@@ -20,18 +20,23 @@
 //! - `document` parses, interpolates and merges the files. `docker-compose-types` supplies the shapes of values, but
 //!   knows neither lines, interpolation nor merging.
 //! - `translate` maps the keys to a [`Project`], and `ecs` renders its services.
+//! - `one_off` derives the task of `barque compose run` from a service.
 //! - [`Names`] derives the names of a project's resources.
 
 mod diagnostic;
 mod document;
 mod ecs;
 mod names;
+mod one_off;
 mod project;
 mod translate;
 
 pub use diagnostic::{Diagnostic, Location, Severity};
 pub use ecs::{Reference, Resolved};
-pub use names::{Names, PROJECT_TAG, SERVICE_TAG};
+pub use names::{
+    DIRECTORY_LABEL, Names, PROJECT_LABEL, PROJECT_TAG, REPLICAS_TAG, SERVICE_LABEL, SERVICE_TAG,
+};
+pub use one_off::OneOff;
 pub use project::{
     Build, Condition, Mode, Network, NetworkMode, Port, Project, Protocol, Service, Storage, Volume,
 };
@@ -65,6 +70,8 @@ pub struct Options {
     pub cluster: String,
     /// Whether the cluster's agents run without root, and so have neither `awsvpc` nor DNS.
     pub is_rootless: bool,
+    /// The container paths that each service's image declares as volumes, by the service's name.
+    pub image_volumes: BTreeMap<String, Vec<String>>,
 }
 
 /// Reads a project. Returns it unless it has errors, and the diagnostics in the order of files and lines.
@@ -74,6 +81,12 @@ pub fn load(options: &Options) -> (Option<Project>, Vec<Diagnostic>) {
     let document = document::load::load(options, &mut report);
     let project = document.map(|document| translate::project(document, options, &mut report));
     (project.filter(|_| !report.has_errors()), report.0.into_iter().collect())
+}
+
+/// Returns whether `options` name a Compose file, or one is found.
+#[must_use]
+pub fn has_files(options: &Options) -> bool {
+    document::load::has_files(options)
 }
 
 /// Returns the names of a project, which need not be valid otherwise. No file is read if `options` has the name.

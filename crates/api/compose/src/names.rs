@@ -6,6 +6,14 @@ use sha2::{Digest, Sha256};
 pub const PROJECT_TAG: &str = "barque:compose-project";
 /// The tag of ECS services and task definitions whose value is the name of the Compose service.
 pub const SERVICE_TAG: &str = "barque:compose-service";
+/// The tag of a REPLICA service that holds the number of tasks to which `start` returns it.
+pub const REPLICAS_TAG: &str = "barque:compose-replicas";
+/// The label of the volumes that a project has created. Its value is [`Names::owner`].
+pub const PROJECT_LABEL: &str = "barque.compose.project";
+/// The label of an anonymous volume. Its value is the name of the Compose service.
+pub const SERVICE_LABEL: &str = "barque.compose.service";
+/// The label of a volume that stands for a bind mount. As in Docker Compose, `down` never deletes its data.
+pub const DIRECTORY_LABEL: &str = "barque.compose.directory";
 
 /// A project in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +35,11 @@ impl Names {
     #[must_use]
     pub fn service(&self, service: &str) -> String {
         format!("{}-{}", self.project, service.replace('.', "-"))
+    }
+
+    /// Returns the host name of a service that sets none. It has the form of a Docker container's.
+    pub(crate) fn hostname(&self, service: &str) -> String {
+        format!("{:.12}", digest(&format!("{}/{service}", self.owner())))
     }
 
     /// Returns the name of the execution role.
@@ -51,12 +64,6 @@ impl Names {
     #[must_use]
     pub fn jobs_path(&self) -> String {
         format!("/compose/{}/jobs/{}", self.cluster, self.project)
-    }
-
-    /// Returns the path of the parameters that bind volumes to instances. Projects can share volumes.
-    #[must_use]
-    pub fn volumes_path(&self) -> String {
-        format!("/compose/{}/volumes", self.cluster)
     }
 
     /// Returns the name of a network's security group. Projects can share networks.

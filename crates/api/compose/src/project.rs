@@ -15,7 +15,7 @@ pub struct Project {
     pub declared: BTreeSet<String>,
     /// The networks by the name of their security group.
     pub networks: BTreeMap<String, Network>,
-    /// The named volumes by their name on the instances.
+    /// The volumes by their name on the instances.
     pub volumes: BTreeMap<String, Volume>,
     /// The contents of secrets, configs and mounted local files, by the name of their Secrets Manager secret.
     pub files: BTreeMap<String, Vec<u8>>,
@@ -48,8 +48,13 @@ pub struct Service {
     pub networks: BTreeSet<String>,
     /// The published ports.
     pub ports: Vec<Port>,
-    /// Keys of [`Project::volumes`].
+    /// The keys of [`Project::volumes`] that the service uses.
     pub volumes: BTreeSet<String>,
+    /// The keys of [`Project::volumes`] that must be on the instance of the service's own, because other services use
+    /// them together with those.
+    pub(crate) neighbours: BTreeSet<String>,
+    /// The paths of its instance that hold data.
+    pub(crate) host_paths: BTreeSet<String>,
     /// The names of the secrets that are mounted as files, by their path in the container.
     pub files: BTreeMap<String, String>,
     /// The other names by which services reach this one, each with the security group of its network.
@@ -124,7 +129,7 @@ pub struct Network {
     pub is_external: bool,
 }
 
-/// A named volume.
+/// A named or anonymous volume, or one that stands for a directory.
 #[derive(Debug, Clone)]
 pub struct Volume {
     /// Where it is declared.
@@ -133,6 +138,14 @@ pub struct Volume {
     pub storage: Storage,
     /// Whether it must exist already, and is never deleted.
     pub is_external: bool,
+    /// The one service that it belongs to, if it has no name in the files.
+    pub(crate) service: Option<String>,
+    /// The path of its instance that it stands for. Such a volume is not mounted, and only binds tasks.
+    pub host_path: Option<String>,
+    /// Whether a constraint names the host of [`Volume::host_path`].
+    pub has_named_host: bool,
+    /// Whether it stands for a bind mount.
+    pub(crate) is_directory: bool,
     pub(crate) driver: String,
     pub(crate) driver_options: BTreeMap<String, String>,
 }
@@ -140,7 +153,7 @@ pub struct Volume {
 /// Where the data of a volume is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Storage {
-    /// On one instance. The volume is created once, and tasks fail to start without it.
+    /// On one instance.
     Local,
     /// On one instance, where a driver or its options provide it.
     Driver,
@@ -191,34 +204,53 @@ impl Protocol {
     }
 }
 
+impl Volume {
+    /// Returns whether it belongs to one service, and has no name in the files.
+    #[must_use]
+    pub const fn is_anonymous(&self) -> bool {
+        self.service.is_some()
+    }
+}
+
 impl Service {
-    /// Returns the expressions of the service's own placement constraints, in the cluster query language.
-    pub fn constraints(&self) -> impl Iterator<Item = &str> {
+    /// Returns the expressions of the service's placement constraints, in the cluster query language.
+    pub(crate) fn constraints(&self) -> impl Iterator<Item = &str> {
         let all = self.settings["placementConstraints"].as_array().into_iter().flatten();
         all.filter_map(|constraint| constraint["expression"].as_str())
+    }
+
+    /// Sets a Docker label of the container.
+    pub(crate) fn set_label(&mut self, name: &str, value: &dyn std::fmt::Display) {
+        self.container["dockerLabels"][name] = Value::String(value.to_string());
     }
 }
 
 impl Project {
-    /// Returns the volumes that tie a service to an instance.
-    pub fn bound_volumes<'a>(&'a self, service: &'a Service) -> impl Iterator<Item = &'a String> {
-        service
-            .volumes
-            .iter()
-            .filter(|name| self.volumes.get(*name).is_some_and(|it| it.storage != Storage::Unbound))
+    /// Returns the volumes of a service's task definition, whether or not they are mounted.
+    pub fn declared_volumes<'a>(
+        &'a self,
+        service: &'a Service,
+    ) -> impl Iterator<Item = (&'a String, &'a Volume)> {
+        service.volumes.union(&service.neighbours).filter_map(|name| self.volumes.get_key_value(name))
     }
 
     /// Returns the sets of volumes that must be on the same instance, because services use them together.
     #[must_use]
     pub fn volume_groups(&self) -> Vec<BTreeSet<String>> {
-        let mut groups: Vec<BTreeSet<String>> = Vec::new();
-        for service in &self.services {
-            let mut group: BTreeSet<_> = self.bound_volumes(service).cloned().collect();
-            let joined: Vec<_> =
-                groups.extract_if(.., |other| !other.is_disjoint(&group)).flatten().collect();
-            group.extend(joined);
-            groups.extend(Some(group).filter(|group| !group.is_empty()));
-        }
-        groups
+        merge_overlapping(self.services.iter().map(|service| {
+            let bound = self.declared_volumes(service).filter(|(_, it)| it.storage != Storage::Unbound);
+            bound.map(|(name, _)| name.clone()).collect()
+        }))
     }
+}
+
+/// Merges the sets that have a member in common, and drops the empty ones.
+pub(crate) fn merge_overlapping(sets: impl Iterator<Item = BTreeSet<String>>) -> Vec<BTreeSet<String>> {
+    let mut groups: Vec<BTreeSet<String>> = Vec::new();
+    for mut group in sets.filter(|set| !set.is_empty()) {
+        let joined: Vec<_> = groups.extract_if(.., |other| !other.is_disjoint(&group)).flatten().collect();
+        group.extend(joined);
+        groups.push(group);
+    }
+    groups
 }

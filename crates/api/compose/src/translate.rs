@@ -11,6 +11,7 @@ mod mounts;
 mod networks;
 mod ports;
 mod resources;
+mod restart;
 mod units;
 mod volumes;
 
@@ -19,7 +20,7 @@ use crate::diagnostic::Report;
 use crate::document::load::Document;
 use crate::document::{Node, Variables};
 use crate::names::{Names, is_identifier};
-use crate::project::{Mode, NetworkMode, Project, Service, Storage};
+use crate::project::{Mode, NetworkMode, Project, Service};
 use serde_json::{Map, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -40,6 +41,8 @@ struct Translator<'a> {
     variables: Variables,
     /// The document without its services.
     root: Node,
+    /// The local paths that any service mounts without `ro`.
+    written_paths: BTreeSet<PathBuf>,
     project: Project,
 }
 
@@ -58,7 +61,9 @@ pub(crate) fn project(document: Document, options: &Options, report: &mut Report
         files: BTreeMap::new(),
         external_secrets: BTreeMap::new(),
     };
-    let mut translator = Translator { options, report, directory, variables, root, project };
+    let mut translator =
+        Translator { options, report, directory, variables, root, written_paths: BTreeSet::new(), project };
+    translator.find_written_paths(nodes.values());
     let graph = translator.graph(&mut nodes);
     // A service translates alike whichever others are selected, so all are translated, but only the problems of the
     // selected ones count.
@@ -76,7 +81,8 @@ pub(crate) fn project(document: Document, options: &Options, report: &mut Report
     }
     translator.link_names(&mut services);
     build::share_images(&mut services);
-    translator.unbind_global_volumes(&services);
+    translator.bind_host_paths(&mut services);
+    translator.group_volumes(&mut services);
     let position = |service: &Service| graph.order.iter().position(|name| *name == service.name);
     services.retain(|service| position(service).is_some());
     services.sort_by_key(position);
@@ -105,6 +111,8 @@ impl Translator<'_> {
             networks: BTreeSet::new(),
             ports: Vec::new(),
             volumes: BTreeSet::new(),
+            neighbours: BTreeSet::new(),
+            host_paths: BTreeSet::new(),
             files: BTreeMap::new(),
             aliases: BTreeSet::new(),
             links: BTreeMap::new(),
@@ -135,21 +143,14 @@ impl Translator<'_> {
         service
     }
 
-    /// Gives each instance its own copy of the volumes that only global services use.
-    fn unbind_global_volumes(&mut self, services: &[Service]) {
-        for (name, volume) in &mut self.project.volumes {
-            if services.iter().filter(|it| it.volumes.contains(name)).all(|it| it.mode == Mode::Global) {
-                volume.storage = Storage::Unbound;
-            }
-        }
-    }
-
     /// Drops the resources that no selected service uses, and checks what concerns several services.
     fn finish(mut self, services: Vec<Service>) -> Project {
         ports::check_conflicts(&services, self.report);
         let project = &mut self.project;
         project.networks.retain(|name, _| services.iter().any(|it| it.networks.contains(name)));
-        project.volumes.retain(|name, _| services.iter().any(|it| it.volumes.contains(name)));
+        project.volumes.retain(|name, _| {
+            services.iter().any(|it| it.volumes.contains(name) || it.neighbours.contains(name))
+        });
         project.files.retain(|name, _| services.iter().any(|it| it.files.values().any(|file| file == name)));
         project.services = services;
         for key in ["version", "name", "networks", "volumes", "secrets", "configs"] {

@@ -58,6 +58,14 @@ pub(crate) fn load(options: &Options, report: &mut Report) -> Option<Document> {
     Some(Document { name, directory, variables, root })
 }
 
+pub(crate) fn has_files(options: &Options) -> bool {
+    let start =
+        file::resolve(&options.working_directory, options.project_directory.clone().unwrap_or_default());
+    !options.files.is_empty()
+        || options.environment.contains_key("COMPOSE_FILE")
+        || !discover(&start).is_empty()
+}
+
 /// Returns the nearest Compose file, and its override file if there is one.
 fn discover(start: &Path) -> Vec<PathBuf> {
     let candidates = start.ancestors().flat_map(|directory| FILE_NAMES.map(|name| directory.join(name)));

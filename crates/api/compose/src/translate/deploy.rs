@@ -1,17 +1,15 @@
-//! `deploy`, `scale` and `restart`: how tasks are scheduled and replaced.
+//! `deploy` and `scale`: how tasks are scheduled and replaced.
 
 use super::{Translator, units};
 use crate::document::{Node, Value};
 use crate::ecs::push;
-use crate::project::{Mode, Service, Storage};
+use crate::project::{Mode, Service};
 use barque_model::limits::{RUN_TASK_COUNT_MAX, SERVICE_DESIRED_COUNT_MAX};
-use docker_compose_types::{Preferences, RestartPolicy, UpdateConfig};
+use docker_compose_types::{Preferences, UpdateConfig};
 use serde_json::json;
 
 /// Swarm's default for `update_config.monitor`.
 pub(super) const MONITOR_S: u64 = 5;
-
-const ALWAYS_RESTARTED: &str = "ECS replaces a service's task whenever it exits; for a task that runs once, set `deploy.mode: replicated-job`";
 
 impl Translator<'_> {
     /// Must follow the translation of the service's volumes.
@@ -38,18 +36,14 @@ impl Translator<'_> {
                 self.report.error(&replicas, format!("ECS runs at most {count_max} replicas"));
             }
         }
-        let is_stateful =
-            service.volumes.iter().any(|name| self.project.volumes[name].storage != Storage::Unbound);
         let is_exclusive = (!service.volumes.is_empty() || service.has_host_data) && service.replicas <= 1;
-        if is_stateful && service.replicas > 1 {
-            self.report.warn(&deploy, "all replicas run on the instance that holds the service's volumes");
-        }
         // A task holds its instance until it has stopped, so its successor cannot open the volume too early.
         let is_distinct = self.placement(deploy.take_map("placement"), service)
             || is_exclusive && service.mode == Mode::Replicated;
         if is_distinct && service.mode != Mode::Global {
             push(&mut service.settings["placementConstraints"], json!({"type": "distinctInstance"}));
         }
+        self.check_replicas(&deploy, service);
         self.restart(node.take("restart"), deploy.take("restart_policy"), service);
         let on_host = node.get("network_mode").and_then(Node::as_str) == Some("host");
         self.update(deploy.take("update_config"), service, is_exclusive, is_distinct || on_host);
@@ -133,30 +127,6 @@ impl Translator<'_> {
         let test = format!("{subject} == '{}'", value.replace('\'', "''"));
         // Unlike `!=` in ECS, Swarm's also matches an instance without the label.
         Some(if is_equal { test } else { format!("not({test})") })
-    }
-
-    fn restart(&mut self, restart: Option<Node>, policy: Option<Node>, service: &Service) -> Option<()> {
-        let is_job = service.mode == Mode::Job;
-        let difference =
-            if is_job { "a job that fails is run again only by the next `up`" } else { ALWAYS_RESTARTED };
-        if let Some(restart) = restart {
-            match restart.as_str().and_then(|text| text.split(':').next()).unwrap_or_default() {
-                "always" | "unless-stopped" | "" if !is_job => {}
-                "no" | "false" | "" if is_job => {}
-                "always" | "unless-stopped" | "on-failure" | "no" | "false" => {
-                    self.report.warn(&restart, difference)
-                }
-                _ => self.report.error(&restart, "expected no, always, on-failure or unless-stopped"),
-            }
-        }
-        let node = policy?;
-        let policy: RestartPolicy = node.parse(self.report)?;
-        if policy.condition.is_some_and(|condition| condition != if is_job { "none" } else { "any" }) {
-            self.report.warn(node.at("condition"), difference);
-        } else if policy.delay.is_some() || policy.max_attempts.is_some() || policy.window.is_some() {
-            self.report.warn(&node, "ECS retries without a limit, and with its own increasing delay");
-        }
-        Some(())
     }
 
     /// An exclusive service never runs two tasks. A service that `prefers_stop` may lack room for an additional one.

@@ -1,12 +1,16 @@
-//! `secrets`, `configs` and bind mounts of local paths. All become read-only files from Secrets Manager.
+//! `secrets`, `configs` and bind mounts of local paths. Secrets Manager delivers their files.
 
 use super::mounts::{Mount, add_tmpfs};
+use super::volumes::overlaps;
 use super::{Declaration, Translator};
 use crate::document::{Node, file};
 use crate::names::sanitize;
 use crate::project::Service;
+use barque_model::container_labels::COPIES_LABEL;
 use docker_compose_types::AdvancedSecrets;
+use serde_json::{Value, json};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// The limit of Secrets Manager.
@@ -93,7 +97,7 @@ impl Translator<'_> {
     }
 
     /// Translates the bind mount of a path on this machine, which the instances do not have. Returns the volume that
-    /// replaces it, unless its files are copied.
+    /// replaces it, unless read-only copies of its files do.
     pub(super) fn local_path(&mut self, path: &Path, mount: &Mount, service: &mut Service) -> Option<String> {
         let Mount { node, source, target, .. } = mount;
         if path.is_file() {
@@ -107,39 +111,54 @@ impl Translator<'_> {
             return None;
         }
         if service.build.as_ref().is_some_and(|build| Path::new(&build.context) == path) {
-            self.report.warn(
-                node,
-                format!("the build context {source} is not mounted; the image must contain its files"),
-            );
+            let message = format!("the build context {source} is not mounted");
+            if !mount.is_read_only {
+                let remedy = "add `:ro` to use the image's files, and a named volume for data";
+                return self
+                    .report
+                    .fail(node, format!("{message}, so what is written there would be lost; {remedy}"));
+            }
+            self.report.warn(node, format!("{message}; the image must contain its files"));
             return None;
         }
         if !path.is_dir() && (path.exists() || looks_like_file(target)) {
-            return self
-                .report
-                .fail(node, format!("{} does not exist, or is not a regular file", path.display()));
+            return self.report.fail(
+                node,
+                format!("{} is neither a regular file nor a directory; create it", path.display()),
+            );
         }
-        let listed = if path.exists() { list(path) } else { Ok(Vec::new()) };
-        if listed.as_ref().is_ok_and(Vec::is_empty) {
-            let volume = self.directory_volume(&self.relative(path), mount, service);
-            self.report
-                .warn(node, format!("{source} has no files here, so the named volume {volume} replaces it"));
-            return Some(volume);
-        }
-        // By convention, programs only read directories such as `conf.d`.
-        if !mount.is_read_only && !target.ends_with(".d") {
+        let is_nested = |other: &&PathBuf| *other != path && overlaps(other, path) && !other.is_file();
+        if let Some(other) = self.written_paths.iter().find(is_nested) {
             let message = format!(
-                "the instances cannot write to {source} on this machine; add `:ro` to copy its files, use a named \
-                 volume for data, or build them into the image"
+                "{source} would share no files with ./{}, because each becomes a volume; mount the same directory in \
+                 both places, or use a named volume",
+                self.relative(other)
             );
             return self.report.fail(node, message);
         }
+
+        let listed = if path.exists() { list(path) } else { Ok(Vec::new()) };
         let failure = |error| self.report.error(node, format!("failed to copy {source}: {error}"));
-        for file in listed.map_err(failure).ok()? {
+        let listed = listed.map_err(failure).ok()?;
+        let files: Vec<_> = listed.iter().filter(|entry| entry.is_file()).collect();
+        for file in &files {
             let inner = Path::new(target).join(file.strip_prefix(path).ok()?);
-            self.copy(&file, inner.display().to_string(), node, service);
+            self.copy(file, inner.display().to_string(), node, service);
         }
+
+        if files.is_empty() || self.written_paths.contains(path) {
+            let volume = self.directory_volume(&self.relative(path), mount, service);
+            let message =
+                format!("the volume {volume} replaces {source}, and containers' changes stay in it");
+            self.report.warn(node, message);
+            if !files.is_empty() {
+                label_copies(path, &listed, target, service);
+            }
+            return Some(volume);
+        }
+
         // The mount hides the image's own files in the directory.
-        add_tmpfs(service, target, Some(1), &["mode=755"]);
+        add_tmpfs(&mut service.container, target, Some(1), &["mode=755"]);
         None
     }
 
@@ -163,14 +182,32 @@ impl Translator<'_> {
     }
 }
 
+/// Has the agent copy the `entries` of `directory` into the volume at `target`, with their owners and modes.
+fn label_copies(directory: &Path, entries: &[PathBuf], target: &str, service: &mut Service) {
+    let label = service.container["dockerLabels"][COPIES_LABEL].as_str();
+    let mut copies: serde_json::Map<String, Value> =
+        label.and_then(|label| serde_json::from_str(label).ok()).unwrap_or_default();
+
+    let attributes = entries.iter().map(PathBuf::as_path).chain([directory]).filter_map(|entry| {
+        let metadata = entry.metadata().ok()?;
+        let relative = entry.strip_prefix(directory).ok()?.display().to_string();
+        Some((relative, json!([metadata.uid(), metadata.gid(), metadata.mode() & 0o777])))
+    });
+    copies.insert(target.to_owned(), Value::Object(attributes.collect()));
+    service.set_label(COPIES_LABEL, &Value::Object(copies));
+}
+
 fn looks_like_file(target: &str) -> bool {
     let extension = Path::new(target).extension().and_then(|extension| extension.to_str());
     extension.is_some_and(|it| it != "d" && it.len() <= 10 && it.starts_with(char::is_alphabetic))
-        || target.ends_with("file")
+        || target
+            .rsplit('/')
+            .next()
+            .is_some_and(|it| it.starts_with(char::is_uppercase) && it.ends_with("file"))
         || target.ends_with("/.env")
 }
 
-/// Returns the regular files below a directory, except those that only keep it in version control.
+/// Returns the subdirectories and regular files below a directory, sorted, except the files that only keep it in version control.
 fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     let mut pending = vec![directory.to_owned()];
@@ -185,6 +222,7 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
                 )));
             }
             if path.is_dir() {
+                files.push(path.clone());
                 pending.push(path);
             } else if path.is_file()
                 && ![".gitkeep", ".keep", ".gitignore"].iter().any(|name| path.ends_with(name))
@@ -193,5 +231,6 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
             }
         }
     }
+    files.sort();
     Ok(files)
 }

@@ -3,11 +3,15 @@
 use super::{Translator, units};
 use crate::document::Node;
 use crate::project::Service;
+use barque_model::container_labels::KEEP_UNHEALTHY_LABEL;
 use docker_compose_types::{Healthcheck, HealthcheckTest};
 use serde_json::json;
 
 impl Translator<'_> {
     pub(super) fn health_check(&mut self, node: &mut Node, service: &mut Service) -> Option<()> {
+        // The load balancer's checks can fail a task that has no check of its own.
+        service.set_label(KEEP_UNHEALTHY_LABEL, &true);
+
         let node = node.take("healthcheck")?;
         let check = node.parse(self.report).filter(|check: &Healthcheck| !check.disable)?;
         let command = match check.test {
@@ -38,7 +42,7 @@ impl Translator<'_> {
         let interval_s = interval_s.clamp(5, 300);
         let timeout_s = timeout_s.clamp(2, 60);
         let retries = retries.min(10);
-        // ECS replaces an unhealthy task, so the start period makes up for the retries that it does not allow.
+        // `up` fails if a task is unhealthy, so the start period makes up for the retries that ECS does not allow.
         let start_period_s = tolerance_s.saturating_sub(interval_s * retries).max(start_period_s).min(300);
         if requested != [interval_s, timeout_s, retries, start_period_s] {
             let message = format!(

@@ -7,11 +7,13 @@ use crate::project::Service;
 use docker_compose_types::AdvancedVolumes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The size of a tmpfs that has none. ECS requires one; memory is used only for the files that are written.
 const TMPFS_MIB: u32 = 1024;
 const TIME_ZONE_FILES: [&str; 2] = ["/etc/localtime", "/etc/timezone"];
+/// The directories that every instance has, and that keep nothing.
+const SYSTEM_DIRECTORIES: [&str; 6] = ["/dev", "/proc", "/sys", "/run", "/var/run", "/lib/modules"];
 
 /// An item of `volumes`.
 pub(super) struct Mount {
@@ -33,20 +35,16 @@ impl Translator<'_> {
                 .partition(|option| option.starts_with("size="));
             let size_mib =
                 sizes.last().and_then(|it| units::mebibytes(&it["size=".len()..], &item, self.report));
-            add_tmpfs(service, target, size_mib, &options);
+            add_tmpfs(&mut service.container, target, size_mib, &options);
         }
-        let mounts = node.take_list("volumes").into_iter().filter_map(|item| self.mount(item, service));
+        let mounts =
+            node.take_list("volumes").into_iter().filter_map(|item| self.mount(item, &mut service.container));
         let by_target: BTreeMap<_, _> = mounts.map(|mount| (mount.target.clone(), mount)).collect();
         for mount in by_target.values() {
             let volume = if mount.is_bind {
                 self.bind(mount, service)
             } else if mount.source.is_empty() {
-                let message = format!(
-                    "{} is lost whenever the task is replaced; name the volume to keep it",
-                    mount.target
-                );
-                self.report.warn(&mount.node, message);
-                Some(add_volume(service, "scratch", json!({})))
+                Some(self.anonymous_volume(&mount.target, &mount.node.location, service))
             } else {
                 self.named_volume(mount, service)
             };
@@ -55,13 +53,38 @@ impl Translator<'_> {
                 push(&mut service.container["mountPoints"], point);
             }
         }
+
+        for path in self.options.image_volumes.get(&service.name).into_iter().flatten() {
+            let target = file::resolve(Path::new("/"), path).display().to_string();
+            let mut tmpfs = service.container["linuxParameters"]["tmpfs"].as_array().into_iter().flatten();
+            let is_tmpfs =
+                tmpfs.any(|it| it["containerPath"].as_str().map(Path::new) == Some(Path::new(&target)));
+            if !is_tmpfs && !by_target.contains_key(&target) {
+                let volume = self.anonymous_volume(&target, &node.location, service);
+                let point = json!({"sourceVolume": volume, "containerPath": target, "readOnly": false});
+                push(&mut service.container["mountPoints"], point);
+            }
+        }
     }
 
-    /// Parses an item. A tmpfs is added to the service instead.
-    fn mount(&mut self, node: Node, service: &mut Service) -> Option<Mount> {
+    /// Finds the local paths that services can write to. Those that only read such a path must see what is written.
+    pub(super) fn find_written_paths<'n>(&mut self, services: impl Iterator<Item = &'n Node>) {
+        // The translation of each service reports the problems.
+        let reported = std::mem::take(self.report);
+        for item in services.flat_map(|service| service.clone().take_list("volumes")) {
+            let mount = self.mount(item, &mut Value::Null);
+            if let Some(mount) = mount.filter(|it| it.is_bind && !it.is_read_only && self.is_local(it)) {
+                self.written_paths.insert(self.source_path(&mount));
+            }
+        }
+        *self.report = reported;
+    }
+
+    /// Parses an item. A tmpfs is added to the container instead.
+    fn mount(&mut self, node: Node, container: &mut Value) -> Option<Mount> {
         let mut mount = match node.as_str() {
             Some(text) => self.short_mount(text, &node)?,
-            None => self.long_mount(node, service)?,
+            None => self.long_mount(node, container)?,
         };
         if !mount.target.starts_with('/') {
             return self.report.fail(&mount.node, "the path in the container must be absolute");
@@ -96,7 +119,7 @@ impl Translator<'_> {
         })
     }
 
-    fn long_mount(&mut self, mut node: Node, service: &mut Service) -> Option<Mount> {
+    fn long_mount(&mut self, mut node: Node, container: &mut Value) -> Option<Mount> {
         node.take("consistency");
         let mut tmpfs = node.take_map("tmpfs");
         let long: AdvancedVolumes = node.parse(self.report)?;
@@ -120,7 +143,7 @@ impl Translator<'_> {
                     .map(|mode| format!("mode={}", mode.replace("0o", "")));
                 let options: Vec<_> =
                     mode.as_deref().into_iter().chain(long.read_only.then_some("ro")).collect();
-                add_tmpfs(service, &long.target, size_mib, &options);
+                add_tmpfs(container, &long.target, size_mib, &options);
                 self.report.reject_rest(tmpfs);
                 return None;
             }
@@ -130,16 +153,26 @@ impl Translator<'_> {
         Some(Mount { node, source, target: long.target, is_read_only: long.read_only, is_bind })
     }
 
-    /// Returns the task's volume for a bind mount, unless the mount becomes files.
-    fn bind(&mut self, mount: &Mount, service: &mut Service) -> Option<String> {
+    fn source_path(&self, mount: &Mount) -> PathBuf {
         let home = self.variables.get("HOME").map_or("/", String::as_str);
-        let path = match mount.source.strip_prefix('~') {
+        match mount.source.strip_prefix('~') {
             Some(rest) => file::resolve(Path::new(home), rest.trim_start_matches('/')),
             None => mount.node.resolve(&mount.source),
-        };
+        }
+    }
+
+    /// Returns whether a bind mount names a path on this machine, and not on the task's instance.
+    fn is_local(&self, mount: &Mount) -> bool {
         // `$PWD/config` is as local as `./config`.
-        let is_in_project = self.directory.parent().is_some() && path.starts_with(&self.directory);
-        if !mount.source.starts_with('/') || is_in_project {
+        let is_in_project =
+            self.directory.parent().is_some() && self.source_path(mount).starts_with(&self.directory);
+        !mount.source.starts_with('/') || is_in_project
+    }
+
+    /// Returns the task's volume for a bind mount, unless the mount becomes files.
+    fn bind(&mut self, mount: &Mount, service: &mut Service) -> Option<String> {
+        let path = self.source_path(mount);
+        if self.is_local(mount) {
             return self.local_path(&path, mount, service);
         }
         // Agents protect /etc, and these files only select a time zone.
@@ -153,30 +186,26 @@ impl Translator<'_> {
             }
             return None;
         }
-        let mut message = format!(
-            "{} is mounted from whichever instance runs the task, if its agent allows that",
-            path.display()
-        );
-        if !mount.is_read_only && path.extension().is_none_or(|extension| extension != "sock") {
-            service.has_host_data = true;
-            message += "; for data, use a named volume or the constraint `node.hostname == NAME`";
+        let is_system = SYSTEM_DIRECTORIES.iter().any(|directory| path.starts_with(directory))
+            || path.extension().is_some_and(|extension| extension == "sock");
+        let path = path.display().to_string();
+        let mut message = format!("{path} is mounted from the task's instance, if its agent allows that");
+        if !is_system {
+            service.has_host_data |= !mount.is_read_only;
+            service.host_paths.insert(path.clone());
+            message += "; the service stays on its first instance, which `node.hostname == NAME` can choose";
         }
         self.report.warn(&mount.node, message);
-        Some(add_volume(service, "host", json!({"host": {"sourcePath": path.display().to_string()}})))
+
+        let volumes = service.definition.entry("volumes").or_insert(Value::Null);
+        let name = format!("host-{}", volumes.as_array().map_or(0, Vec::len) + 1);
+        push(volumes, json!({"name": name, "host": {"sourcePath": path}}));
+        Some(name)
     }
 }
 
-pub(super) fn add_tmpfs(service: &mut Service, target: &str, size_mib: Option<u32>, options: &[&str]) {
+pub(super) fn add_tmpfs(container: &mut Value, target: &str, size_mib: Option<u32>, options: &[&str]) {
     let size_mib = size_mib.filter(|size| *size > 0).unwrap_or(TMPFS_MIB);
     let tmpfs = json!({"containerPath": target, "size": size_mib, "mountOptions": options});
-    push(&mut service.container["linuxParameters"]["tmpfs"], tmpfs);
-}
-
-/// Adds a volume that only this task definition knows, and returns its name.
-fn add_volume(service: &mut Service, kind: &str, mut volume: Value) -> String {
-    let volumes = service.definition.entry("volumes").or_insert(Value::Null);
-    let name = format!("{kind}-{}", volumes.as_array().map_or(0, Vec::len) + 1);
-    volume["name"] = json!(name);
-    push(volumes, volume);
-    name
+    push(&mut container["linuxParameters"]["tmpfs"], tmpfs);
 }

@@ -6,6 +6,7 @@ use crate::document::{Node, Value};
 use crate::ecs::push;
 use crate::names::is_identifier;
 use crate::project::{Mode, Network, NetworkMode, Service};
+use barque_model::container_labels::{HOSTNAME_LABEL, is_hostname};
 use barque_model::limits::SECURITY_GROUPS_MAX;
 use barque_model::short_names::{ALIASES_LABEL, PREFIX_LABEL};
 use docker_compose_types::{AdvancedNetworkSettings, NetworkSettings};
@@ -137,15 +138,20 @@ impl Translator<'_> {
 
     /// Translates the keys that configure name resolution, which ECS does not allow in `awsvpc` mode.
     fn resolver(&mut self, node: &mut Node, service: &mut Service) {
-        if let Some(hostname) = node.take("hostname") {
-            if service.network_mode == NetworkMode::Bridge {
-                service.container["hostname"] = json!(hostname.parse::<String>(self.report));
-            } else {
-                self.report.warn(
-                    &hostname,
-                    "the name resolves to the service, but is not the container's host name",
-                );
+        if let Some(child) = node.take("hostname")
+            && let Some(hostname) = child.parse::<String>(self.report).filter(|name| !name.is_empty())
+        {
+            if !is_hostname(&hostname) {
+                self.report.error(&child, "a host name has at most 64 letters, digits and `._-`");
             }
+            service.set_label(HOSTNAME_LABEL, &hostname);
+        } else if service.mode == Mode::Replicated
+            && service.replicas <= 1
+            && service.network_mode != NetworkMode::Host
+            && (!service.volumes.is_empty() || service.has_host_data)
+        {
+            // Programs such as RabbitMQ name their data after the host, and `restart` replaces the task.
+            service.set_label(HOSTNAME_LABEL, &self.project.names.hostname(&service.name));
         }
         for (key, member) in
             [("dns", "dnsServers"), ("dns_search", "dnsSearchDomains"), ("extra_hosts", "extraHosts")]

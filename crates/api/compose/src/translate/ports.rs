@@ -4,13 +4,15 @@ use super::Translator;
 use crate::diagnostic::{Report, Severity};
 use crate::document::Node;
 use crate::project::{Mode, NetworkMode, Port, Protocol, Service};
+use barque_model::container_labels::MANY_PORTS_LABEL;
 use docker_compose_types::PublishedPort;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// The limits of ECS and Elastic Load Balancing.
+/// The number of target groups that ECS allows a service without [`MANY_PORTS_LABEL`].
 const TARGET_GROUPS_MAX: usize = 5;
+/// The limit of Elastic Load Balancing.
 const LISTENERS_MAX: usize = 50;
 /// The listeners of ports without a published number. Linux's ephemeral ports begin above them.
 const ASSIGNED_PORTS: RangeInclusive<u16> = 30_000..=32_767;
@@ -57,10 +59,7 @@ impl Translator<'_> {
             port.health_port = health_port;
         }
         if ports.iter().map(|port| &port.target_group).collect::<BTreeSet<_>>().len() > TARGET_GROUPS_MAX {
-            let message = format!(
-                "ECS publishes at most {TARGET_GROUPS_MAX} ports of a service; use `network_mode: host` for more"
-            );
-            return self.report.error(&origin, message);
+            service.set_label(MANY_PORTS_LABEL, &true);
         }
         service.ports = ports;
     }

@@ -1,8 +1,9 @@
-//! CPU, memory and GPUs, from `deploy.resources` and the older keys of a service.
+//! CPU, memory, processes and GPUs, from `deploy.resources` and the older keys of a service.
 
 use super::Translator;
 use crate::document::{Node, Value};
 use crate::project::Service;
+use barque_model::container_labels::PIDS_LIMIT_LABEL;
 use barque_model::limits::TASK_CPU_UNITS_MIN;
 use docker_compose_types::Device;
 use serde_json::json;
@@ -14,6 +15,12 @@ impl Translator<'_> {
     pub(super) fn resources(&mut self, node: &mut Node, mut resources: Node, service: &mut Service) {
         let mut limits = resources.take_map("limits");
         let mut reservations = resources.take_map("reservations");
+        // Docker takes -1 and 0 to mean no limit.
+        let legacy_pids = node.read::<i64>("pids_limit", self.report);
+        if let Some(limit) = limits.read("pids", self.report).or(legacy_pids).filter(|limit| *limit > 0) {
+            service.set_label(PIDS_LIMIT_LABEL, &limit);
+        }
+
         let container = &mut service.container;
         let mut memory = |modern: &mut Node, legacy: &str| {
             let legacy = node.read_mebibytes(legacy, self.report);

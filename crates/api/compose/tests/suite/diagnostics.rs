@@ -17,7 +17,7 @@ services:
       test: x
       retries: many
     networks: [undeclared]
-    restart: on-failure
+    restart: sometimes
   b:
     image: i
     ports: ['80:81', 53/udp]
@@ -40,15 +40,32 @@ services:
         "compose.yaml:9 Error services.a.ports",
         "compose.yaml:12 Error services.a.healthcheck.retries",
         "compose.yaml:13 Error services.a.networks.undeclared",
-        "compose.yaml:14 Warning services.a.restart",
+        "compose.yaml:14 Error services.a.restart",
         "compose.yaml:17 Error services.b.ports",
         "compose.yaml:18 Error services.b.volumes",
-        "compose.yaml:18 Error services.b.volumes",
+        "compose.yaml:18 Warning services.b.volumes",
         "compose.yaml:19 Error services.b.depends_on.c",
         "compose.yaml:22 Error services.b.deploy.update_config.paralelism",
     ];
     assert_eq!(fixture.diagnostics(), expected);
     assert!(barque_compose::load(&fixture.options).0.is_none());
+}
+
+#[test]
+fn refuses_differences_that_affect_data() {
+    let cases = [
+        ("image: i, scale: 2, volumes: [/data]", "cannot each keep their own volume"),
+        ("build: ., volumes: ['.:/app']", "would be lost"),
+        ("image: i, restart: on-failure, deploy: {mode: global}", "always replaces"),
+    ];
+    for (keys, expected) in cases {
+        let fixture = Fixture::new(&format!("services: {{a: {{{keys}}}}}")).with("Dockerfile", "");
+        let (project, diagnostics) = barque_compose::load(&fixture.options);
+        assert!(
+            project.is_none() && diagnostics.iter().any(|it| it.message.contains(expected)),
+            "{diagnostics:#?}"
+        );
+    }
 }
 
 #[test]

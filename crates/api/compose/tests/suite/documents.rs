@@ -98,9 +98,10 @@ services:
     assert_eq!(json!([web["image"], web["workingDirectory"], web["user"]]), json!(["first", "/b", null]));
     assert_eq!(fixture.environment("web"), json!({"A": "1", "B": "false"}));
     assert_eq!(
-        fixture.documents("web").0["volumes"],
-        json!([{"name": "host-1", "host": {"sourcePath": "/b"}}])
+        fixture.documents("web").0["volumes"][0],
+        json!({"name": "host-1", "host": {"sourcePath": "/b"}})
     );
+    assert_eq!(web["mountPoints"].as_array().unwrap().len(), 1);
     let project = fixture.project();
     assert_eq!(
         project.services.iter().flat_map(|it| &it.ports).map(|it| it.published).collect::<Vec<_>>(),

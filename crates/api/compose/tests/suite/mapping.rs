@@ -1,8 +1,16 @@
 //! The ECS documents that keys become.
 
 use crate::Fixture;
-use barque_compose::{Mode, Protocol};
-use serde_json::json;
+use barque_compose::{Mode, OneOff, Protocol, Resolved};
+use serde_json::{Value, json};
+
+/// Returns the names of a task definition's persistent volumes.
+fn persistent(definition: &Value) -> Vec<&str> {
+    let volumes = definition["volumes"].as_array().into_iter().flatten();
+    let volumes =
+        volumes.filter(|it| it["dockerVolumeConfiguration"]["labels"]["barque.persistent"] == "true");
+    volumes.map(|volume| volume["name"].as_str().unwrap()).collect()
+}
 
 #[test]
 fn example_has_no_diagnostics() {
@@ -36,32 +44,125 @@ volumes:
     );
     assert_eq!(json!(fixture.project().volume_groups()), json!([["shop_dir_data", "shop_one"]]));
     let (definition, service) = fixture.documents("a");
-    assert_eq!(definition["volumes"][0]["dockerVolumeConfiguration"]["autoprovision"], false);
-    let pin = json!({"type": "memberOf", "expression": "ec2InstanceId == '${Instance:shop_one}'"});
-    assert_eq!(service["placementConstraints"], json!([{"type": "distinctInstance"}, pin]));
+    assert_eq!(persistent(&definition), ["shop_dir_data", "shop_one"]);
+    assert_eq!(definition["containerDefinitions"][0]["mountPoints"].as_array().unwrap().len(), 1);
+    assert_eq!(service["placementConstraints"], json!([{"type": "distinctInstance"}]));
     assert_eq!(service["deploymentConfiguration"]["maximumPercent"], 100);
     assert_eq!(fixture.documents("d").1["placementConstraints"], json!([]));
+    assert_eq!(persistent(&fixture.documents("d").0), [""; 0]);
 }
 
 #[test]
-fn writable_host_path_has_one_writer() {
+fn host_paths_bind_their_services_to_one_instance() {
     let fixture = Fixture::new(
         "
 services:
   db: {image: i, volumes: ['/srv/db:/data']}
-  web: {image: i, volumes: ['/srv/www:/www:ro', '/run/app.sock:/app.sock']}",
+  backup: {image: i, volumes: ['/srv:/srv:ro'], deploy: {placement: {constraints: [node.labels.disk == ssd]}}}
+  other: {image: i, volumes: ['/opt/db:/data'], deploy: {placement: {constraints: [node.hostname == b]}}}
+  web: {image: i, volumes: ['/sys:/host/sys:ro', '/run/app.sock:/app.sock']}",
     );
-    let db = fixture.documents("db").1;
-    let web = fixture.documents("web").1;
-    assert_eq!(db["placementConstraints"], json!([{"type": "distinctInstance"}]));
+    let (definition, db) = fixture.documents("db");
+    assert_eq!(persistent(&definition).len(), 2);
+    assert_eq!(persistent(&definition), persistent(&fixture.documents("backup").0));
+    assert_eq!(fixture.project().volume_groups().len(), 2);
+
+    let ssd = json!({"type": "memberOf", "expression": "attribute:disk == 'ssd'"});
+    assert_eq!(db["placementConstraints"], json!([{"type": "distinctInstance"}, ssd]));
     assert_eq!(db["deploymentConfiguration"]["maximumPercent"], 100);
+
+    let (definition, web) = fixture.documents("web");
+    assert_eq!(persistent(&definition), [""; 0]);
     assert_eq!(web["deploymentConfiguration"]["maximumPercent"], 200);
 }
 
 #[test]
-fn anonymous_volume_has_a_warning() {
-    let fixture = Fixture::new("services: {db: {image: i, volumes: [/data]}}");
-    assert_eq!(fixture.diagnostics(), ["compose.yaml:1 Warning services.db.volumes"]);
+fn service_follows_the_one_that_names_the_host_of_its_path() {
+    let fixture = Fixture::new(
+        "
+services:
+  db: {image: i, volumes: ['/srv/db:/data'], deploy: {placement: {constraints: [node.hostname == b]}}}
+  backup: {image: i, volumes: ['/srv:/srv:ro']}",
+    );
+    let on_b = json!({"type": "memberOf", "expression": "ec2InstanceId == 'b'"});
+    assert_eq!(fixture.documents("backup").1["placementConstraints"], json!([on_b]));
+}
+
+#[test]
+fn single_task_with_data_has_a_stable_host_name() {
+    let fixture = Fixture::new("services: {mq: {image: i, volumes: [/data]}, web: {image: i}}");
+    let hostname = |service| {
+        fixture.documents(service).0["containerDefinitions"][0]["dockerLabels"]["barque.hostname"].clone()
+    };
+    assert_eq!(hostname("mq").as_str().map(str::len), Some(12));
+    assert!(hostname("web").is_null());
+}
+
+#[test]
+fn writable_directory_is_a_volume_whatever_its_name() {
+    let fixture = Fixture::new("services: {a: {image: i, volumes: ['./conf.d:/etc/conf.d']}}")
+        .with("conf.d/a.conf", "a");
+    assert_eq!(persistent(&fixture.documents("a").0).len(), 1);
+}
+
+#[test]
+fn nested_local_directories_are_refused() {
+    let fixture = Fixture::new(
+        "services: {db: {image: i, volumes: ['./data/db:/db']}, backup: {image: i, volumes: ['./data:/src:ro']}}",
+    );
+    assert!(fixture.diagnostics().concat().contains("Error services.backup.volumes"));
+}
+
+#[test]
+fn anonymous_and_image_volumes_are_persistent_except_in_one_off_tasks() {
+    let mut fixture = Fixture::new(
+        "services: {db: {image: i, volumes: [/data, 'logs:/logs'], tmpfs: /cache}}\nvolumes: {logs: }",
+    );
+    let declared = ["/data/", "/cache", "/logs", "/state"].map(String::from);
+    fixture.options.image_volumes.insert("db".into(), declared.into());
+    assert_eq!(fixture.diagnostics(), [""; 0]);
+
+    let container = fixture.container("db");
+    let paths: Vec<_> =
+        container["mountPoints"].as_array().unwrap().iter().map(|it| &it["containerPath"]).collect();
+    assert_eq!(paths, ["/data", "/logs", "/state"]);
+    assert_eq!(persistent(&fixture.documents("db").0).len(), 3);
+
+    let mut project = fixture.project();
+    project.make_one_off("db", &OneOff::default());
+    assert_eq!(
+        persistent(&project.task_definition(&project.services[0], &Resolved::default())),
+        ["shop_logs"]
+    );
+}
+
+#[test]
+fn reader_of_a_written_directory_shares_its_volume() {
+    let fixture = Fixture::new(
+        "services: {a: {image: i, volumes: ['./conf:/a:ro']}, b: {image: i, volumes: ['./conf:/b']}}",
+    )
+    .with("conf/app.ini", "");
+    for name in ["a", "b"] {
+        assert_eq!(fixture.container(name)["mountPoints"][0]["sourceVolume"], "shop_dir_conf");
+    }
+}
+
+#[test]
+fn maps_restart_policies() {
+    let cases = [
+        ("", "no"),
+        ("restart: unless-stopped", "always"),
+        ("restart: 'on-failure:3'", "on-failure:3"),
+        (
+            "restart: always, deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}",
+            "on-failure:2",
+        ),
+        ("deploy: {mode: global}", "always"),
+    ];
+    for (keys, expected) in cases {
+        let fixture = Fixture::new(&format!("services: {{a: {{image: i, {keys}}}}}"));
+        assert_eq!(fixture.container("a")["dockerLabels"]["barque.restart"], expected, "{keys}");
+    }
 }
 
 #[test]
@@ -136,7 +237,8 @@ networks: {back: }",
     );
     let aliases = "db.local=shop-db,sql=shop-db,store=shop-db";
     assert_eq!(fixture.container("app")["dockerLabels"]["barque.dns.aliases"], aliases);
-    assert_eq!(fixture.container("web")["dockerLabels"], json!({"barque.dns.service-prefix": "shop-"}));
+    assert_eq!(fixture.container("web")["dockerLabels"]["barque.dns.service-prefix"], "shop-");
+    assert!(fixture.container("web")["dockerLabels"]["barque.dns.aliases"].is_null());
     let groups = &fixture.documents("db").1["networkConfiguration"]["awsvpcConfiguration"]["securityGroups"];
     assert_eq!(*groups, json!(["${SecurityGroup:compose.default.shop_back}"]));
 }
