@@ -1,15 +1,18 @@
 //! `barque compose`.
 //!
-//! All state of a project is in the cluster: tags mark its resources, and parameters record its completed jobs and the
-//! instances of its volumes. Every step compares before it changes, so an interrupted command can be repeated.
+//! All state of a project is in the cluster: tags and labels mark its resources, and parameters record its completed
+//! jobs. Every step compares before it changes, so an interrupted command can be repeated.
 
 mod balancer;
 mod difference;
 mod down;
+mod exec;
 mod groups;
 mod images;
 mod jobs;
+mod lifecycle;
 mod ps;
+mod run;
 mod secrets;
 mod services;
 mod session;
@@ -27,7 +30,9 @@ use barque_compose::{Mode, Names, Options, Project, Resolved};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use session::{Pass, Session};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 /// Options of `barque compose`.
 #[derive(Debug, Args)]
@@ -93,6 +98,16 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
+    /// Run a command in a running task of a service
+    Exec(exec::Exec),
+    /// Run a command once, in a new task with a service's settings
+    Run(run::Run),
+    /// Stop services, and keep them stopped until `start` or `up`
+    Stop(lifecycle::Selection),
+    /// Start services that are stopped or have exited
+    Start(lifecycle::Selection),
+    /// Replace the tasks of services, without applying changes to the files
+    Restart(lifecycle::Selection),
     /// Delete the project, except its volumes, images and stored logs
     Down(down::Down),
     /// Print the ECS task definitions and services as JSON; needs no installation
@@ -104,7 +119,7 @@ enum Action {
 }
 
 impl Compose {
-    pub(super) async fn run(self, decode: DefinitionDecoder) -> Result<(), Error> {
+    pub(super) async fn run(self, decode: DefinitionDecoder) -> Result<ExitCode, Error> {
         let is_piped = self.files.iter().any(|file| file.as_os_str() == "-");
         let variables =
             std::env::vars_os().filter_map(|(name, it)| name.into_string().ok().zip(it.into_string().ok()));
@@ -120,7 +135,12 @@ impl Compose {
             cluster: self.cluster.rsplit('/').next().unwrap_or_default().to_owned(),
             ..Options::default()
         };
-        match self.action {
+        let outcome = match self.action {
+            Action::Exec(exec) => return exec.run(&options).await,
+            Action::Run(run) => return run.run(options, decode).await,
+            Action::Stop(selection) => selection.stop(&options).await,
+            Action::Start(selection) => selection.start(&options, false).await,
+            Action::Restart(selection) => selection.start(&options, true).await,
             Action::Up { deployment, up } => up::up(options, &deployment, &up, decode).await,
             Action::Diff(deployment) => up::diff(options, &deployment, decode).await,
             Action::Ps { output, target } => ps::print(&open(&options, &target).await?, output).await,
@@ -132,9 +152,10 @@ impl Compose {
             }
             Action::Down(down) => down.run(&open(&options, &down.target).await?, &options).await,
             Action::Convert { services } => {
-                convert(&validate::load(&Options { services, ..options }, decode, &[])?)
+                convert(&validate::load(&Options { services, ..options }, decode, &[], &mut BTreeSet::new())?)
             }
-        }
+        };
+        outcome.map(|()| ExitCode::SUCCESS)
     }
 }
 
@@ -145,6 +166,14 @@ async fn open(options: &Options, target: &Target) -> Result<Session, Error> {
         Error::Input("failed to determine the project; name it with --project-name".into())
     })?;
     Ok(Session::new(target.connect().await?, names, Pass::Apply))
+}
+
+/// Splits `SERVICE [--] COMMAND...`. They are parsed as one list, so that the command's options are not taken as ours.
+fn split_command(words: Vec<String>) -> (String, Vec<String>) {
+    let mut words = words.into_iter().peekable();
+    let service = words.next().unwrap_or_default();
+    words.next_if_eq("--");
+    (service, words.collect())
 }
 
 /// Returns the values that stand in for those of a cluster.

@@ -47,6 +47,17 @@ pub struct Exec {
 }
 
 impl Exec {
+    /// Selects the first essential container of a task.
+    pub(super) fn in_task(
+        task: String,
+        (cluster, target): (String, Target),
+        (interactive, tty): (bool, bool),
+        command: Vec<String>,
+    ) -> Self {
+        let task = ContainerName { task, container: String::new() };
+        Self { task, container: String::new(), interactive, tty, cluster, target, command }
+    }
+
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
         if self.tty && !RawTerminal::is_available() {
             return Err(Error::Input("-t requires a terminal; omit it in scripts".into()));
@@ -178,6 +189,6 @@ fn write(mut writer: impl Write, data: &[u8]) -> Result<(), Error> {
 }
 
 /// Converts the command's exit code to this process's. An unknown or out-of-range code becomes 255.
-fn exit_code(code: i32) -> ExitCode {
+pub(super) fn exit_code(code: i32) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
 }

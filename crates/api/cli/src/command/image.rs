@@ -2,7 +2,7 @@
 
 mod certificate;
 pub(super) mod push;
-mod registry;
+pub(crate) mod registry;
 
 use crate::connection::Target;
 use crate::error::Error;
@@ -121,7 +121,7 @@ async fn load(
     Ok(InstancesClient::new(channel).load_image(requests).await?.into_inner().images)
 }
 
-async fn pull(
+pub(super) async fn pull(
     channel: Channel,
     cluster: &str,
     view: &InstanceView,

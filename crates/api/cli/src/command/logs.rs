@@ -105,6 +105,12 @@ impl Logs {
         }
     }
 
+    /// Follows the log of one task until it stops.
+    pub(super) fn of_task(task: String, place: (String, Target)) -> Self {
+        let tasks = vec![ContainerName { task, container: String::new() }];
+        Self { tasks, service: None, ..Self::of_families(Vec::new(), place, (true, false), (None, 0)) }
+    }
+
     pub(super) async fn run(self) -> Result<(), Error> {
         let channel = self.target.connect().await?;
         if self.stored || self.filter.is_some() || self.group.is_some() {

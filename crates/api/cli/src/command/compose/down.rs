@@ -10,7 +10,7 @@ use clap::Args;
 /// Options of `barque compose down`.
 #[derive(Debug, Args)]
 pub(super) struct Down {
-    /// Also delete the project's named volumes and their data
+    /// Also delete the project's named and anonymous volumes, and their data
     #[arg(long, short = 'v')]
     volumes: bool,
     /// Accepted for scripts that were written for Docker Compose; this is the default
@@ -25,6 +25,13 @@ pub(super) struct Down {
 
 impl Down {
     pub(super) async fn run(&self, session: &Session, options: &Options) -> Result<(), Error> {
+        let (project, diagnostics) = barque_compose::load(options);
+        if self.volumes && project.is_none() && barque_compose::has_files(options) {
+            diagnostics.iter().for_each(|diagnostic| eprintln!("{diagnostic}"));
+            let message = "failed to determine which volumes to delete; correct the files, or omit --volumes";
+            return Err(Error::Input(message.into()));
+        }
+
         let deployed = services::list(session).await?;
         jobs::remove(session, self.timeout).await?;
         // Services without volumes are usually the clients of the others, so they stop first.
@@ -34,10 +41,11 @@ impl Down {
         services::deregister_definitions(session).await?;
         prune(session, &[]).await?;
         secrets::delete_role(session).await?;
-        // A volume may have been declared `external` since the last `up`.
-        let declared = barque_compose::load(options).0.into_iter().flat_map(|project| project.volumes);
-        let external: Vec<_> = declared.filter(|(_, it)| it.is_external).map(|(name, _)| name).collect();
-        volumes::release(session, self.volumes, &external).await?;
+
+        // A volume keeps its labels when it becomes `external`.
+        let external: Vec<_> =
+            deployed.values().flat_map(|service| volumes::external(&service.definition)).collect();
+        volumes::release(session, self.volumes, project.as_ref(), &external).await?;
         if !session.has_changes() {
             eprintln!("The project {} has nothing to delete.", session.names.project);
         }

@@ -1,16 +1,21 @@
-//! Builds images with Docker and pushes them to the built-in registry.
+//! Builds images with Docker, pushes them to the built-in registry, and finds the volumes that images declare.
 
 use super::services;
 use super::session::{Session, error_at};
-use crate::command::image::push;
+use crate::command::image::registry::Registry;
+use crate::command::image::{self, push};
 use crate::command::lb::unpublish::optional;
 use crate::error::Error;
 use crate::invoke::text;
 use barque_compose::{Build, Project, Reference, Service};
+use barque_proto::control::v1::InstanceView;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use tokio::process::Command;
+
+/// The number of instances that are asked for an image. One may have an image that no registry has.
+const PULL_ATTEMPTS_MAX: usize = 8;
 
 type Images = BTreeMap<Reference, String>;
 
@@ -84,6 +89,59 @@ pub(super) async fn provide(
         images.insert(Reference::Image(service.name.clone()), format!("{registry}/{repository}:{tag}"));
     }
     Ok(images)
+}
+
+/// Returns the container paths that each service's image declares as volumes. It skips a service whose image has not
+/// been built.
+pub(super) async fn declared_volumes(
+    session: &Session,
+    project: &Project,
+    built: &Images,
+    (registry_host, instances): (&str, &[InstanceView]),
+) -> Result<BTreeMap<String, Vec<String>>, Error> {
+    // A project whose images are elsewhere needs no access to the built-in registry.
+    let registry = Registry::log_in(session.channel.clone()).await;
+    let is_builtin =
+        |host: &str| host == registry_host || registry.as_ref().is_ok_and(|it| it.address == host);
+    let mut by_image = BTreeMap::<&String, Vec<String>>::new();
+    let mut by_service = BTreeMap::new();
+
+    for service in &project.services {
+        let builder = service.built_by.clone().map(Reference::Image);
+        let Some(image) = builder.map_or(Some(&service.image), |builder| built.get(&builder)) else {
+            continue;
+        };
+
+        if !by_image.contains_key(image) {
+            let found = match (image.split_once('/'), &registry) {
+                (Some((host, path)), Ok(registry)) if is_builtin(host) => registry.image_volumes(path).await,
+                (Some((host, _)), Err(error)) if is_builtin(host) => {
+                    Err(Error::CheckFailed(error.to_string()))
+                }
+                _ => pull(session, image, instances).await,
+            };
+            let failure = |error| {
+                error_at(&service.location, format!("failed to find the volumes of {image}: {error}"))
+            };
+            by_image.insert(image, found.map_err(failure)?);
+        }
+        by_service.insert(service.name.clone(), by_image[image].clone());
+    }
+    Ok(by_service)
+}
+
+/// Has an agent pull an image, because only agents have the credentials. Returns the image's volumes.
+async fn pull(session: &Session, image: &str, instances: &[InstanceView]) -> Result<Vec<String>, Error> {
+    let connected = instances.iter().filter(|view| view.instance.as_ref().is_some_and(|it| it.connected));
+    let mut failure = Error::NotReached("no instance is connected".into());
+
+    for view in connected.take(PULL_ATTEMPTS_MAX) {
+        match image::pull(session.channel.clone(), &session.names.cluster, view, image).await {
+            Ok(pulled) => return Ok(pulled.volumes),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
 }
 
 async fn has_docker() -> bool {

@@ -11,6 +11,7 @@ use crate::wait::{self, Progress};
 use barque_compose::Service;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{ListTasksRequest, TaskView};
+use barque_proto::types::v1::Task;
 use serde_json::{Value, json};
 
 fn started_by(session: &Session) -> String {
@@ -39,7 +40,7 @@ pub(super) async fn run(
     session: &Session,
     service: &Service,
     definition: Definition,
-    mut request: Value,
+    request: Value,
 ) -> Result<Option<Watch>, Error> {
     let completed = session.parameters(&session.names.jobs_path()).await?;
     if completed.get(&service.name) == Some(&definition.digest) || service.replicas == 0 {
@@ -51,25 +52,33 @@ pub(super) async fn run(
     });
     let mut ids: Vec<_> = running.map(|task| task.id).collect();
     if ids.is_empty() {
-        (request["taskDefinition"], request["startedBy"]) =
-            (json!(definition.name), json!(started_by(session)));
-        let started = session
-            .change(format!("+ job {}", session.names.service(&service.name)), "ecs:RunTask", request)
-            .await?;
-        if let Some(failure) = items(&started["failures"]).next() {
-            let name = &service.name;
-            let reason = text(&failure["reason"]);
-            let explain =
-                || format!("`barque explain {}` shows the reason for each instance", definition.name);
-            let hint = volume_obstacle(session, &definition).await?.unwrap_or_else(explain);
-            return Err(Error::NotReached(format!("failed to place the job {name}: {reason}; {hint}")));
-        }
-        ids.extend(
-            items(&started["tasks"])
-                .filter_map(|it| Some(it["taskArn"].as_str()?.rsplit('/').next()?.to_owned())),
-        );
+        ids = start(session, service, &definition, request).await?;
     }
     Ok(Some(Watch::job(&service.name, definition, ids)))
+}
+
+/// Starts the tasks of `request`, and returns their IDs.
+pub(super) async fn start(
+    session: &Session,
+    service: &Service,
+    definition: &Definition,
+    mut request: Value,
+) -> Result<Vec<String>, Error> {
+    request["taskDefinition"] = json!(definition.name);
+    request["startedBy"] = json!(started_by(session));
+    let change = format!("+ job {}", session.names.service(&service.name));
+    let started = session.change(change, "ecs:RunTask", request).await?;
+
+    if let Some(failure) = items(&started["failures"]).next() {
+        let name = &service.name;
+        let reason = text(&failure["reason"]);
+        let explain = || format!("`barque explain {}` shows the reason for each instance", definition.name);
+        let hint = volume_obstacle(session, definition).await?.unwrap_or_else(explain);
+        return Err(Error::NotReached(format!("failed to place the job {name}: {reason}; {hint}")));
+    }
+
+    let id = |task: &Value| Some(task["taskArn"].as_str()?.rsplit('/').next()?.to_owned());
+    Ok(items(&started["tasks"]).filter_map(id).collect())
 }
 
 /// Returns the state of one run.
@@ -101,26 +110,33 @@ pub(super) async fn record(session: &Session, job: &str, digest: &str) -> Result
     session.write("ssm:PutParameter", input).await.map(drop)
 }
 
-/// Stops the running jobs and forgets the completed ones.
-pub(super) async fn remove(session: &Session, timeout_s: u64) -> Result<(), Error> {
-    let unfinished = async || -> Result<Vec<_>, Error> {
-        let views = list(session).await?.into_iter().filter(|view| view.connected);
-        Ok(views.filter_map(|view| view.task).filter(|task| task.last_status != "STOPPED").collect())
+/// Stops the running tasks of the `selected` jobs, or of all if none is selected.
+pub(super) async fn stop(session: &Session, selected: &[String], timeout_s: u64) -> Result<(), Error> {
+    let is_selected = |task: &Task| {
+        selected.is_empty() || selected.iter().any(|it| session.names.service(it) == task.family)
     };
-    for task in
-        list(session).await?.into_iter().filter_map(|it| it.task).filter(|it| it.desired_status == "RUNNING")
-    {
-        let input = json!({"cluster": task.cluster, "task": task.id, "reason": "barque compose down"});
+
+    let tasks = list(session).await?.into_iter().filter_map(|view| view.task);
+    for task in tasks.filter(|task| is_selected(task) && task.desired_status == "RUNNING") {
+        let input = json!({"cluster": task.cluster, "task": task.id, "reason": "Stopped by barque compose"});
         session.change(format!("- task of the job {}", task.family), "ecs:StopTask", input).await?;
     }
+
+    let stopped = wait::until(timeout_s, false, async || {
+        let mut tasks =
+            list(session).await?.into_iter().filter(|view| view.connected).filter_map(|view| view.task);
+        let is_done = !tasks.any(|task| is_selected(&task) && task.last_status != "STOPPED");
+        Ok(if is_done { Progress::Reached(()) } else { Progress::NotYet("waiting for jobs to stop".into()) })
+    });
+    stopped.await
+}
+
+/// Forgets the completed jobs and stops the running ones.
+pub(super) async fn remove(session: &Session, timeout_s: u64) -> Result<(), Error> {
     let path = session.names.jobs_path();
     for job in session.parameters(&path).await?.keys() {
         let change = format!("- job {}", session.names.service(job));
         session.change(change, "ssm:DeleteParameter", json!({"Name": format!("{path}/{job}")})).await?;
     }
-    let stopped = wait::until(timeout_s, false, async || {
-        let is_done = unfinished().await?.is_empty();
-        Ok(if is_done { Progress::Reached(()) } else { Progress::NotYet("waiting for jobs to stop".into()) })
-    });
-    stopped.await
+    stop(session, &[], timeout_s).await
 }

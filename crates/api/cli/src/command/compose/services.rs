@@ -5,11 +5,14 @@ use super::session::{Pass, Session, tag};
 use super::status::Watch;
 use crate::command::lb::items;
 use crate::command::lb::unpublish::optional;
+use crate::command::task::list_service_tasks;
 use crate::error::Error;
 use crate::invoke::text;
 use crate::wait::{self, Progress};
 use barque_compose::{Mode, PROJECT_TAG, Project, Resolved, SERVICE_TAG, Service};
 use barque_model::limits::DESCRIBE_SERVICES_MAX;
+use barque_proto::control::v1::TaskView;
+use barque_proto::control::v1::tasks_client::TasksClient;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -41,6 +44,12 @@ impl Definition {
         let shared = items(&self.document["volumes"])
             .filter(|it| it["dockerVolumeConfiguration"]["scope"] == "shared");
         shared.map(|volume| text(&volume["name"]))
+    }
+
+    /// Returns the names of the volumes that the container mounts.
+    pub(super) fn mounted_volumes(&self) -> impl Iterator<Item = String> {
+        items(&self.document["containerDefinitions"][0]["mountPoints"])
+            .map(|point| text(&point["sourceVolume"]))
     }
 }
 
@@ -77,6 +86,32 @@ pub(super) async fn list(session: &Session) -> Result<BTreeMap<String, Deployed>
         }
     }
     Ok(deployed)
+}
+
+/// Returns the running tasks of a service that are not stopping, oldest first.
+pub(super) async fn running_tasks(session: &Session, name: &str) -> Result<Vec<TaskView>, Error> {
+    let mut client = TasksClient::new(session.channel.clone());
+    let mut views =
+        list_service_tasks(&mut client, &session.names.cluster, &session.names.service(name)).await?;
+
+    views.retain(|view| {
+        view.task.as_ref().is_some_and(|it| it.last_status == "RUNNING" && it.desired_status == "RUNNING")
+    });
+    views.sort_by_key(|view| view.task.as_ref().map(|task| (task.created_at_ms, task.id.clone())));
+    Ok(views)
+}
+
+/// Returns the hosts of a service's running tasks or, if it has none, that of its last task.
+pub(super) async fn latest_hosts(session: &Session, name: &str) -> Result<Vec<String>, Error> {
+    let mut views = running_tasks(session, name).await?;
+    if views.is_empty() {
+        let mut client = TasksClient::new(session.channel.clone());
+        let all =
+            list_service_tasks(&mut client, &session.names.cluster, &session.names.service(name)).await?;
+        let placed = all.into_iter().filter(|view| !view.instance_name.is_empty());
+        views.extend(placed.max_by_key(|view| view.task.as_ref().map(|task| task.created_at_ms)));
+    }
+    Ok(views.into_iter().map(|view| view.instance_name).collect())
 }
 
 /// Returns those of the services that exist and are not INACTIVE.

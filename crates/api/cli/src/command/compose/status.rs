@@ -6,9 +6,8 @@ use super::session::Session;
 use crate::command::task::{list_deployment_tasks, list_service_tasks};
 use crate::diagnosis::explain;
 use crate::error::Error;
-use crate::selection;
 use crate::wait::{self, Progress};
-use barque_compose::Condition;
+use barque_compose::{Condition, REPLICAS_TAG};
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::tasks_client::TasksClient;
 use barque_proto::control::v1::{GetServiceRequest, TaskView};
@@ -84,6 +83,10 @@ impl Watch {
                 true => jobs::status(&jobs::fetch(session, &self.job_tasks).await?),
                 false => of_service(session, &self.name, &self.definition).await?,
             };
+            if condition == Condition::Started && !is_job && status.running_count > 0 {
+                return Ok(Progress::Reached(()));
+            }
+
             let line = format!("{}: {}", self.name, status.summary);
             let failures = status
                 .failed_task_count
@@ -107,8 +110,7 @@ impl Watch {
                 eprintln!("  {line}");
             }
             (self.summary, self.is_ready) = (status.summary, status.is_ready);
-            let has_started = condition == Condition::Started && !is_job && status.running_count > 0;
-            Ok(if status.is_ready || has_started { Progress::Reached(()) } else { Progress::NotYet(line) })
+            Ok(if status.is_ready { Progress::Reached(()) } else { Progress::NotYet(line) })
         });
         explain(reached.await, &session.channel, self.tasks(session)).await?;
 
@@ -167,7 +169,11 @@ fn assess(service: &Service, views: &[TaskView], definition: &Definition) -> Sta
         .events
         .first()
         .filter(|it| it.at_ms >= primary.created_at_ms && it.message.contains("unable to"));
-    let is_ready = is_serving && is_alone && primary.rollout_state == "COMPLETED";
+    let is_unhealthy = running.iter().any(|(_, task)| task.health == "UNHEALTHY");
+    let exit = final_exit(service, current.iter().map(|(_, task)| *task));
+    let has_exit_failed = exit.is_some_and(|task| task.containers.iter().any(|it| it.exit_code != Some(0)));
+    let is_complete = primary.rollout_state == "COMPLETED" || desired_count == 0;
+    let is_ready = is_serving && is_alone && is_complete && !has_exit_failed;
     let summary = match (last_failure, unplaced) {
         _ if is_replaced => format!(
             "{} failed or was replaced, and the service now uses revision {}",
@@ -176,6 +182,9 @@ fn assess(service: &Service, views: &[TaskView], definition: &Definition) -> Sta
         _ if primary.rollout_state == "FAILED" => {
             format!("the deployment failed: {}", primary.rollout_state_reason)
         }
+        _ if exit.is_some() => exit.map(stop_reason).unwrap_or_default(),
+        _ if is_unhealthy => "unhealthy".to_owned(),
+        _ if is_ready && desired_count == 0 => "stopped".to_owned(),
         _ if is_ready => if has_check { "healthy" } else { "running" }.to_owned(),
         _ if is_serving && !is_alone => "stopping the old tasks".to_owned(),
         (Some(reason), _) if !is_serving => format!("restarting; the last task {reason}"),
@@ -193,11 +202,19 @@ fn assess(service: &Service, views: &[TaskView], definition: &Definition) -> Sta
         desired_count,
         instances: running.iter().map(|(view, _)| view.instance_name.clone()).collect(),
         is_ready,
-        has_failed: is_replaced || primary.rollout_state == "FAILED",
+        has_failed: is_replaced || is_unhealthy || has_exit_failed || primary.rollout_state == "FAILED",
         failed_task_count: failed.count(),
         summary,
         deployment: Some(primary.id),
     }
+}
+
+/// Returns the task that stopped last, if it exited and the service therefore has fewer tasks than it was given.
+fn final_exit<'a>(service: &Service, tasks: impl Iterator<Item = &'a Task>) -> Option<&'a Task> {
+    let replicas: u32 = service.tags.iter().find(|tag| tag.key == REPLICAS_TAG)?.value.parse().ok()?;
+    let last =
+        tasks.filter(|task| task.desired_status == "STOPPED").max_by_key(|task| task.stopping_at_ms)?;
+    (service.desired_count < replicas && last.stop_code == "EssentialContainerExited").then_some(last)
 }
 
 fn has_failed(task: &Task) -> bool {
@@ -225,17 +242,15 @@ pub(super) async fn volume_obstacle(
     if definition.volumes().next().is_none() {
         return Ok(None);
     }
-    let bindings = super::volumes::bound(session).await?;
-    let Some((volume, host)) = definition.volumes().find_map(|volume| bindings.get_key_value(&volume)) else {
-        return Ok(None);
-    };
-    let filter = format!("ec2InstanceId == '{host}'");
-    let views = selection::all(session.channel.clone(), &session.names.cluster, &filter).await?;
-    let state = match views.into_iter().filter_map(|view| view.instance).max_by_key(|it| it.connected) {
-        None => "not registered".to_owned(),
-        Some(instance) if !instance.connected => "disconnected".to_owned(),
-        Some(instance) if instance.status != "ACTIVE" => instance.status,
-        Some(_) => return Ok(None),
-    };
-    Ok(Some(format!("waiting for {host}, which holds the volume {volume} and is {state}")))
+
+    let recorded = super::volumes::recorded(session).await?;
+    let unavailable = definition.volumes().find_map(|name| {
+        let view = recorded.get(&name).filter(|view| view.home_status != "ACTIVE")?;
+        let host = &view.volume.as_ref()?.home_name;
+        Some(format!(
+            "waiting for {host}, which holds the volume {name} and is {}",
+            view.home_status.to_lowercase()
+        ))
+    });
+    Ok(unavailable)
 }

@@ -9,12 +9,13 @@ use crate::error::Error;
 use crate::invoke::text;
 use crate::output::Output;
 use crate::{DefinitionDecoder, selection};
-use barque_compose::{Condition, Mode, Options, Project, Reference, Resolved};
+use barque_compose::{Condition, Diagnostic, Mode, Options, Project, Reference, Resolved};
 use barque_model::Arn;
+use barque_proto::control::v1::InstanceView;
 use barque_proto::types::v1::ContainerInstance;
 use clap::Args;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The attribute of instances that support `awsvpc`.
 const TASK_INTERFACES: &str = "ecs.capability.task-eni";
@@ -41,6 +42,9 @@ pub(super) struct UpArgs {
     /// Wait only for jobs and for the services that others depend on
     #[arg(long, short = 'd')]
     detach: bool,
+    /// Wait for all services, even with --detach; this is the default
+    #[arg(long)]
+    wait: bool,
     /// Keep the deployed images of services that have a `build` key
     #[arg(long)]
     no_build: bool,
@@ -55,14 +59,27 @@ pub(super) struct UpArgs {
 }
 
 /// A project and its cluster.
-struct Deployment<'a> {
-    session: Session,
-    project: Project,
+pub(super) struct Deployment<'a> {
+    pub(super) session: Session,
+    pub(super) project: Project,
+    options: Options,
+    decode: DefinitionDecoder,
+    printed: BTreeSet<Diagnostic>,
+    views: Vec<InstanceView>,
     instances: Vec<ContainerInstance>,
     /// The host name of the built-in registry that is valid whichever master is connected.
     registry: String,
     resolved: Resolved,
+    /// Whether the resources that the selected services do not use may be deleted.
+    pub(super) may_prune: bool,
     arguments: &'a DeploymentArgs,
+}
+
+impl DeploymentArgs {
+    /// Selects one service and its dependencies.
+    pub(super) fn of_service(service: String, execution_role: Option<String>, target: Target) -> Self {
+        Self { services: vec![service], remove_orphans: false, execution_role, target }
+    }
 }
 
 pub(super) async fn diff(
@@ -72,6 +89,7 @@ pub(super) async fn diff(
 ) -> Result<(), Error> {
     let mut deployment = Deployment::open(options, arguments, decode, Pass::Diff).await?;
     deployment.resolved.values = images::deployed(&deployment.session, &deployment.project).await?;
+    deployment.add_image_volumes().await?;
     deployment.reconcile(true, 0).await?;
     if !deployment.session.has_changes() {
         eprintln!("No changes.");
@@ -88,24 +106,23 @@ pub(super) async fn up(
     up: &UpArgs,
     decode: DefinitionDecoder,
 ) -> Result<(), Error> {
+    let is_detached = up.detach && !up.wait;
     let mut deployment = Deployment::open(options, arguments, decode, Pass::Check).await?;
     deployment.reconcile(true, 0).await?;
-    let Deployment { session, project, registry, resolved, .. } = &mut deployment;
-    *session = Session::new(session.channel.clone(), session.names.clone(), Pass::Apply);
-    resolved.values = images::provide(session, project, registry, !up.no_build).await?;
-    deployment.reconcile(up.detach, up.timeout).await?;
+    deployment.prepare(!up.no_build).await?;
+    deployment.reconcile(is_detached, up.timeout).await?;
     let session = &deployment.session;
     if !session.has_changes() {
         eprintln!("No changes.");
     }
-    if !up.detach {
+    if !is_detached {
         balancer::wait_until_active(session).await?;
     }
     ps::print(session, up.output).await
 }
 
 impl<'a> Deployment<'a> {
-    async fn open(
+    pub(super) async fn open(
         options: Options,
         arguments: &'a DeploymentArgs,
         decode: DefinitionDecoder,
@@ -113,11 +130,12 @@ impl<'a> Deployment<'a> {
     ) -> Result<Self, Error> {
         let channel = arguments.target.connect().await?;
         let views = selection::all(channel.clone(), &options.cluster, "").await?;
-        let instances: Vec<_> = views.into_iter().filter_map(|view| view.instance).collect();
+        let instances: Vec<_> = views.iter().filter_map(|view| view.instance.clone()).collect();
         let mut attributes = instances.iter().flat_map(|instance| &instance.attributes);
         let is_rootless = !instances.is_empty() && !attributes.any(|it| it.name == TASK_INTERFACES);
         let options = Options { is_rootless, services: arguments.services.clone(), ..options };
-        let project = validate::load(&options, decode, &instances)?;
+        let mut printed = BTreeSet::new();
+        let project = validate::load(&options, decode, &instances, &mut printed)?;
         let session = Session::new(channel, project.names.clone(), pass);
         let described =
             session.invoker.call("ecs:DescribeClusters", json!({"clusters": [options.cluster]})).await?;
@@ -126,18 +144,48 @@ impl<'a> Deployment<'a> {
         let execution_role = arguments.execution_role.clone().unwrap_or_else(|| project.names.role());
         let resolved = Resolved { region: region.to_owned(), execution_role, values: BTreeMap::new() };
         let registry = format!("{account}.dkr.ecr.{region}.amazonaws.com");
-        Ok(Self { session, project, instances, registry, resolved, arguments })
+        Ok(Self {
+            session,
+            project,
+            options,
+            decode,
+            printed,
+            views,
+            instances,
+            registry,
+            resolved,
+            may_prune: true,
+            arguments,
+        })
     }
 
-    async fn reconcile(&self, is_detached: bool, timeout_s: u64) -> Result<(), Error> {
+    /// Begins the pass that makes changes, and provides the images.
+    pub(super) async fn prepare(&mut self, may_build: bool) -> Result<(), Error> {
+        self.session = Session::new(self.session.channel.clone(), self.session.names.clone(), Pass::Apply);
+        self.resolved.values =
+            images::provide(&self.session, &self.project, &self.registry, may_build).await?;
+        self.add_image_volumes().await
+    }
+
+    /// Translates the project again, with the volumes that its images declare.
+    async fn add_image_volumes(&mut self) -> Result<(), Error> {
+        let sources = (self.registry.as_str(), self.views.as_slice());
+        self.options.image_volumes =
+            images::declared_volumes(&self.session, &self.project, &self.resolved.values, sources).await?;
+
+        self.project = validate::load(&self.options, self.decode, &self.instances, &mut self.printed)?;
+        Ok(())
+    }
+
+    /// Makes the cluster match the project. Returns the values with which the services were deployed.
+    pub(super) async fn reconcile(&self, is_detached: bool, timeout_s: u64) -> Result<Resolved, Error> {
         let session = &self.session;
         let project = &self.project;
         let mut resolved = self.resolved.clone();
         let deployed = services::list(session).await?;
         let (removed, retained) = self.partition(&deployed);
-        let mut volumes = volumes::Bindings::read(session, project, &self.instances).await?;
         self.check_orphans(&deployed, &retained)?;
-        volumes.check_owners().await?;
+        volumes::adopt(session, project, &deployed, &self.instances).await?;
         services::remove(session, &removed, timeout_s).await?;
         if self.arguments.execution_role.is_none() {
             secrets::put_role(session, project).await?;
@@ -157,7 +205,6 @@ impl<'a> Deployment<'a> {
             let current =
                 deployed.get(&service.name).filter(|it| !removed.iter().any(|gone| gone.name == it.name));
             let definition = services::register(session, project, service, current, &resolved).await?;
-            volumes.bind(service, &definition.name, &mut resolved).await?;
             let request = project.request(service, &resolved);
             let watch = match service.mode {
                 Mode::Job => jobs::run(session, service, definition, request).await?,
@@ -174,11 +221,11 @@ impl<'a> Deployment<'a> {
             }
         }
         // The services that this command leaves as they are may use any of the other resources.
-        if retained.is_empty() {
+        if self.may_prune && retained.is_empty() {
             let used = resolved.values.keys().cloned().collect::<Vec<Reference>>();
             down::prune(session, &used).await?;
         }
-        Ok(())
+        Ok(resolved)
     }
 
     /// Fails if a new service would write to a volume beside an orphan, as it would after a service was renamed.
@@ -191,7 +238,7 @@ impl<'a> Deployment<'a> {
         for orphan in retained.iter().filter(|it| !project.declared.contains(&it.name)) {
             let mut new = project.services.iter().filter(|it| !deployed.contains_key(&it.name));
             if let Some(service) =
-                new.find(|it| orphan.definition.volumes().any(|name| it.volumes.contains(&name)))
+                new.find(|it| orphan.definition.mounted_volumes().any(|name| it.volumes.contains(&name)))
             {
                 let message = format!(
                     "{} would share a volume with {}, which is no longer in the files; pass --remove-orphans",

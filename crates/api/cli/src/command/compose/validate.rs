@@ -5,13 +5,15 @@ use crate::error::Error;
 use barque_compose::{Diagnostic, Options, Project, Service, Severity};
 use barque_model::capability;
 use barque_proto::types::v1::ContainerInstance;
+use std::collections::BTreeSet;
 
-/// Prints all diagnostics, and fails if one is an error. Unless `instances` is empty, one of them must support each
-/// service.
+/// Prints the diagnostics that are not yet `printed`, and fails if there is an error. Unless `instances` is empty, one
+/// of them must support each service.
 pub(super) fn load(
     options: &Options,
     decode: DefinitionDecoder,
     instances: &[ContainerInstance],
+    printed: &mut BTreeSet<Diagnostic>,
 ) -> Result<Project, Error> {
     let (project, mut diagnostics) = barque_compose::load(options);
     for (project, service) in
@@ -25,7 +27,7 @@ pub(super) fn load(
         }));
     }
     diagnostics.sort();
-    diagnostics.iter().for_each(|diagnostic| eprintln!("{diagnostic}"));
+    diagnostics.iter().filter(|it| printed.insert((*it).clone())).for_each(|it| eprintln!("{it}"));
     let count = diagnostics.iter().filter(|diagnostic| diagnostic.severity == Severity::Error).count();
     let plural = if count == 1 { "" } else { "s" };
     let failure = || Error::Input(format!("the project has {count} error{plural}; nothing was changed"));

@@ -1,200 +1,262 @@
-//! Binds named volumes to instances.
+//! Adopts the data that instances already have, and deletes a project's volumes.
 //!
-//! A parameter records the host name of a volume's instance, and becomes a placement constraint of every service that
-//! uses the volume. It is written once, after the volume has been created, and outlasts `down` and deregistration.
+//! The masters record a persistent volume's home when they place its first task, and they would choose any instance.
+//! Existing data must therefore get its record first.
 
-use super::session::{Pass, Session, error_at, tag};
+use super::services::{self, Definition, Deployed};
+use super::session::{Pass, Session, error_at};
+use crate::command::lb::items;
 use crate::error::Error;
+use crate::invoke::text;
 use crate::selection;
-use barque_compose::{PROJECT_TAG, Project, Reference, Resolved, Service, Storage};
+use barque_compose::{DIRECTORY_LABEL, PROJECT_LABEL, Project, SERVICE_LABEL, Storage};
+use barque_model::container_labels::RESTART_LABEL;
+use barque_model::persistent_volume::{self, HOST_PATH_LABEL};
+use barque_proto::agent::v1::SharedVolume;
 use barque_proto::control::v1::machines_client::MachinesClient;
-use barque_proto::control::v1::placements_client::PlacementsClient;
+use barque_proto::control::v1::volumes_client::VolumesClient;
 use barque_proto::control::v1::{
-    CreateVolumeRequest, DeleteVolumeRequest, ListVolumesRequest, PlanTasksRequest,
+    CreatePersistentVolumeRequest, DeletePersistentVolumeRequest, DeleteVolumeRequest,
+    ListPersistentVolumesRequest, ListVolumesRequest, PersistentVolumeView,
 };
-use barque_proto::types::v1::{ContainerInstance, PlacementConstraint, PlacementStrategy};
+use barque_proto::types::v1::ContainerInstance;
 use futures::{StreamExt, stream};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The parameter's value for a volume that any instance can have.
-const ANY_INSTANCE: &str = "*";
 /// Number of instances whose volumes are listed concurrently.
 const PARALLEL_LISTINGS: usize = 32;
 
-/// Returns the host name of each bound volume of the cluster.
-pub(super) async fn bound(session: &Session) -> Result<BTreeMap<String, String>, Error> {
-    let mut recorded = session.parameters(&session.names.volumes_path()).await?;
-    recorded.retain(|_, host| host != ANY_INSTANCE);
-    Ok(recorded)
+/// The host names of the instances that have each volume.
+type Hosts = BTreeMap<String, BTreeSet<String>>;
+
+/// Returns the cluster's persistent volumes by name.
+pub(super) async fn recorded(session: &Session) -> Result<BTreeMap<String, PersistentVolumeView>, Error> {
+    let request = ListPersistentVolumesRequest { cluster: session.names.cluster.clone() };
+    let listed = VolumesClient::new(session.channel.clone()).list_persistent_volumes(request).await?;
+    let views = listed.into_inner().volumes.into_iter();
+    Ok(views.filter_map(|view| Some((view.volume.as_ref()?.key.as_ref()?.name.clone(), view))).collect())
 }
 
-/// The volumes of a project during one pass.
-pub(super) struct Bindings<'a> {
-    session: &'a Session,
-    project: &'a Project,
-    instances: &'a [ContainerInstance],
-    /// The values of the parameters.
-    recorded: BTreeMap<String, String>,
-    /// The volumes that instances had before this pass, if a volume had no parameter.
-    found: BTreeMap<String, Vec<String>>,
-    /// Each set of volumes that must be together, and the host on which one of them is already.
-    groups: Vec<(BTreeSet<String>, Option<String>)>,
-}
-
-impl<'a> Bindings<'a> {
-    /// Finds the existing volumes, and fails if they cannot be used together.
-    pub(super) async fn read(
-        session: &'a Session,
-        project: &'a Project,
-        instances: &'a [ContainerInstance],
-    ) -> Result<Self, Error> {
-        let recorded = session.parameters(&session.names.volumes_path()).await?;
-        let host = |name: &String| recorded.get(name).filter(|host| *host != ANY_INSTANCE);
-        let needs_search = project.volume_groups().iter().flatten().any(|name| host(name).is_none());
-        let found = if needs_search { search(session, instances).await? } else { BTreeMap::new() };
-        let mut groups = Vec::new();
-        for group in project.volume_groups() {
-            let mut places = BTreeMap::new();
-            for (name, volume) in project.volumes.iter().filter(|(name, _)| group.contains(*name)) {
-                let hosts = host(name).map(|host| vec![host.clone()]).or_else(|| found.get(name).cloned());
-                if hosts.is_none() && volume.is_external {
-                    let message = format!(
-                        "no connected instance has the external volume {name}; create it with `barque volume create`"
-                    );
-                    return Err(error_at(&volume.location, message));
-                }
-                places.extend(
-                    hosts.into_iter().flatten().map(|host| (host.clone(), format!("{name} is on {host}"))),
-                );
-                if places.len() > 1 {
-                    let places = places.into_values().collect::<Vec<_>>().join(" and ");
-                    let path = session.names.volumes_path();
-                    let message = format!(
-                        "one instance must hold the data, but {places}; name it in the parameter {path}/{name}"
-                    );
-                    return Err(error_at(&volume.location, message));
-                }
-            }
-            groups.push((group, places.into_keys().next()));
-        }
-        Ok(Self { session, project, instances, recorded, found, groups })
-    }
-
-    /// Gives up the volumes that have become `external`, and warns about those that another project created.
-    pub(super) async fn check_owners(&self) -> Result<(), Error> {
-        let session = self.session;
-        for (name, volume) in
-            self.project.volumes.iter().filter(|(name, _)| self.recorded.contains_key(*name))
-        {
-            let mut input = tagged_parameter(session, name);
-            let tags =
-                session.invoker.call("ssm:ListTagsForResource", input.clone()).await?["TagList"].take();
-            let Some(owner) = tag(&tags, PROJECT_TAG) else { continue };
-            if volume.is_external && session.owns(&tags) {
-                input["TagKeys"] = json!([PROJECT_TAG]);
-                session
-                    .change(format!("~ volume {name}: external"), "ssm:RemoveTagsFromResource", input)
-                    .await?;
-            } else if !volume.is_external && !session.owns(&tags) && session.pass != Pass::Apply {
-                eprintln!(
-                    "barque: the volume {name} is shared with the project {owner}; declare it `external` to confirm"
-                );
-            }
-        }
-        Ok(())
-    }
-
-    /// Creates and records the volumes of a service that has the task definition `definition`, unless they exist.
-    pub(super) async fn bind(
-        &mut self,
-        service: &Service,
-        definition: &str,
-        resolved: &mut Resolved,
-    ) -> Result<(), Error> {
-        let mut host = ANY_INSTANCE.to_owned();
-        if let Some(index) = self.groups.iter().position(|(group, _)| !group.is_disjoint(&service.volumes)) {
-            host = match &self.groups[index] {
-                (_, Some(host)) => host.clone(),
-                (group, None) if self.session.pass == Pass::Apply => self.choose(group, definition).await?,
-                (_, None) => "an instance with room".to_owned(),
-            };
-            self.groups[index].1 = Some(host.clone());
-        }
-        for (name, volume) in self.project.volumes.iter().filter(|(name, _)| service.volumes.contains(*name))
-        {
-            let value = if volume.storage == Storage::Unbound { ANY_INSTANCE } else { &host };
-            resolved.values.insert(Reference::Instance(name.clone()), value.to_owned());
-            let previous = self.recorded.get(name);
-            if previous.is_some_and(|previous| previous == value || previous != ANY_INSTANCE) {
-                continue;
-            }
-            let place = if value == ANY_INSTANCE { "each instance that needs it" } else { value };
-            // Only a volume that the project creates is its own to delete.
-            let is_own = previous.is_none() && !volume.is_external && !self.found.contains_key(name);
-            let note =
-                if previous.is_none() && !is_own { " (exists; `down --volumes` keeps it)" } else { "" };
-            if self.session.announce(format!("+ volume {name} on {place}{note}"))?
-                && volume.storage == Storage::Local
-            {
-                let cluster = self.session.names.cluster.clone();
-                let instance = self.instance_id(value);
-                let request = CreateVolumeRequest { cluster, instance, name: name.clone() };
-                MachinesClient::new(self.session.channel.clone()).create_volume(request).await?;
-            }
-            // Without `Overwrite`, only one of two concurrent commands succeeds.
-            let mut input = json!({"Name": format!("{}/{name}", self.session.names.volumes_path()), "Type": "String",
-                "Value": value, "Overwrite": previous.is_some()});
-            if is_own {
-                input["Tags"] = self.session.tags();
-            }
-            self.session.write("ssm:PutParameter", input).await?;
-            self.recorded.insert(name.clone(), value.to_owned());
-        }
-        Ok(())
-    }
-
-    fn instance_id(&self, host: &str) -> String {
-        let found = self.instances.iter().find(|instance| instance.name == host && instance.connected);
-        found.map_or(host, |instance| &instance.id).to_owned()
-    }
-
-    /// Returns a host that has room for a task of `definition`, and satisfies the constraints of all users of `group`.
-    async fn choose(&self, group: &BTreeSet<String>, definition: &str) -> Result<String, Error> {
-        let users = self.project.services.iter().filter(|service| !service.volumes.is_disjoint(group));
-        let expressions: BTreeSet<_> = users.flat_map(Service::constraints).collect();
-        let constraint = |expression: &str| PlacementConstraint {
-            r#type: "memberOf".into(),
-            expression: expression.into(),
-        };
-        let request = PlanTasksRequest {
-            cluster: self.session.names.cluster.clone(),
-            task_definition: definition.to_owned(),
-            placement_constraints: expressions.into_iter().map(constraint).collect(),
-            placement_strategy: vec![PlacementStrategy { r#type: "random".into(), field: String::new() }],
-            ..PlanTasksRequest::default()
-        };
-        let mut responses =
-            PlacementsClient::new(self.session.channel.clone()).plan_tasks(request).await?.into_inner();
-        let plan = responses.message().await?.unwrap_or_default();
-        let chosen = self.instances.iter().find(|instance| plan.instances.contains(&instance.id));
-        let names = group.iter().cloned().collect::<Vec<_>>().join(", ");
-        let failure =
-            || Error::NotReached(format!("found no instance for the volume {names}: {}", plan.summary));
-        chosen.map(|instance| instance.name.clone()).ok_or_else(failure)
-    }
-}
-
-/// Returns the host names of the connected instances that have each volume.
-async fn search(
+/// Records the home of each volume whose data, or whose group's data, is on an instance already. Fails before it
+/// records anything if a service could start without its data.
+pub(super) async fn adopt(
     session: &Session,
+    project: &Project,
+    deployed: &BTreeMap<String, Deployed>,
     instances: &[ContainerInstance],
-) -> Result<BTreeMap<String, Vec<String>>, Error> {
+) -> Result<(), Error> {
+    let groups = project.volume_groups();
+    if groups.is_empty() {
+        return Ok(());
+    }
+    check_task_volumes(project, deployed)?;
+
+    let recorded = recorded(session).await?;
+    let mut hosts = Hosts::new();
+    let mut earlier = BTreeMap::new();
+    if groups.iter().flatten().any(|name| !recorded.contains_key(name)) {
+        earlier = session.parameters(&parameters_path(session)).await?;
+        hosts = locate(session, instances).await?;
+        hosts.extend(locate_host_paths(session, project, deployed, &recorded).await?);
+        // An earlier version wrote `*` for a volume that was not bound.
+        hosts.extend(
+            earlier
+                .iter()
+                .filter(|(_, host)| *host != "*")
+                .map(|(name, host)| (name.clone(), [host.clone()].into())),
+        );
+    }
+    for (name, volume) in recorded.iter().filter_map(|(name, view)| Some((name, view.volume.as_ref()?))) {
+        hosts.insert(name.clone(), [volume.home_name.clone()].into());
+
+        let owner = volume.labels.get(PROJECT_LABEL).filter(|owner| **owner != session.names.owner());
+        let is_claimed =
+            project.volumes.get(name).is_some_and(|it| !it.is_external && it.host_path.is_none());
+        if let Some(owner) = owner.filter(|_| is_claimed && session.pass != Pass::Apply) {
+            eprintln!(
+                "barque: the volume {name} is shared with the project {owner}; declare it `external` to confirm"
+            );
+        }
+    }
+
+    let homes: Vec<_> = groups.iter().map(|group| home(project, group, &hosts)).collect::<Result<_, _>>()?;
+    for (group, home) in groups.iter().zip(homes) {
+        for name in group.iter().filter(|name| !recorded.contains_key(*name)) {
+            let exists = hosts.contains_key(name);
+            // Only a task creates a volume with a driver's options.
+            match home.filter(|_| exists || project.volumes[name].storage == Storage::Local) {
+                Some(host) => {
+                    create(session, project, (name, host), (exists, earlier.contains_key(name)), instances)
+                        .await?
+                }
+                None => drop(session.announce(format!("+ volume {name}"))?),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a task that an earlier version deployed has data in a volume that is deleted with the task.
+fn check_task_volumes(project: &Project, deployed: &BTreeMap<String, Deployed>) -> Result<(), Error> {
+    for service in project
+        .services
+        .iter()
+        .filter(|it| it.volumes.iter().any(|name| project.volumes[name].is_anonymous()))
+    {
+        let Some(current) = deployed.get(&service.name).filter(|it| it.service["runningCount"] != 0) else {
+            continue;
+        };
+
+        if is_from_earlier_version(current) {
+            let message = format!(
+                "the anonymous volumes of {0} belong to its running task, and the new ones would be empty; save the \
+                 data with `barque cp`, then run `barque compose stop {0}` and repeat this command",
+                service.name
+            );
+            return Err(error_at(&service.location, message));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a service was deployed by a version that recorded no homes.
+fn is_from_earlier_version(service: &Deployed) -> bool {
+    service.definition.document["containerDefinitions"][0]["dockerLabels"][RESTART_LABEL].is_null()
+}
+
+/// Finds the shared volumes of the connected instances.
+async fn locate(session: &Session, instances: &[ContainerInstance]) -> Result<Hosts, Error> {
+    let mut hosts = Hosts::new();
+    for (instance, volume) in search(session, instances).await? {
+        hosts.entry(volume.name).or_default().insert(instance.name.clone());
+    }
+    Ok(hosts)
+}
+
+/// Finds where the host paths have been used that have neither a record nor a constraint.
+async fn locate_host_paths(
+    session: &Session,
+    project: &Project,
+    deployed: &BTreeMap<String, Deployed>,
+    recorded: &BTreeMap<String, PersistentVolumeView>,
+) -> Result<Hosts, Error> {
+    let mut found = Hosts::new();
+
+    for (name, volume) in
+        project.volumes.iter().filter(|(name, it)| !it.has_named_host && !recorded.contains_key(*name))
+    {
+        let Some(path) = &volume.host_path else { continue };
+
+        // A service that named the host has left a record under another name.
+        let records = recorded.values().flat_map(|view| &view.volume);
+        let records = records.filter(|record| record.labels.get(HOST_PATH_LABEL) == Some(path));
+        let mut hosts: BTreeSet<_> = records.map(|record| record.home_name.clone()).collect();
+
+        let has_path = |it: &&Deployed| {
+            items(&it.definition.document["volumes"]).any(|it| it["host"]["sourcePath"] == *path)
+        };
+        let users: Vec<_> =
+            deployed.values().filter(|it| is_from_earlier_version(it)).filter(has_path).collect();
+        for user in &users {
+            hosts.extend(services::latest_hosts(session, &user.name).await?);
+        }
+
+        if hosts.len() > 1 || hosts.is_empty() && !users.is_empty() {
+            let message = format!(
+                "failed to determine which instance has the data in {path}; name it with `node.hostname == NAME`"
+            );
+            return Err(error_at(&volume.location, message));
+        }
+        found.extend((!hosts.is_empty()).then(|| (name.clone(), hosts)));
+    }
+    Ok(found)
+}
+
+/// Returns the host that has data of a group, if any does.
+fn home<'a>(
+    project: &Project,
+    group: &BTreeSet<String>,
+    hosts: &'a Hosts,
+) -> Result<Option<&'a String>, Error> {
+    let mut places = BTreeMap::new();
+    for (name, volume) in project.volumes.iter().filter(|(name, _)| group.contains(*name)) {
+        if volume.is_external && !hosts.contains_key(name) {
+            let message = format!(
+                "no connected instance has the external volume {name}; create it with `barque volume create`"
+            );
+            return Err(error_at(&volume.location, message));
+        }
+
+        places
+            .extend(hosts.get(name).into_iter().flatten().map(|host| (host, format!("{name} is on {host}"))));
+        if places.len() > 1 {
+            let places = places.into_values().collect::<Vec<_>>().join(" and ");
+            let message = format!(
+                "one instance must hold the data, but {places}; move a volume with `barque volume move`, or delete a copy"
+            );
+            return Err(error_at(&volume.location, message));
+        }
+    }
+    Ok(places.into_keys().next())
+}
+
+/// Makes `host` the home of a volume, and deletes the parameter in which an earlier version recorded that.
+async fn create(
+    session: &Session,
+    project: &Project,
+    (name, host): (&str, &str),
+    (exists, has_parameter): (bool, bool),
+    instances: &[ContainerInstance],
+) -> Result<(), Error> {
+    let volume = &project.volumes[name];
+    let Some(instance) = instances.iter().find(|instance| instance.name == host && instance.connected) else {
+        let message = format!("the volume {name} belongs on {host}, which is not connected; start its agent");
+        return Err(error_at(&volume.location, message));
+    };
+
+    // Only a volume that the project has created is its own to delete.
+    let parameter = format!("{}/{name}", parameters_path(session));
+    let mut is_own = !exists || volume.host_path.is_some();
+    if has_parameter {
+        let input = json!({"ResourceType": "Parameter", "ResourceId": parameter});
+        is_own = session.owns(&session.invoker.call("ssm:ListTagsForResource", input).await?["TagList"]);
+    }
+    let mut labels = project.volume_labels(volume);
+    labels.retain(|label, _| is_own || label != PROJECT_LABEL);
+
+    let note = if is_own { "" } else { " (exists; `down --volumes` keeps it)" };
+    if session.announce(format!("+ volume {name} on {host}{note}"))? {
+        let request = CreatePersistentVolumeRequest {
+            cluster: session.names.cluster.clone(),
+            name: name.to_owned(),
+            instance: instance.id.clone(),
+            labels: labels.into_iter().collect(),
+        };
+        VolumesClient::new(session.channel.clone()).create_persistent_volume(request).await?;
+    }
+    if has_parameter {
+        session.write("ssm:DeleteParameter", json!({"Name": parameter})).await?;
+    }
+    Ok(())
+}
+
+/// Returns the path of the parameters in which an earlier version recorded the host of each volume.
+fn parameters_path(session: &Session) -> String {
+    format!("/compose/{}/volumes", session.names.cluster)
+}
+
+/// Returns the shared volumes of the connected instances.
+async fn search<'a>(
+    session: &Session,
+    instances: &'a [ContainerInstance],
+) -> Result<Vec<(&'a ContainerInstance, SharedVolume)>, Error> {
     let listings = instances.iter().filter(|instance| instance.connected).map(async |instance| {
         let request = ListVolumesRequest { cluster: instance.cluster.clone(), instance: instance.id.clone() };
         (instance, MachinesClient::new(session.channel.clone()).list_volumes(request).await)
     });
-    let mut found = BTreeMap::<String, Vec<String>>::new();
+
+    let mut found = Vec::new();
     for (instance, listed) in stream::iter(listings).buffered(PARALLEL_LISTINGS).collect::<Vec<_>>().await {
         let failure = |status: tonic::Status| {
             Error::CheckFailed(format!(
@@ -203,57 +265,89 @@ async fn search(
                 status.message()
             ))
         };
-        for volume in listed.map_err(failure)?.into_inner().volumes {
-            found.entry(volume.name).or_default().push(instance.name.clone());
-        }
+        found.extend(
+            listed.map_err(failure)?.into_inner().volumes.into_iter().map(|volume| (instance, volume)),
+        );
     }
     Ok(found)
 }
 
-/// Returns the members that identify a volume's parameter in the operations on tags.
-fn tagged_parameter(session: &Session, volume: &str) -> Value {
-    json!({"ResourceType": "Parameter", "ResourceId": format!("{}/{volume}", session.names.volumes_path())})
+/// Returns the names of the volumes that were `external` when a definition was registered.
+pub(super) fn external(definition: &Definition) -> impl Iterator<Item = String> {
+    let volumes = items(&definition.document["volumes"]);
+    volumes
+        .filter(|it| it["dockerVolumeConfiguration"]["labels"][PROJECT_LABEL].is_null())
+        .map(|it| text(&it["name"]))
 }
 
-/// Deletes the project's volumes and their parameters if `is_requested`, and otherwise says where they are. The
-/// `external` ones are skipped.
-pub(super) async fn release(session: &Session, is_requested: bool, external: &[String]) -> Result<(), Error> {
-    let path = session.names.volumes_path();
+/// Returns whether Docker Compose would delete a volume of the project: without files any, and otherwise those that the
+/// selected services use.
+fn is_selected(project: Option<&Project>, name: &str, service: Option<&String>) -> bool {
+    let is_used = |project: &Project| {
+        let is_deletable = project.volumes.get(name).is_none_or(|volume| !volume.is_external);
+        is_deletable
+            && project.services.iter().any(|it| it.volumes.contains(name) || Some(&it.name) == service)
+    };
+    project.is_none_or(is_used)
+}
+
+/// Deletes the project's volumes if `is_requested`, and otherwise says where they are. It skips the `external` ones,
+/// and keeps those that stand for directories or that no selected service of `project` uses.
+pub(super) async fn release(
+    session: &Session,
+    is_requested: bool,
+    project: Option<&Project>,
+    external: &[String],
+) -> Result<(), Error> {
     let cluster = &session.names.cluster;
-    for (name, host) in session.parameters(&path).await? {
-        let parameter = format!("{path}/{name}");
-        let input = tagged_parameter(session, &name);
-        if external.contains(&name)
-            || !session.owns(&session.invoker.call("ssm:ListTagsForResource", input).await?["TagList"])
-        {
+    let owner = session.names.owner();
+    let failure = |name: &str, host: &str, status: tonic::Status| {
+        Error::NotReached(format!("failed to delete the volume {name} on {host}: {}", status.message()))
+    };
+
+    let recorded = recorded(session).await?;
+    for (name, volume) in recorded.iter().filter_map(|(name, view)| Some((name, view.volume.as_ref()?))) {
+        let host = &volume.home_name;
+        if volume.labels.get(PROJECT_LABEL) != Some(&owner) || external.contains(name) {
             continue;
         }
-        let (place, filter) = match host.as_str() {
-            ANY_INSTANCE => ("the instances", "agentConnected == true".to_owned()),
-            host => (host, format!("ec2InstanceId == '{host}'")),
-        };
-        if !is_requested {
-            eprintln!("Kept the volume {name} on {place}; --volumes deletes it.");
-            continue;
+
+        if volume.labels.contains_key(DIRECTORY_LABEL) {
+            eprintln!("Kept the volume {name} on {host}, because it stands for a directory.");
+        } else if !is_selected(project, name, volume.labels.get(SERVICE_LABEL)) {
+            eprintln!(
+                "Kept the volume {name} on {host}, because it is external or no selected service uses it."
+            );
+        } else if !is_requested {
+            eprintln!("Kept the volume {name} on {host}; --volumes deletes it.");
+        } else if session.announce(format!("- volume {name} on {host}"))? {
+            let request = DeletePersistentVolumeRequest { cluster: cluster.clone(), name: name.clone() };
+            let deleted = VolumesClient::new(session.channel.clone()).delete_persistent_volume(request).await;
+            deleted.map_err(|status| failure(name, host, status))?;
         }
-        let instances = selection::all(session.channel.clone(), cluster, &filter).await?;
-        if instances.is_empty() {
-            eprintln!("barque: {place} is not registered, so its copy of {name} is forgotten but not erased");
-        }
-        for view in instances {
+    }
+    if !is_requested {
+        return Ok(());
+    }
+
+    // The volumes of global services and of file servers have no record.
+    let views = selection::all(session.channel.clone(), cluster, "").await?;
+    let instances: Vec<_> = views.into_iter().filter_map(|view| view.instance).collect();
+    for (instance, SharedVolume { name, labels, .. }) in search(session, &instances).await? {
+        let is_kept =
+            [persistent_volume::LABEL, DIRECTORY_LABEL].iter().any(|label| labels.contains_key(*label));
+        let is_kept =
+            is_kept || external.contains(&name) || !is_selected(project, &name, labels.get(SERVICE_LABEL));
+        if labels.get(PROJECT_LABEL) == Some(&owner) && !is_kept {
+            session.announce(format!("- volume {name} on {}", instance.name))?;
             let request = DeleteVolumeRequest {
                 cluster: cluster.clone(),
-                instance: selection::id(&view),
+                instance: instance.id.clone(),
                 name: name.clone(),
             };
             let deleted = MachinesClient::new(session.channel.clone()).delete_volume(request).await;
-            deleted.map_err(|it| {
-                Error::NotReached(format!("failed to delete the volume {name} on {place}: {}", it.message()))
-            })?;
+            deleted.map_err(|status| failure(&name, &instance.name, status))?;
         }
-        session
-            .change(format!("- volume {name} on {place}"), "ssm:DeleteParameter", json!({"Name": parameter}))
-            .await?;
     }
     Ok(())
 }

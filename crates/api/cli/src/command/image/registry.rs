@@ -2,7 +2,7 @@
 //! registry's address nor a certificate for it.
 
 use crate::error::Error;
-use crate::invoke::Invoker;
+use crate::invoke::{Invoker, text};
 use barque_identity::authorization::AWS_PATH;
 use barque_identity::root_cause;
 use barque_image::ExportedManifest;
@@ -24,17 +24,22 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of an error document.
 const ERROR_BYTES_MAX: usize = 64 << 10;
 
+/// Maximum size of a manifest or an image's configuration.
+const DOCUMENT_BYTES_MAX: usize = 8 << 20;
+const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
+
 /// A session with the registry.
-pub(super) struct Registry {
+pub(crate) struct Registry {
     channel: Channel,
     /// The `HOST:PORT` with which image names begin.
-    pub(super) address: String,
+    pub(crate) address: String,
     /// The Basic credentials.
     token: String,
 }
 
 impl Registry {
-    pub(super) async fn log_in(channel: Channel) -> Result<Self, Error> {
+    pub(crate) async fn log_in(channel: Channel) -> Result<Self, Error> {
         let output = Invoker::new(channel.clone()).call("ecr:GetAuthorizationToken", json!({})).await?;
         let member = |name: &str| output["authorizationData"][0][name].as_str().unwrap_or_default();
         let address = crate::connection::host(member("proxyEndpoint")).to_owned();
@@ -71,6 +76,38 @@ impl Registry {
         expect_created(self.send(request, body).await?, &format!("the manifest {reference}")).await
     }
 
+    /// Returns the container paths that the image `REPOSITORY[:TAG][@DIGEST]` declares as volumes. Of an image for
+    /// several platforms, it reads the first one for Linux.
+    pub(crate) async fn image_volumes(&self, path: &str) -> Result<Vec<String>, Error> {
+        let repository = path.split([':', '@']).next().unwrap_or_default();
+        let version = path.split_once('@').or_else(|| path.split_once(':')).map_or("latest", |(_, it)| it);
+        let mut manifest = self.document(&format!("{repository}/manifests/{version}")).await?;
+
+        let mut platforms = manifest["manifests"].as_array().into_iter().flatten();
+        if let Some(digest) =
+            platforms.find(|it| it["platform"]["os"] == "linux").map(|it| text(&it["digest"]))
+        {
+            manifest = self.document(&format!("{repository}/manifests/{digest}")).await?;
+        }
+
+        let digest = text(&manifest["config"]["digest"]);
+        let configuration = self.document(&format!("{repository}/blobs/{digest}")).await?;
+        let volumes = configuration["config"]["Volumes"].as_object();
+        Ok(volumes.into_iter().flat_map(|volumes| volumes.keys().cloned()).collect())
+    }
+
+    async fn document(&self, path: &str) -> Result<Value, Error> {
+        let request = self.request(Method::GET, path).header(header::ACCEPT, MANIFEST_TYPES);
+        let response = self.send(request, Body::empty()).await?;
+        let status = response.status();
+
+        let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await;
+        let document = body.ok().and_then(|body| serde_json::from_slice(&body.to_bytes()).ok());
+        let failure =
+            || Error::CheckFailed(format!("failed to read {path}: the registry responded with {status}"));
+        document.filter(|_| status == StatusCode::OK).ok_or_else(failure)
+    }
+
     fn request(&self, method: Method, path: &str) -> Builder {
         let request = Request::builder().method(method).uri(format!("{AWS_PATH}/v2/{path}"));
         request.header(header::AUTHORIZATION, format!("Basic {}", self.token))
@@ -80,7 +117,10 @@ impl Registry {
         let invalid = |error| Error::Input(format!("failed to build a registry request: {error}"));
         let response = self.channel.clone().oneshot(request.body(body).map_err(invalid)?).await;
         let response = response.map_err(|error| {
-            Error::NotReached(format!("the push was interrupted: {}; run it again", root_cause(&error)))
+            Error::NotReached(format!(
+                "the transfer was interrupted: {}; run the command again",
+                root_cause(&error)
+            ))
         })?;
         // The gRPC port itself rejects a request with the HTTP status 200.
         tonic::Status::from_header_map(response.headers()).map_or(Ok(response), |status| Err(status.into()))
