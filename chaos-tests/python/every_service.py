@@ -173,6 +173,13 @@ def parameter(ssm):
     assert ssm.get_parameter(Name=NAME, WithDecryption=True)["Parameter"]["Value"] == "hello"
 
 
+@check("efs")
+def file_system(efs):
+    efs.create_file_system(CreationToken=NAME)
+
+    assert [found["CreationToken"] for found in efs.describe_file_systems()["FileSystems"]] == [NAME]
+
+
 @check("eks")
 def cluster(eks):
     # The cluster never becomes active without images. The tests in `kubernetes::` run one.

@@ -111,6 +111,12 @@ async fn auto_scaling_groups_converge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/clients: slow"]
+async fn file_systems_converge() {
+    assert_converges("terraform/file-systems").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs Terraform"]
 async fn functions_converge() {
     // Zip files that hold one empty file, which is named after the release.

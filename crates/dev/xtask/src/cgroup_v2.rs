@@ -44,15 +44,20 @@ fn is_available() -> bool {
 ///
 /// Fails if a prerequisite is missing, the guest does not use cgroup v2 alone, or a test fails or is ignored.
 pub fn run(root: &Path) -> anyhow::Result<()> {
+    check(&run_in_guest(root, &test_script(root)?)?)
+}
+
+/// Runs a shell script as root in the guest, and returns the lines of its console.
+pub(crate) fn run_in_guest(root: &Path, script: &str) -> anyhow::Result<Vec<String>> {
     ensure!(is_available(), "an x86-64 Debian host with qemu-system-x86 and busybox-static is required");
     let dir = root.join("target/cgroup-v2");
     fs::create_dir_all(&dir)?;
-    fs::write(dir.join("tests"), test_script(root)?)?;
+    fs::write(dir.join("tests"), script)?;
     fs::write(dir.join("init"), include_str!("cgroup_v2/init.sh"))?;
     let prepare = include_str!("cgroup_v2/prepare.sh");
     let prepared = Command::new("sh").args(["-c", prepare]).current_dir(&dir).status()?;
     ensure!(prepared.success(), "failed to prepare the guest in {}", dir.display());
-    check(&boot(&dir)?)
+    boot(&dir)
 }
 
 /// Builds the test executables and returns the shell script that runs them.

@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 94] = [
+pub const LAYERS: [(&str, u8); 96] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -62,6 +62,7 @@ pub const LAYERS: [(&str, u8); 94] = [
     ("barque-agent", 6),
     ("barque-service-kit", 7),
     ("barque-elb-client", 7),
+    ("barque-volumes", 7),
     ("barque-gateway", 8),
     ("barque-control", 8),
     ("barque-cli", 8),
@@ -92,6 +93,7 @@ pub const LAYERS: [(&str, u8); 94] = [
     ("barque-autoscaling", 8),
     ("barque-events", 8),
     ("barque-lambda", 8),
+    ("barque-efs", 8),
     ("barque-eks", 8),
     ("barque-compose", 7),
     ("barque-console", 9),

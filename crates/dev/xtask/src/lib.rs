@@ -10,6 +10,7 @@
 //! cargo xtask fuzz        fuzzes the input parsers
 //! cargo xtask kubernetes-images  builds and pushes the images of EKS clusters
 //! cargo xtask machines    the installation guide and the runbooks, on separate machines
+//! cargo xtask nfs         file systems on an NFS export, under QEMU
 //! cargo xtask package     builds the Debian package, the tarball and the container image
 //! cargo xtask proto-lock  freezes the protocol after an addition
 //! ```
@@ -31,7 +32,7 @@
 //! - [`verify`] runs the tiers, [`steps`] runs and logs commands, and [`panics`] extracts why tests failed.
 //! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
 //!   runs fuzzers.
-//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] runs tests in a virtual machine.
+//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] and [`nfs`] run tests in a virtual machine.
 //! - [`package`] builds the release artifacts, and [`mod@bench`] runs the benchmarks.
 //! - [`scratch`] builds copies of the sources.
 
@@ -42,6 +43,7 @@ pub mod fuzz;
 pub mod golden;
 pub mod layers;
 pub mod mutants;
+pub mod nfs;
 pub mod package;
 pub mod panics;
 pub mod proto;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
-use xtask::{bench, cgroup_v2, counts, fuzz, golden, mutants, package, proto, tidy, verify, worlds};
+use xtask::{bench, cgroup_v2, counts, fuzz, golden, mutants, nfs, package, proto, tidy, verify, worlds};
 
 /// Development commands for Barque.
 #[derive(Parser)]
@@ -32,6 +32,8 @@ enum Task {
     },
     /// Run the limit, isolation and statistics tests of the `oci` runtime on cgroup v2, under QEMU.
     CgroupV2,
+    /// Test EFS file systems on an NFS export with two hosts, under QEMU.
+    Nfs,
     /// Count the instructions of the pure crates' hot paths with callgrind and compare them with the
     /// baseline.
     Counts {
@@ -106,6 +108,7 @@ fn main() -> ExitCode {
         Task::CgroupV2 => {
             cgroup_v2::run(&xtask::root()).inspect_err(|error| println!("cgroup-v2: {error:#}")).is_ok()
         }
+        Task::Nfs => nfs::run(&xtask::root()).inspect_err(|error| println!("nfs: {error:#}")).is_ok(),
         Task::Package(options) => {
             package::run(&options).inspect_err(|error| println!("package: {error:#}")).is_ok()
         }
