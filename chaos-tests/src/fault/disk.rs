@@ -40,6 +40,22 @@ impl Disk {
         disk
     }
 
+    /// Mounts an empty btrfs file system of 1 GiB at `mount_point`, which is created.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the file system cannot be created or mounted.
+    #[must_use]
+    pub fn mount_btrfs(mount_point: &Path, image: &Path) -> Self {
+        fs::create_dir_all(mount_point).expect("the directory should be created");
+        File::create(image).and_then(|file| file.set_len(1 << 30)).expect("the file should be writable");
+        run_checked(Command::new("mkfs.btrfs").arg("--quiet").arg(image));
+
+        let disk = Self { image: image.to_owned(), mount_point: mount_point.to_owned() };
+        disk.mount();
+        disk
+    }
+
     /// Remounts the disk after a power loss. All processes that used it must have exited.
     ///
     /// # Panics

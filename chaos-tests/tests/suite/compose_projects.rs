@@ -1,11 +1,14 @@
 //! Tests `barque compose`: the example with real containers, and updates with simulated ones.
 
+use barque_proto::control::v1::CreateVolumeRequest;
+use barque_proto::control::v1::machines_client::MachinesClient;
 use chaos_tests::agent::Agent;
+use chaos_tests::api::Api;
 use chaos_tests::command_line::{self, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, processes, python};
+use chaos_tests::{Installation, Options, Runtime, processes, python, workload};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Command;
@@ -138,6 +141,60 @@ async fn example_keeps_its_data() {
     assert!(text(&installation, &["volume", "ls"]).contains("_data"));
     project.run(&["down", "--volumes"]);
     assert!(!text(&installation, &["volume", "ls"]).contains("_data"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
+async fn up_adopts_the_volumes_that_instances_have() {
+    require(&[Need::Root]);
+
+    let installation =
+        Installation::start(Options { masters: 1, agents: 2, ..Options::new(Runtime::Oci) }).await;
+    workload::load_image(&installation);
+
+    let mut machines = MachinesClient::new(Api::first(&installation).channel());
+    for (name, instance) in [("one", "agent-1"), ("two", "agent-2")] {
+        let request = CreateVolumeRequest {
+            cluster: "default".into(),
+            instance: instance.into(),
+            name: format!("shop_{name}"),
+        };
+        machines.create_volume(request).await.unwrap();
+    }
+
+    let file = installation.scratch_dir().join("compose.yaml");
+    let project = Project { installation: &installation, file, name: "shop".into(), variables: Vec::new() };
+    let write = |volumes: &str| {
+        let image = installation.image();
+        let service = format!("{{image: '{image}', command: [exit, '0'], volumes: [{volumes}]}}");
+        let text = format!("services: {{a: {service}}}\nvolumes: {{one: , two: , new: }}");
+        std::fs::write(&project.file, text).unwrap();
+    };
+
+    write("'one:/1', 'two:/2'");
+    let (is_success, output) = project.try_run(&["up"]);
+    assert!(!is_success && output.contains("shop_one is on agent-1 and shop_two is on agent-2"), "{output}");
+
+    write("'two:/2', 'new:/3'");
+    let output = project.run(&["up"]);
+    assert!(
+        output.contains("+ volume shop_two on agent-2 (exists")
+            && output.contains("+ volume shop_new on agent-2"),
+        "{output}"
+    );
+    assert_eq!(project.status("a")["status"], "exited with code 0");
+
+    std::fs::write(&project.file, "services: {a: {image: '${UNSET:?}'}}").unwrap();
+    let (is_success, output) = project.try_run(&["down", "--volumes"]);
+    assert!(!is_success && output.contains("which volumes to delete"), "{output}");
+
+    write("'two:/2'");
+    assert!(project.run(&["down", "--volumes"]).contains("Kept the volume shop_new"));
+
+    write("'two:/2', 'new:/3'");
+    let deleted = project.changes(&["down", "--volumes"]);
+    let volumes: Vec<_> = deleted.iter().filter(|line| line.starts_with("- volume")).collect();
+    assert_eq!(volumes, ["- volume shop_new on agent-2"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,24 +2,28 @@
 //! and systemd. `cargo xtask machines` runs these tests.
 
 mod fargate;
+mod file_systems;
 mod forwarding;
 mod incidents;
 mod lifecycle;
 mod maintenance;
 mod network;
+mod postgresql;
 mod routine;
 mod site;
 mod stacks;
 mod upkeep;
+mod volume_move;
 
 use chaos_tests::machines::guide::{Guide, docs_dir};
 
 /// The pages that are tested in addition to all runbooks.
-const GUIDES: [&str; 5] = [
+const GUIDES: [&str; 6] = [
     "how-to/install.md",
     "how-to/migrate-from-aws.md",
     "how-to/back-up.md",
     "how-to/manage-masters.md",
+    "how-to/run-postgresql.md",
     "how-to/upgrade.md",
 ];
 
@@ -30,6 +34,7 @@ fn every_documented_command_block_has_a_scenario() {
     let sources = concat!(
         include_str!("separate_machines/incidents.rs"),
         include_str!("separate_machines/maintenance.rs"),
+        include_str!("separate_machines/postgresql.rs"),
         include_str!("separate_machines/routine.rs"),
         include_str!("separate_machines/site.rs"),
         include_str!("separate_machines/stacks.rs"),
@@ -47,9 +52,10 @@ fn every_documented_command_block_has_a_scenario() {
     assert!(untested.len() > pages.len(), "{untested:?}");
     untested.retain(|(page, heading, number)| {
         let call: String = format!("step({heading:?},{number})").split_whitespace().collect();
-        let has_scenario = [&incidents::PAGES[..], &maintenance::PAGES, &routine::PAGES, &stacks::PAGES]
-            .concat()
-            .contains(page);
+        let has_scenario =
+            [&incidents::PAGES[..], &maintenance::PAGES, &postgresql::PAGES, &routine::PAGES, &stacks::PAGES]
+                .concat()
+                .contains(page);
         !(has_scenario && sources.contains(&call))
     });
     assert_eq!(untested, []);
