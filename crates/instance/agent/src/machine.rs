@@ -78,30 +78,7 @@ pub(crate) fn attributes(
     if let Some(kind) = instance_type() {
         add(with_value(attribute::INSTANCE_TYPE, &kind));
     }
-    let allowed = |name: &String| {
-        (config.tasks.allows_privileged() || name != PRIVILEGED) && (!config.gpus.is_empty() || name != GPU)
-    };
-    let mut capabilities = runtime.capabilities();
-    // The proxy needs the same privileges for a task's namespace as the runtime does for a VPC.
-    if config.proxy.is_some() && capabilities.iter().any(|name| name == capability::VPCS) {
-        capabilities.push(capability::SERVICE_CONNECT.to_owned());
-    }
-    if config.tasks.allows_kubernetes_nodes() {
-        if capabilities.iter().any(|name| name == PRIVILEGED) {
-            capabilities.push(managed::NODE_CAPABILITY.to_owned());
-        } else {
-            tracing::warn!("Kubernetes nodes are allowed, but the runtime cannot run privileged containers");
-        }
-    }
-    // The masters remove this unless the grant includes the role.
-    capabilities.push(barque_model::fargate::POOL_ATTRIBUTE.to_owned());
-    if SecretFiles::detect().root().is_some() {
-        capabilities.extend([capability::SECRET_FILES, managed::KEYS_CAPABILITY].map(str::to_owned));
-        if runtime.name() != "sim" {
-            capabilities.extend([capability::EFS, capability::EFS_AUTHORIZATION].map(str::to_owned));
-        }
-    }
-    for name in capabilities.into_iter().filter(allowed) {
+    for name in capabilities(config, runtime) {
         add(Attribute { name, value: None });
     }
     for name in log_delivery::capabilities(runtime).into_iter().chain(LogRouters::capabilities(config)) {
@@ -129,6 +106,34 @@ pub(crate) fn attributes(
         add(Attribute { name: name.to_owned(), value: None });
     }
     attributes
+}
+
+/// Returns the capabilities of the runtime and the host that the configuration allows.
+fn capabilities(config: &AgentConfig, runtime: &dyn Runtime) -> Vec<String> {
+    let allowed = |name: &String| {
+        (config.tasks.allows_privileged() || name != PRIVILEGED) && (!config.gpus.is_empty() || name != GPU)
+    };
+    let mut capabilities = runtime.capabilities();
+    // The proxy needs the same privileges for a task's namespace as the runtime does for a VPC.
+    if config.proxy.is_some() && capabilities.iter().any(|name| name == capability::VPCS) {
+        capabilities.push(capability::SERVICE_CONNECT.to_owned());
+    }
+    if config.tasks.allows_kubernetes_nodes() {
+        if capabilities.iter().any(|name| name == PRIVILEGED) {
+            capabilities.push(managed::NODE_CAPABILITY.to_owned());
+        } else {
+            tracing::warn!("Kubernetes nodes are allowed, but the runtime cannot run privileged containers");
+        }
+    }
+    // The masters remove this unless the grant includes the role.
+    capabilities.push(barque_model::fargate::POOL_ATTRIBUTE.to_owned());
+    if SecretFiles::detect().root().is_some() {
+        capabilities.extend([capability::SECRET_FILES, managed::KEYS_CAPABILITY].map(str::to_owned));
+        if runtime.name() != "sim" {
+            capabilities.extend([capability::EFS, capability::EFS_AUTHORIZATION].map(str::to_owned));
+        }
+    }
+    capabilities.into_iter().filter(allowed).collect()
 }
 
 /// Returns the EC2 instance type from the firmware. On other hosts the type can only be configured.

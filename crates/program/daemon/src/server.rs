@@ -216,8 +216,7 @@ async fn serve(
     let credentials = UserKeys::new(operations.to_context(), administrator);
     let (api, gateway) = front_ends(&operations, &services, cluster_id, credentials, listeners_stop.clone());
     let grpc =
-        routes(&operations, backup::serve_volume_backups(api, &operations), &dispatcher, authority, &gateway)
-            .add_service(blobs.embedded.service());
+        routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
     let grpc = traffic.add_services(grpc).add_service(SettingsServiceServer::from_arc(settings.clone()));
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 
@@ -379,7 +378,7 @@ fn routes(
     let clock_check = security::require_synchronized_clock(operations.replica());
     let registrations = registration::Registrations::service(operations.clone(), authority.clone());
 
-    let mut routes = api
+    let mut routes = backup::serve_volume_backups(api, operations)
         .add_service(dispatcher.agent_service())
         .add_service(dispatcher.name_service())
         .add_service(barque_services::LogServer::new(operations.to_context()).service())

@@ -73,9 +73,8 @@ fn descriptors() -> DescriptorPool {
     pool
 }
 
-/// A new service must be added to the table before any caller can use it.
-#[tokio::test]
-async fn every_rpc_allows_only_its_intended_callers() {
+/// Returns one line per service, with the callers that may use its RPCs.
+async fn allowed_callers() -> String {
     let ca = Arc::new(CertificateAuthority::generate().unwrap());
     let security = Security::for_master(Arc::clone(&ca), "m-1", vec!["127.0.0.1".into()]).unwrap();
     let revoked = Role::ALL.map(|role| (format!("{}/lost", role.as_str()), SystemTime::now() + HOUR));
@@ -102,6 +101,13 @@ async fn every_rpc_allows_only_its_intended_callers() {
         permissions.dedup();
         writeln!(table, "{}: {}", service.full_name(), permissions.join(" | ")).unwrap();
     }
+    table
+}
+
+/// A new service must be added to the table before any caller can use it.
+#[tokio::test]
+async fn every_rpc_allows_only_its_intended_callers() {
+    let table = allowed_callers().await;
     expect![[r#"
         barque.agent.v1.AgentService: agent
         barque.agent.v1.CertificateService: without certificate, agent, expired, operator, agent, master
