@@ -74,23 +74,14 @@ fn descriptors() -> DescriptorPool {
 }
 
 /// Returns one line per service, with the callers that may use its RPCs.
-async fn allowed_callers() -> String {
-    let ca = Arc::new(CertificateAuthority::generate().unwrap());
-    let security = Security::for_master(Arc::clone(&ca), "m-1", vec!["127.0.0.1".into()]).unwrap();
-    let revoked = Role::ALL.map(|role| (format!("{}/lost", role.as_str()), SystemTime::now() + HOUR));
-    security.revoke(revoked.into());
-    let endpoint = master(&security).await;
-    let callers = callers(&ca, &JoinToken::new(&ca, HOUR));
-    let channels: Vec<_> =
-        callers.iter().map(|(caller, security)| (*caller, security.connect_lazy(&endpoint))).collect();
-
+async fn allowed_callers(channels: &[(&str, Channel)]) -> String {
     let mut table = String::new();
     for service in descriptors().services() {
         let mut permissions: Vec<String> = Vec::new();
         for call in service.methods() {
             let path = format!("/{}/{}", service.full_name(), call.name());
             let mut allowed = Vec::new();
-            for (caller, channel) in &channels {
+            for (caller, channel) in channels {
                 if is_authorized(channel.clone(), &path).await {
                     allowed.push(*caller);
                 }
@@ -107,7 +98,16 @@ async fn allowed_callers() -> String {
 /// A new service must be added to the table before any caller can use it.
 #[tokio::test]
 async fn every_rpc_allows_only_its_intended_callers() {
-    let table = allowed_callers().await;
+    let ca = Arc::new(CertificateAuthority::generate().unwrap());
+    let security = Security::for_master(Arc::clone(&ca), "m-1", vec!["127.0.0.1".into()]).unwrap();
+    let revoked = Role::ALL.map(|role| (format!("{}/lost", role.as_str()), SystemTime::now() + HOUR));
+    security.revoke(revoked.into());
+    let endpoint = master(&security).await;
+    let callers = callers(&ca, &JoinToken::new(&ca, HOUR));
+    let channels: Vec<_> =
+        callers.iter().map(|(caller, security)| (*caller, security.connect_lazy(&endpoint))).collect();
+
+    let table = allowed_callers(&channels).await;
     expect![[r#"
         barque.agent.v1.AgentService: agent
         barque.agent.v1.CertificateService: without certificate, agent, expired, operator, agent, master
