@@ -9,6 +9,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response, StatusCode};
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -26,18 +27,26 @@ pub(crate) struct UploadProgress {
 
 /// The body of a request. The default is empty.
 #[derive(Default)]
-pub(crate) struct RequestBody(Option<(Incoming, Arc<UploadProgress>)>);
+pub(crate) struct RequestBody {
+    /// Frames that a target has received but not processed. They precede those of the client.
+    pub(crate) repeated: VecDeque<Frame<Bytes>>,
+    client: Option<(Incoming, Arc<UploadProgress>)>,
+}
 
 impl RequestBody {
     pub(crate) fn new(body: Incoming, connection: &Arc<Connection>) -> Self {
-        Self((!body.is_end_stream()).then(|| {
+        let has_content = !body.is_end_stream();
+        connection.activity.has_unread_body.store(has_content, Relaxed);
+
+        let client = has_content.then(|| {
             let (bytes, is_waiting_for_client) = Default::default();
             (body, Arc::new(UploadProgress { bytes, is_waiting_for_client, connection: connection.clone() }))
-        }))
+        });
+        Self { repeated: VecDeque::new(), client }
     }
 
     pub(crate) fn progress(&self) -> Option<Arc<UploadProgress>> {
-        self.0.as_ref().map(|(_, progress)| progress.clone())
+        self.client.as_ref().map(|(_, progress)| progress.clone())
     }
 }
 
@@ -46,22 +55,32 @@ impl Body for RequestBody {
     type Error = Failure;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> NextFrame {
-        let Some((body, progress)) = &mut self.0 else { return Poll::Ready(None) };
-        let frame = Pin::new(body).poll_frame(context);
+        if let Some(frame) = self.repeated.pop_front() {
+            return Poll::Ready(Some(Ok(frame)));
+        }
+
+        let Some((body, progress)) = &mut self.client else { return Poll::Ready(None) };
+        let frame = Pin::new(&mut *body).poll_frame(context);
         progress.is_waiting_for_client.store(frame.is_pending(), Relaxed);
         if let Poll::Ready(Some(Ok(frame))) = &frame {
             progress.bytes.fetch_add(data_length(frame), Relaxed);
             progress.connection.activity.touch();
         }
+        if matches!(frame, Poll::Ready(None)) || body.is_end_stream() {
+            progress.connection.activity.has_unread_body.store(false, Relaxed);
+        }
         frame.map_err(|_| Failure::MalformedBody)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.0.as_ref().is_none_or(|(body, _)| body.is_end_stream())
+        self.repeated.is_empty() && self.client.as_ref().is_none_or(|(body, _)| body.is_end_stream())
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.0.as_ref().map_or_else(|| SizeHint::with_exact(0), |(body, _)| body.size_hint())
+        let repeated_bytes: u64 = self.repeated.iter().map(data_length).sum();
+        let remaining_bytes = self.client.as_ref().map_or(Some(0), |(body, _)| body.size_hint().exact());
+        remaining_bytes
+            .map_or_else(SizeHint::new, |bytes| SizeHint::with_exact(bytes.saturating_add(repeated_bytes)))
     }
 }
 
@@ -139,6 +158,6 @@ impl Body for ResponseBody {
     }
 }
 
-fn data_length(frame: &Frame<Bytes>) -> u64 {
+pub(crate) fn data_length(frame: &Frame<Bytes>) -> u64 {
     frame.data_ref().map_or(0, |data| data.len() as u64)
 }

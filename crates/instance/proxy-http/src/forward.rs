@@ -8,14 +8,11 @@ use crate::headers::Rewriter;
 use crate::listener::Forward;
 use crate::request::Request;
 use crate::upstream::{http1, http2};
-use crate::{Lease, Listener, Metric, TargetGroup};
+use crate::{Lease, Listener, Metric, RETRIES_MAX, TargetGroup};
 use barque_proxy_api::{ProtocolVersion, StickinessKind};
 use http::{HeaderMap, Method, Response, StatusCode, Version};
 use std::future::poll_fn;
 use std::net::SocketAddr;
-
-/// The number of other targets that a request tries after the first.
-const RETRIES_MAX: usize = 2;
 
 /// Sends a request to a target, and returns its response or the status of the failure.
 pub(crate) async fn forward(

@@ -18,6 +18,9 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The number of other targets that a request or a connection tries after the first.
+pub const RETRIES_MAX: usize = 2;
+
 /// The targets of one group, as seen from one node.
 ///
 /// The object outlives configurations, so that a change disturbs neither the order of selection nor the pooled
@@ -130,7 +133,7 @@ impl TargetGroup {
             Some(hash) => state.rotation.select_by_hash(hash, excluded),
             None => state.rotation.select(state.settings.config.algorithm(), &self.cursor, excluded),
         };
-        Some(Lease::new(target?, &state.settings))
+        Some(state.lease(target?, excluded))
     }
 
     /// Selects a target that can take another HTTP request.
@@ -147,7 +150,7 @@ impl TargetGroup {
     /// Selects the target with an ID from a stickiness cookie, if it is a candidate.
     pub(crate) fn select_by_id(&self, id: u64) -> Option<Lease> {
         let state = self.state.read();
-        Some(Lease::new(state.rotation.find(id)?, &state.settings))
+        Some(state.lease(state.rotation.find(id)?, &[]))
     }
 
     /// Returns the settings if the group has stickiness.
@@ -189,6 +192,10 @@ impl TargetGroup {
 }
 
 impl State {
+    fn lease(&self, target: &Arc<Target>, excluded: &[SocketAddr]) -> Lease {
+        Lease::new(target, &self.settings, self.rotation.has_alternative(target, excluded))
+    }
+
     fn set_settings(&mut self, config: api::GroupSettings) {
         let old = &self.settings;
         if config.protocol != old.config.protocol {

@@ -42,7 +42,7 @@ mod upstream;
 pub use access_log::AccessLog;
 pub use counters::{Counters, Metric, OpenConnection};
 pub use error::ConfigError;
-pub use group::{Lease, TargetGroup};
+pub use group::{Lease, RETRIES_MAX, TargetGroup};
 pub use listener::{Listener, NodeResources};
 pub use server::{Client, TlsInfo, serve};
 pub use upstream::{Connector, Stream, target_tls_config};

@@ -3,6 +3,7 @@
 pub(crate) mod http1;
 pub(crate) mod http2;
 mod pool;
+mod replay;
 mod tls;
 
 pub(crate) use pool::Pool;
@@ -41,7 +42,10 @@ async fn connect(lease: &Lease, is_http2: bool) -> io::Result<Box<dyn Stream>> {
     Ok(Box::new(connector.connect(lease.address().ip().into(), stream).await?))
 }
 
-async fn with_connect_timeout<T>(connecting: impl Future<Output = io::Result<T>>) -> Result<T, Failure> {
-    let result = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-    result.map_err(|_| Failure::ConnectTimeout)?.map_err(Failure::Connect)
+async fn with_connect_timeout<T>(
+    lease: &Lease,
+    connecting: impl Future<Output = io::Result<T>>,
+) -> Result<T, Failure> {
+    let result = lease.await_connection(CONNECT_TIMEOUT, connecting).await;
+    result.ok_or(Failure::ConnectTimeout)?.map_err(Failure::Connect)
 }

@@ -1,4 +1,4 @@
-//! Service Connect's outlier detection.
+//! Ejects a target that accepts no connection or, as Service Connect does, one that fails repeatedly.
 
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -12,6 +12,8 @@ const WINDOW: Duration = Duration::from_secs(30);
 /// Each consecutive ejection lasts this much longer than the previous one.
 const EJECTION_STEP: Duration = Duration::from_secs(30);
 const EJECTION_MAX: Duration = Duration::from_secs(300);
+/// The ejection of a target that accepts no connection, which is nginx's default `fail_timeout`.
+const SILENCE_EJECTION: Duration = Duration::from_secs(10);
 
 /// The recent failures of one target.
 #[derive(Default)]
@@ -26,6 +28,7 @@ struct History {
     failures: VecDeque<Instant>,
     ejection: Duration,
     ejected_until: Option<Instant>,
+    silent_until: Option<Instant>,
 }
 
 impl Outlier {
@@ -47,12 +50,19 @@ impl Outlier {
         }
     }
 
+    pub(super) fn record_silence(&self) {
+        let mut history = self.history.lock();
+        history.silent_until = Some(Instant::now() + SILENCE_EJECTION);
+        self.may_be_ejected.store(true, Relaxed);
+    }
+
     pub(super) fn is_ejected(&self) -> bool {
         if !self.may_be_ejected.load(Relaxed) {
             return false;
         }
         let history = self.history.lock();
-        let is_ejected = history.ejected_until.is_some_and(|until| Instant::now() < until);
+        let is_ejected =
+            history.ejected_until.max(history.silent_until).is_some_and(|until| Instant::now() < until);
         self.may_be_ejected.store(is_ejected, Relaxed);
         is_ejected
     }

@@ -1,6 +1,6 @@
 //! The algorithms that select among a group's candidates.
 
-use super::Target;
+use super::{RETRIES_MAX, Target};
 use barque_proxy_api::Algorithm;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -37,6 +37,15 @@ impl Rotation {
     pub(super) fn has_warm_target(&self) -> bool {
         let now = Instant::now();
         self.has_healthy && self.slots.iter().any(|slot| slot.slow_start_end.is_none_or(|end| end <= now))
+    }
+
+    /// Returns whether a target other than `selected` could take its traffic.
+    pub(super) fn has_alternative(&self, selected: &Target, excluded: &[SocketAddr]) -> bool {
+        excluded.len() < RETRIES_MAX
+            && self
+                .slots
+                .iter()
+                .any(|slot| slot.target.address != selected.address && slot.is_available(excluded))
     }
 
     pub(super) fn find(&self, id: u64) -> Option<&Arc<Target>> {

@@ -9,11 +9,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The limit for one node's HTTP requests in flight to a target. Each may hold a connection, and HTTP/2 lets a client
 /// connection carry many, so a stalled target could otherwise use up the descriptors of the process.
 const REQUESTS_MAX: usize = 8192;
+
+/// The time to connect while another target is available. It allows for one retransmission of the SYN.
+const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A registration. Another task at the same address is another `Target`, and shares no connections with this one.
 pub(crate) struct Target {
@@ -100,12 +104,19 @@ pub struct Lease {
     pub(crate) target: Arc<Target>,
     pub(crate) settings: Arc<Settings>,
     resets: usize,
+    /// Whether another target was available for a retry when this one was selected.
+    has_alternative: bool,
 }
 
 impl Lease {
-    pub(super) fn new(target: &Arc<Target>, settings: &Arc<Settings>) -> Self {
+    pub(super) fn new(target: &Arc<Target>, settings: &Arc<Settings>, has_alternative: bool) -> Self {
         target.in_flight.fetch_add(1, Relaxed);
-        Self { target: target.clone(), settings: settings.clone(), resets: target.resets.load(SeqCst) }
+        Self {
+            target: target.clone(),
+            settings: settings.clone(),
+            resets: target.resets.load(SeqCst),
+            has_alternative,
+        }
     }
 
     pub(crate) fn is_within_limit(&self) -> bool {
@@ -134,6 +145,23 @@ impl Lease {
     /// unhealthy.
     pub async fn reset(&self) {
         self.target.wait_until(|target| target.resets.load(SeqCst) != self.resets).await;
+    }
+
+    /// Waits for `connecting` for at most `timeout`, or more briefly if another target is available. Returns `None` if
+    /// that time passes, and then has the group avoid the target for a while.
+    pub async fn await_connection<T>(
+        &self,
+        timeout: Duration,
+        connecting: impl Future<Output = T>,
+    ) -> Option<T> {
+        let timeout = if self.has_alternative { timeout.min(SLOW_CONNECT_TIMEOUT) } else { timeout };
+        let connected = tokio::time::timeout(timeout, connecting).await.ok();
+
+        if connected.is_none() {
+            self.target.outlier.record_silence();
+            self.target.pool.clear();
+        }
+        connected
     }
 
     /// Records a failure of the target. Service Connect ejects a target that fails repeatedly.

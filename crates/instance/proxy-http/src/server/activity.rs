@@ -22,6 +22,8 @@ pub(crate) struct Activity {
     /// Whether a block of lines had both `Content-Length` and `Transfer-Encoding`.
     pub(super) has_both_framing_headers: AtomicBool,
     pub(super) is_tunnel: AtomicBool,
+    /// Whether the body of a request may not have been read to its end.
+    pub(crate) has_unread_body: AtomicBool,
     /// Whether the client should open another connection for its next request.
     pub(super) is_closing: AtomicBool,
     idle_timeout_ms: AtomicU64,

@@ -7,10 +7,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep};
 
 /// No HTTP/1.1 request starts with this part of HTTP/2's preface, and none is shorter.
 const HTTP2_PREFIX: &[u8] = b"PRI * HTTP/2";
+/// How long input is discarded before a close, in all and without a byte. These are nginx's defaults.
+const LINGER_MAX: Duration = Duration::from_secs(30);
+const LINGER_IDLE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct ClientStream<S> {
     inner: S,
@@ -19,11 +24,13 @@ pub(super) struct ClientStream<S> {
     peeked: Vec<u8>,
     /// `None` for HTTP/2, where only requests and their bodies count as activity.
     scanner: Option<FramingScanner>,
+    /// Once the sending side is closed: the idle timer, and the time beyond which it is not postponed.
+    linger: Option<(Pin<Box<Sleep>>, Instant)>,
 }
 
 impl<S: Stream> ClientStream<S> {
     pub(super) fn new(inner: S, connection: Arc<Connection>) -> Self {
-        Self { inner, connection, peeked: Vec::new(), scanner: Some(FramingScanner::default()) }
+        Self { inner, connection, peeked: Vec::new(), scanner: Some(FramingScanner::default()), linger: None }
     }
 
     pub(super) async fn has_http2_preface(&mut self) -> bool {
@@ -39,6 +46,26 @@ impl<S: Stream> ClientStream<S> {
     pub(super) fn into_http2(self) -> Self {
         Self { scanner: None, ..self }
     }
+
+    /// Discards input until the client closes. Closing a socket with unread input would reset the connection, and the
+    /// client would lose the response (RFC 9112, section 9.6).
+    fn poll_linger(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let (timer, end) = self.linger.get_or_insert_with(|| {
+            (Box::pin(tokio::time::sleep(LINGER_IDLE_MAX)), Instant::now() + LINGER_MAX)
+        });
+        let mut discarded = [0; 8 << 10];
+
+        while timer.as_mut().poll(context).is_pending() {
+            let mut buffer = ReadBuf::new(&mut discarded);
+            if ready!(Pin::new(&mut self.inner).poll_read(context, &mut buffer)).is_err()
+                || buffer.filled().is_empty()
+            {
+                break;
+            }
+            timer.as_mut().reset((Instant::now() + LINGER_IDLE_MAX).min(*end));
+        }
+        Poll::Ready(())
+    }
 }
 
 impl<S: Stream> AsyncRead for ClientStream<S> {
@@ -47,7 +74,7 @@ impl<S: Stream> AsyncRead for ClientStream<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { inner, connection, peeked, scanner } = self.get_mut();
+        let Self { inner, connection, peeked, scanner, .. } = self.get_mut();
         let start = buffer.filled().len();
         if peeked.is_empty() {
             ready!(Pin::new(inner).poll_read(context, buffer))?;
@@ -85,7 +112,18 @@ impl<S: Stream> AsyncWrite for ClientStream<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_shutdown(context)
+        if self.linger.is_none() {
+            ready!(Pin::new(&mut self.inner).poll_shutdown(context))?;
+        }
+
+        let activity = &self.connection.activity;
+        if self.scanner.is_some()
+            && activity.has_unread_body.load(Relaxed)
+            && !activity.is_tunnel.load(Relaxed)
+        {
+            ready!(self.poll_linger(context));
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -86,7 +86,7 @@ pub(crate) async fn send(
         let is_reused = pooled.is_some();
         let mut connection = match pooled.take() {
             Some(connection) => connection,
-            None => Connection::new(Box::pin(with_connect_timeout(connect(lease, false))).await?),
+            None => Connection::new(Box::pin(with_connect_timeout(lease, connect(lease, false))).await?),
         };
         if connection.stream.write_all(&head).await.is_err() {
             if is_reused {

@@ -1,18 +1,21 @@
 //! Requests to HTTP/2 and gRPC targets.
 
+use super::replay::Replay;
 use super::{connect, with_connect_timeout};
 use crate::Lease;
-use crate::body::{RequestBody, Source};
+use crate::body::Source;
 use crate::error::Failure;
 use crate::headers::Rewriter;
 use crate::request::{Request, list_items};
 use barque_proxy_api::Protocol;
+use h2::Reason;
 use http::header::TE;
 use http::{HeaderName, HeaderValue, Response, Uri, Version};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper::rt::Executor as _;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::error::Error as _;
 use std::io;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -20,8 +23,10 @@ use tokio::time::Instant;
 /// The streams per connection. RFC 9113 recommends that servers allow at least this many.
 pub(super) const STREAMS_MAX: usize = 100;
 const STREAM_WINDOW_BYTES: u32 = 128 << 10;
+/// The connections to one target on which a request is tried.
+const ATTEMPTS_MAX: usize = 3;
 
-pub(crate) struct Connection(SendRequest<RequestBody>);
+pub(crate) struct Connection(SendRequest<Replay>);
 
 impl Connection {
     pub(super) fn is_closed(&self) -> bool {
@@ -35,42 +40,62 @@ pub(crate) struct Transfer {
     _connection: Arc<Connection>,
 }
 
-/// Sends a request. If a pooled connection turns out to be closed, it tries once more where that is safe.
+/// Sends a request. If the target does not process it, or a pooled connection turns out to be closed, it tries another
+/// connection where that is safe.
 pub(crate) async fn send(
     lease: &Lease,
     request: &mut Request,
     rewriter: Rewriter<'_>,
 ) -> Result<Response<Source>, Failure> {
-    let mut may_retry = true;
+    let mut attempts = 0;
     loop {
         let expiry = Instant::now() + rewriter.listener.idle_timeout;
         let (connection, is_reused) = match lease.target.pool.share_http2(expiry) {
             Some(connection) => (connection, true),
-            None => (with_connect_timeout(open(lease, expiry)).await?, false),
+            None => (with_connect_timeout(lease, open(lease, expiry)).await?, false),
         };
         let outgoing = translate(lease, request, rewriter).map_err(|_| Failure::MalformedBody)?;
+        let body = outgoing.body().clone();
         request.is_sent = true;
+        attempts += 1;
+
         let mut error = match connection.0.clone().try_send_request(outgoing).await {
             Ok(mut response) => {
+                body.commit();
                 *response.version_mut() = Version::HTTP_11;
                 return Ok(response.map(|body| Source::Http2(Transfer { body, _connection: connection })));
             }
             Err(error) => error,
         };
-        if let Some(unsent) = error.take_message() {
-            request.body = unsent.into_body();
-            request.is_sent = false;
-        }
+        let is_unsent = error.take_message().is_some();
         let error = error.into_error();
         if error.is_user() {
             return Err(Failure::MalformedBody);
         }
+
+        if let Some(body) = body.rewind().filter(|_| is_unsent || is_unprocessed(&error)) {
+            request.body = body;
+            request.is_sent = false;
+        }
+
         // After GOAWAY, a connection refuses new streams but stays open for the old ones.
         lease.target.pool.retire_http2(&connection);
-        if !(std::mem::take(&mut may_retry) && is_reused && (!request.is_sent || request.is_replayable())) {
+        let is_safe = !request.is_sent || attempts == 1 && is_reused && request.is_replayable();
+        if !is_safe || attempts == ATTEMPTS_MAX {
             return Err(Failure::Http2(error));
         }
     }
+}
+
+/// Returns whether the target has stated that it did not process a stream (RFC 9113, section 8.7).
+fn is_unprocessed(error: &hyper::Error) -> bool {
+    let cause = error.source().and_then(|source| source.downcast_ref::<h2::Error>());
+
+    // Only the streams above the last one that a GOAWAY names fail with that frame.
+    cause.filter(|cause| cause.is_remote()).is_some_and(|cause| match cause.reason() {
+        Some(Reason::NO_ERROR) => cause.is_go_away(),
+        reason => cause.is_reset() && reason == Some(Reason::REFUSED_STREAM),
+    })
 }
 
 async fn open(lease: &Lease, expiry: Instant) -> io::Result<Arc<Connection>> {
@@ -101,13 +126,13 @@ fn translate(
     lease: &Lease,
     request: &mut Request,
     rewriter: Rewriter<'_>,
-) -> Result<http::Request<RequestBody>, http::Error> {
+) -> Result<http::Request<Replay>, http::Error> {
     let uri = Uri::builder()
         .scheme(if lease.settings.config.protocol() == Protocol::Https { "https" } else { "http" })
         .authority(rewriter.host(request).concat())
         .path_and_query(request.target())
         .build()?;
-    let mut outgoing = http::Request::new(std::mem::take(&mut request.body));
+    let mut outgoing = http::Request::new(Replay::new(std::mem::take(&mut request.body)));
     *outgoing.method_mut() = request.head.method.clone();
     *outgoing.uri_mut() = uri;
     *outgoing.version_mut() = Version::HTTP_2;

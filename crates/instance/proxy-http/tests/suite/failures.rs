@@ -1,9 +1,10 @@
 //! Failing targets, retries, timeouts, draining and shutdown.
 
-use crate::fixture::{Balancer, REFUSING, group, group_with};
+use crate::fixture::{Balancer, REFUSING, SILENT, group, group_with};
 use crate::wire::{Manual, Wire, named, within};
 use barque_proxy_api::NodeKind;
 use barque_test_support::wait;
+use tokio::io::AsyncWriteExt;
 
 /// Completes one request, and returns both connections, which are then idle.
 async fn warm_up(balancer: &Balancer, target: &Manual) -> (Wire, Wire) {
@@ -58,6 +59,33 @@ async fn unsent_request_goes_to_another_target() {
     assert_eq!(client.call("GET /", "").await.status(), 502);
     balancer.set_group("web", &group(&[]));
     assert_eq!(client.call("GET /", "").await.status(), 503);
+}
+
+#[tokio::test]
+async fn target_that_accepts_no_connection_is_avoided() {
+    let balancer = Balancer::new(&group(&[SILENT, named("up").await])).await;
+    let mut client = balancer.client().await;
+
+    for _ in 0..6 {
+        client.send("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 2\r\n\r\nhi").await;
+        assert_eq!(client.receive().await.body, "up");
+    }
+    assert_eq!(balancer.counter("TargetConnectionErrorCount"), 1);
+}
+
+#[tokio::test]
+async fn early_response_reaches_a_client_that_first_sends_its_whole_body() {
+    const BODY_BYTES: usize = 30 << 20;
+    let (balancer, target) = Balancer::manual().await;
+    let mut client = balancer.client().await;
+
+    client.start("POST /", &format!("Content-Length: {BODY_BYTES}\r\n")).await;
+    let mut upstream = target.accept().await;
+    upstream.read_until("\r\n\r\n").await;
+    upstream.send("HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").await;
+
+    within(client.0.write_all(&vec![b'a'; BODY_BYTES])).await.unwrap();
+    assert_eq!(client.receive().await.status(), 413);
 }
 
 #[tokio::test]

@@ -13,11 +13,18 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const REFUSING: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
 
+/// An address whose machine is dead, so that a connection is neither accepted nor refused.
+pub(crate) const SILENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 2);
+
 pub(crate) struct Loopback;
 
 #[async_trait::async_trait]
 impl Connector for Loopback {
     async fn connect(&self, address: SocketAddr) -> std::io::Result<Box<dyn Stream>> {
+        if address == SILENT {
+            std::future::pending::<()>().await;
+        }
+
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(Box::new(stream))

@@ -1,13 +1,16 @@
 //! Streaming, HTTP/2, gRPC, WebSocket and TLS to targets.
 
 use crate::fixture::{Balancer, group_with};
-use crate::wire::{http2_client, hyper_target, tls_connect, within};
+use crate::wire::{http2_client, hyper_target, listen, tls_connect, within};
 use barque_proxy_api::{NodeKind, Protocol, ProtocolVersion};
 use barque_test_support::wait;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 fn grpc_request(body: Bytes) -> Request<Full<Bytes>> {
     let request = Request::post("https://web/echo.Echo/Say").header("content-type", "application/grpc");
@@ -21,6 +24,52 @@ async fn echo(
     let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), 0.into())]);
     let trailers = request.headers().contains_key("te").then_some(Ok(trailers));
     Response::new(request.into_body().map_frame(|frame| frame).with_trailers(async { trailers }))
+}
+
+/// Receives a request up to the text `payload`, sends an HTTP/2 frame, and waits for the end of the connection.
+async fn reply_with_frame(mut stream: TcpStream, frame: &[u8]) {
+    const SETTINGS: &[u8] = b"\0\0\0\x04\0\0\0\0\0";
+    stream.write_all(SETTINGS).await.unwrap();
+
+    let mut received = Vec::new();
+    while !received.windows(7).any(|window| window == b"payload") {
+        assert_ne!(stream.read_buf(&mut received).await.unwrap(), 0);
+    }
+    stream.write_all(frame).await.unwrap();
+    let _ = stream.read_to_end(&mut received).await;
+}
+
+#[tokio::test]
+async fn only_a_stream_that_the_target_did_not_process_is_repeated() {
+    let go_away: &[u8] = b"\0\0\x08\x07\0\0\0\0\0\0\0\0\0\0\0\0\0";
+    let refused: &[u8] = b"\0\0\x04\x03\0\0\0\0\x01\0\0\0\x07";
+    let internal_error: &[u8] = b"\0\0\x04\x03\0\0\0\0\x01\0\0\0\x02";
+
+    for (frame, status) in [(go_away, 200), (refused, 200), (internal_error, 502)] {
+        let working = hyper_target(false, echo).await;
+        let is_first = AtomicBool::new(true);
+        let target = listen(move |mut stream| {
+            let is_first = is_first.swap(false, Ordering::Relaxed);
+            async move {
+                if is_first {
+                    return reply_with_frame(stream, frame).await;
+                }
+                let _ = tokio::io::copy_bidirectional(
+                    &mut stream,
+                    &mut TcpStream::connect(working).await.unwrap(),
+                )
+                .await;
+            }
+        });
+        let group =
+            group_with(&[target.await], |settings| settings.set_protocol_version(ProtocolVersion::Grpc));
+        let balancer = Balancer::new(&group).await;
+
+        let mut client = http2_client(tls_connect(balancer.https).await).await;
+        let response = within(client.send_request(grpc_request("payload".into()))).await.unwrap();
+        assert_eq!(response.status(), status);
+        assert_eq!(within(response.collect()).await.unwrap().to_bytes() == "payload", status == 200);
+    }
 }
 
 #[tokio::test]
