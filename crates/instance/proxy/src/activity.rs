@@ -1,12 +1,18 @@
 //! Tracks when a connection or flow last carried data.
 
+use nix::libc;
+use std::convert::Infallible;
 use std::io;
+use std::os::fd::RawFd;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+
+/// A connection that only has keepalives outlasts its idle timeout by at most the interval between two samples.
+const SAMPLES_PER_TIMEOUT: u32 = 8;
 
 /// The traffic of a connection or flow in both directions.
 pub(crate) struct Activity {
@@ -40,6 +46,32 @@ impl Activity {
         while let Some(remaining) = timeout.checked_sub(self.idle_time()) {
             tokio::time::sleep(remaining).await;
         }
+    }
+
+    /// Records every segment that a TCP socket receives as activity, including keepalives, which carry no data.
+    pub(crate) async fn follow_segments(&self, socket: RawFd, timeout: Duration) -> Infallible {
+        let mut previous = received_segments(socket);
+        loop {
+            tokio::time::sleep(timeout / SAMPLES_PER_TIMEOUT).await;
+
+            let current = received_segments(socket);
+            if std::mem::replace(&mut previous, current) != current {
+                self.record(0);
+            }
+        }
+    }
+}
+
+/// Returns the number of segments that a TCP socket has received, or 0 if it is unknown.
+#[expect(unsafe_code, reason = "neither rustix nor nix wraps TCP_INFO")]
+fn received_segments(socket: RawFd) -> u32 {
+    let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
+
+    // SAFETY: The structure consists of integers, and the kernel writes at most `length` bytes to it.
+    unsafe {
+        let mut info: libc::tcp_info = std::mem::zeroed();
+        libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, (&raw mut info).cast(), &raw mut length);
+        info.tcpi_segs_in
     }
 }
 

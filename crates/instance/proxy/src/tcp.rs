@@ -5,18 +5,17 @@ use crate::group::Upstream;
 use crate::proxy_protocol;
 use crate::service::{Forward, Service};
 use barque_proxy_api::{GroupSettings, NodeKind, Protocol};
-use barque_proxy_http::{Client, Lease, Metric, Stream, target_tls_config};
+use barque_proxy_http::{Client, Lease, Metric, RETRIES_MAX, Stream, target_tls_config};
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, copy_bidirectional_with_sizes};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client, server};
 
-/// The number of targets that a connection tries.
-const ATTEMPTS: usize = 3;
-/// The time for one attempt. It allows for two retransmissions of the SYN.
+/// The longest time for one attempt. It allows for two retransmissions of the SYN.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const BUFFER_BYTES: usize = 16 << 10;
 
@@ -88,6 +87,7 @@ pub(crate) async fn relay(
         return inbound.reset_on_close();
     };
     let activity = Activity::new();
+    let client_socket = inbound.tcp().as_raw_fd();
     let mut front = Tracked { stream: &mut inbound, activity: &activity };
     let mut back = Tracked { stream: &mut outbound, activity: &activity };
     let is_aborted = tokio::select! {
@@ -95,6 +95,8 @@ pub(crate) async fn relay(
             result.is_err_and(|error| error.kind() != io::ErrorKind::NotConnected)
         }
         () = activity.expired(forward.idle_timeout) => true,
+        // The kernel answers the target's keepalives, so they do not show that the client is alive.
+        never = activity.follow_segments(client_socket, forward.idle_timeout), if service.kind == NodeKind::Network => match never {},
         () = lease.reset() => true,
     };
     if is_aborted {
@@ -111,10 +113,10 @@ async fn connect(
     preface: &Preface,
 ) -> Option<(Box<dyn Socket>, Lease)> {
     let mut failed = Vec::new();
-    while failed.len() < ATTEMPTS {
+    while failed.len() <= RETRIES_MAX {
         let lease = upstream.targets.select(hash, &failed)?;
-        if let Ok(Ok(stream)) =
-            tokio::time::timeout(CONNECT_TIMEOUT, open(upstream, lease.address(), preface)).await
+        if let Some(Ok(stream)) =
+            lease.await_connection(CONNECT_TIMEOUT, open(upstream, lease.address(), preface)).await
         {
             return Some((stream, lease));
         }

@@ -2,6 +2,7 @@
 
 use crate::activity::Activity;
 use crate::group::Upstream;
+use crate::limit::Permit;
 use crate::ports::Port;
 use crate::proxy_protocol;
 use crate::service::{Forward, Handler, Service};
@@ -17,10 +18,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
+use tokio::sync::Notify;
 
 const DATAGRAM_BYTES_MAX: usize = 65_535;
 /// The limit for the flows of one socket. Sources can be forged, and must not exhaust the proxy's connections.
 const FLOWS_MAX: usize = 8192;
+/// One in this many flows is evicted at a time, so that a search for the idlest serves many new clients.
+const EVICTION_DIVISOR: usize = 16;
 /// How long a flow that takes no more datagrams waits for late replies.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -41,6 +45,9 @@ struct Flow {
     upstream: Arc<Upstream>,
     lease: Lease,
     activity: Activity,
+    /// An eviction returns it at once, because the next flow needs it before this one's task has ended.
+    permit: Mutex<Option<Permit>>,
+    evicted: Notify,
 }
 
 /// Relays datagrams until the port is closed.
@@ -73,16 +80,31 @@ impl Relay {
 
     fn open(self: &Arc<Self>, peer: SocketAddr, service: &Service, forward: &Forward) -> Option<Arc<Flow>> {
         let mut flows = self.flows.lock();
-        let permit = service.connections.acquire(&self.port.context.connections);
-        let Some(permit) = permit.filter(|_| flows.len() < FLOWS_MAX || flows.contains_key(&peer)) else {
+        let total = &self.port.context.connections;
+
+        // The flows leave as many connections free as they take, because only they can make room.
+        let has_room = flows.len() < FLOWS_MAX.min(total.available_permits());
+        let permit = has_room.then(|| service.connections.acquire(total)).flatten().or_else(|| {
+            evict_idlest(&mut flows);
+            service.connections.acquire(total)
+        });
+        if permit.is_none() {
             service.counters.add(Metric::RejectedConnectionCount, 1);
             return None;
-        };
+        }
+
         let (upstream, hash) = forward.select(peer)?;
         let lease = upstream.targets.select(Some(hash), &[])?;
         let socket = upstream.dialer.udp(lease.address()).ok()?;
-        let flow =
-            Arc::new(Flow { peer, socket, upstream: Arc::clone(upstream), lease, activity: Activity::new() });
+        let flow = Arc::new(Flow {
+            peer,
+            socket,
+            upstream: Arc::clone(upstream),
+            lease,
+            activity: Activity::new(),
+            permit: Mutex::new(permit),
+            evicted: Notify::new(),
+        });
         flows.insert(peer, Arc::clone(&flow));
         service.counters.add(Metric::NewFlowCount, 1);
         let relay = Arc::clone(self);
@@ -95,10 +117,10 @@ impl Relay {
                 () = running.activity.expired(idle_timeout) => {}
                 () = relay.superseded(&running) => {}
                 () = running.lease.reset() => {}
+                () = running.evicted.notified() => {}
             }
             relay.remove(&running);
             counters.add(Metric::ProcessedBytes, running.activity.bytes());
-            drop(permit);
         });
         Some(flow)
     }
@@ -134,6 +156,19 @@ impl Relay {
             if !is_current && flow.activity.idle_time() >= LINGER {
                 return;
             }
+        }
+    }
+}
+
+fn evict_idlest(flows: &mut HashMap<SocketAddr, Arc<Flow>>) {
+    let mut by_idle_time: Vec<_> =
+        flows.iter().map(|(peer, flow)| (flow.activity.idle_time(), *peer)).collect();
+    by_idle_time.sort_unstable();
+
+    for (_, peer) in by_idle_time.iter().rev().take(flows.len().div_ceil(EVICTION_DIVISOR)) {
+        if let Some(flow) = flows.remove(peer) {
+            flow.permit.lock().take();
+            flow.evicted.notify_one();
         }
     }
 }

@@ -3,7 +3,9 @@
 use crate::fixture::{Fixture, Plan, WEB, busy_targets, connect_and_ping, named_target, ping, target};
 use barque_proxy_api::{Protocol, ProxyProtocol};
 use barque_test_support::wait;
+use rustix::net::sockopt;
 use std::io::ErrorKind;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -110,6 +112,47 @@ async fn an_idle_connection_is_reset() {
     let _fixture = Fixture::start(&mut plan);
     let read = async { TcpStream::connect(plan.address).await?.read_u8().await };
     assert_eq!(read.await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+}
+
+#[tokio::test]
+async fn keepalives_keep_a_connection_open() {
+    let mut plan = Plan::forwarding(Protocol::Tcp);
+    plan.register("a", named_target(b'a').await);
+    plan.listener(WEB).idle_timeout_ms = 3000;
+    let _fixture = Fixture::start(&mut plan);
+
+    let mut probing = TcpStream::connect(plan.address).await.unwrap();
+    sockopt::set_tcp_keepidle(&probing, Duration::from_secs(1)).unwrap();
+    sockopt::set_tcp_keepintvl(&probing, Duration::from_secs(1)).unwrap();
+    sockopt::set_socket_keepalive(&probing, true).unwrap();
+    ping(&mut probing).await.unwrap();
+
+    // This connection is younger, so the other one has been without data for longer when it is reset.
+    let mut silent = TcpStream::connect(plan.address).await.unwrap();
+    assert_eq!(silent.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    assert_eq!(ping(&mut probing).await.unwrap(), b'a');
+}
+
+#[tokio::test]
+async fn a_target_that_accepts_no_connection_is_avoided() {
+    // With a full backlog, the kernel ignores further connections.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let silent = socket.listen(0).unwrap();
+    let _queued = TcpStream::connect(silent.local_addr().unwrap()).await.unwrap();
+
+    let mut plan = Plan::forwarding(Protocol::Tcp);
+    plan.register("a", named_target(b'a').await);
+    plan.register("dead", silent.local_addr().unwrap());
+    let fixture = Fixture::start(&mut plan);
+
+    for _ in 0..30 {
+        assert_eq!(connect_and_ping(plan.address).await.unwrap(), b'a');
+    }
+    assert_eq!(
+        fixture.proxy.status().nodes[WEB].target_groups[WEB].counters["TargetConnectionErrorCount"],
+        1
+    );
 }
 
 #[tokio::test]

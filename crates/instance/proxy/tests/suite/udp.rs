@@ -3,7 +3,8 @@
 use crate::fixture::{Fixture, Plan, WEB, busy_targets};
 use barque_proxy_api::{Protocol, ProxyProtocol};
 use barque_test_support::wait;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 use tokio::net::UdpSocket;
 
 /// Starts a target that replies with `name` followed by the datagram.
@@ -28,7 +29,8 @@ async fn client(plan: &Plan) -> UdpSocket {
 async fn exchange(client: &UdpSocket, datagram: &[u8]) -> Vec<u8> {
     client.send(datagram).await.unwrap();
     let mut buffer = vec![0; 65_535];
-    let length = client.recv(&mut buffer).await.unwrap();
+    let reply = tokio::time::timeout(Duration::from_secs(30), client.recv(&mut buffer));
+    let length = reply.await.expect("the datagram has no reply").unwrap();
     buffer[..length].to_vec()
 }
 
@@ -74,4 +76,23 @@ async fn datagrams_from_other_sources_are_dropped() {
     UdpSocket::bind("127.0.0.9:0").await.unwrap().send_to(b"denied", plan.address).await.unwrap();
     assert_eq!(exchange(&client(&plan).await, b"1").await, b"a1");
     assert_eq!(fixture.proxy.status().nodes[WEB].counters["NewFlowCount"], 1);
+}
+
+#[tokio::test]
+async fn new_clients_displace_the_idlest_flows() {
+    let mut plan = Plan::forwarding(Protocol::Udp);
+    plan.register("a", echo(b"").await);
+    plan.settings().set_proxy_protocol(ProxyProtocol::V2);
+    let _fixture = Fixture::start(&mut plan);
+
+    // The header shows whether a datagram began a flow.
+    let busy = client(&plan).await;
+    exchange(&busy, b"1").await;
+
+    for number in 0..9000 {
+        let once = UdpSocket::bind((Ipv4Addr::from_bits(0x7f01_0000 + number), 0)).await.unwrap();
+        once.connect(plan.address).await.unwrap();
+        assert!(exchange(&once, b"2").await.ends_with(b"2"));
+        assert_eq!(exchange(&busy, b"3").await, b"3");
+    }
 }
