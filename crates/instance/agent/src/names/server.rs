@@ -12,13 +12,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum query size, in bytes.
 const QUERY_BYTES_MAX: usize = 4096;
-/// Maximum pending UDP queries, and maximum TCP connections, per server. Clients retry excess queries.
+/// The pending UDP queries, and the TCP connections, that each server can always have.
 const PENDING_MAX: usize = 64;
+/// The pending UDP queries of one server in a burst, as in Docker. Clients retry excess queries.
+const BURST_MAX: usize = 1024;
+/// Limits the queries of all servers beyond [`PENDING_MAX`], because each holds a socket and a buffer.
+static BURSTS: Semaphore = Semaphore::const_new(4 * BURST_MAX);
 /// Retry backoff if the address for outside resolvers cannot be bound.
 const BIND_BACKOFF: Duration = Duration::from_secs(10);
 /// Idle timeout for TCP connections.
@@ -74,12 +79,13 @@ async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
                     let question = buffer[..length].to_vec();
                     if let Lookup::Answer(answer) = resolver.lookup(&question, Transport::Udp, true) {
                         send(&socket, &answer, from).await;
-                    } else if pending.len() < PENDING_MAX {
+                    } else if let Some(permit) = admit(pending.len()) {
                         let resolver = resolver.clone();
                         let socket = Arc::clone(&socket);
                         pending.spawn(async move {
                             let answer = resolver.answer(&question, Transport::Udp).await;
                             send(&socket, &answer.unwrap_or_default(), from).await;
+                            drop(permit);
                         });
                     }
                 }
@@ -89,6 +95,11 @@ async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
             Some(_) = pending.join_next() => {}
         }
     }
+}
+
+/// Returns the share of [`BURSTS`] that a server needs for another query, unless it has too many.
+fn admit(pending: usize) -> Option<SemaphorePermit<'static>> {
+    BURSTS.try_acquire_many(u32::from(pending >= PENDING_MAX)).ok().filter(|_| pending < BURST_MAX)
 }
 
 async fn send(socket: &UdpSocket, answer: &[u8], to: SocketAddr) {
@@ -177,6 +188,28 @@ mod tests {
         let refusal = respond(&question(TYPE::A));
         assert_eq!(Packet::parse(&refusal).unwrap().rcode(), RCODE::Refused);
         assert_eq!([respond(&refusal), respond(b"junk")], [[0; 0]; 2]);
+    }
+
+    #[tokio::test]
+    async fn burst_of_slow_queries_is_answered() {
+        let (address, _serving) = start_server();
+
+        // Without a master, a query for another service fails only after a timeout.
+        let mut query = question(TYPE::A);
+        let name_at = query.windows(3).position(|label| label == b"web").unwrap();
+        query[name_at..][..3].copy_from_slice(b"api");
+
+        let mut clients = Vec::new();
+        for _ in 0..150 {
+            let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+            client.send_to(&query, address).await.unwrap();
+            clients.push(client);
+            tokio::task::yield_now().await;
+        }
+        for client in clients {
+            let answered = tokio::time::timeout(Duration::from_secs(30), client.readable()).await;
+            answered.expect("the query was dropped").unwrap();
+        }
     }
 
     #[tokio::test]
