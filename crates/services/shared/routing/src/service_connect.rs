@@ -155,7 +155,7 @@ fn aliases(offer: &ServiceConnectService, container_port: u16, domain: &str) -> 
     offer.client_aliases.iter().map(|alias| (name(&alias.dns_name), alias.port)).collect()
 }
 
-/// Rejects a discovery name or alias that another active service has in the namespace.
+/// Rejects a discovery name or alias that another active service has in the namespace, or whose protocol changes.
 pub(crate) fn check_conflicts(
     request: &RoutingRequest<'_>,
     namespace: &Namespace,
@@ -194,6 +194,33 @@ pub(crate) fn check_conflicts(
                 "The {claim} is already used by the service {} in the namespace {}.",
                 other.key.name, namespace.name
             )));
+        }
+    }
+    check_protocols(request, connect)
+}
+
+/// Rejects a change of an endpoint's protocol while it has tasks, because a proxy speaks one protocol to all of them.
+fn check_protocols(request: &RoutingRequest<'_>, connect: &ServiceConnect) -> Result<(), OperationError> {
+    let state = request.state;
+    let protocol = |spec: Option<&TaskDefinitionSpec>, offer: &ServiceConnectService| {
+        Some(find_port(spec?, &offer.port_name)?.1.application_protocol)
+    };
+
+    for task in state.tasks_of_service(request.service).filter(|task| !task.is_stopped()) {
+        let offered = task.service_connect().filter(|it| it.namespace_arn == connect.namespace_arn);
+        let spec = state.task_definition(&task.definition).map(|definition| &definition.spec);
+
+        for old in offered.iter().flat_map(|it| &it.services) {
+            let name = old.effective_discovery_name();
+            let new = connect.services.iter().find(|new| new.effective_discovery_name() == name);
+            let protocols = protocol(spec, old).zip(new.and_then(|new| protocol(request.definition, new)));
+
+            if protocols.is_some_and(|(old, new)| old != new) {
+                return Err(OperationError::invalid(format!(
+                    "The appProtocol of the discoveryName {name} cannot change while the service has tasks. Use a new \
+                     discoveryName and client alias, or scale the service to zero first."
+                )));
+            }
         }
     }
     Ok(())

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use barque_model::id::ServiceKey;
 use barque_model::{InstanceId, Task, TaskId};
 use barque_proxy_api::{Node, TargetGroup};
 use barque_routing::cloud_map;
 use barque_service_kit::StoreError;
-use barque_state::Command;
 use barque_state::command::ReleaseDrain;
+use barque_state::{Command, State};
 
 use super::{BATCH_MAX, Pass};
 use crate::model::Group;
@@ -49,21 +50,43 @@ fn drained_tasks(pass: &Pass) -> Vec<TaskId> {
             continue;
         };
         let elapsed_ms = view.now().0.saturating_sub(drain.started_at.0);
+
+        // The proxies must still have applied the drain, because the task's address is then reused.
+        let is_outage = replica.with_state(|state| prolongs_outage(state, &task) == Some(true));
+        let limit = |delay_ms: u64| if is_outage { 0 } else { delay_ms };
+
         let is_done = |sender: &Sender| match pass.statuses.get(&sender.instance) {
             _ if !sender.is_connected => elapsed_ms >= SILENT_PROXY_WAIT_MS,
             Some(status) if status.applied_index >= drain.index => {
-                !busy.contains(&(sender.instance, task.id)) || elapsed_ms >= sender.delay_ms
+                !busy.contains(&(sender.instance, task.id)) || elapsed_ms >= limit(sender.delay_ms)
             }
-            Some(_) | None => elapsed_ms >= sender.delay_ms.max(SILENT_PROXY_WAIT_MS),
+            Some(_) | None => elapsed_ms >= limit(sender.delay_ms).max(SILENT_PROXY_WAIT_MS),
         };
         let groups = task.targets().filter_map(|target| groups.get(&target.group)).flatten();
         let mut senders: Vec<Sender> = groups.flat_map(|group| nodes_of(pass, group)).collect();
         senders.extend(service_connect_clients(pass, &task));
-        if senders.iter().all(is_done) && elapsed_ms >= cloud_map::drain_ms(&view, &task) {
+        if senders.iter().all(is_done) && elapsed_ms >= limit(cloud_map::drain_ms(&view, &task)) {
             drained.push(task.id);
         }
     }
     drained
+}
+
+/// Returns whether no other task of the service serves, and the replacement has to wait until `task` has stopped.
+fn prolongs_outage(state: &State, task: &Task) -> Option<bool> {
+    let key = ServiceKey { cluster: task.cluster.clone(), name: task.service.as_ref()?.0.clone() };
+    let service = state.service(&key).filter(|service| service.desired_count > 0)?;
+    let live = || state.tasks_of_service(&key).filter(|other| !other.is_stopped());
+    if live().any(|other| other.is_registered()) {
+        return Some(false);
+    }
+
+    let is_at_maximum =
+        live().count() >= service.deployment_configuration.total_max(service.desired_count) as usize;
+    let definition = state.task_definition(&task.definition)?;
+    let holds_volume =
+        state.persistent_volumes(&task.cluster, &definition.spec).any(|(key, _)| key.cluster().is_some());
+    Some(is_at_maximum || holds_volume)
 }
 
 fn nodes_of<'a>(pass: &'a Pass, group: &'a Group) -> impl Iterator<Item = Sender> {

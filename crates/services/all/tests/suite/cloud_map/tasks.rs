@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use barque_control::NodeIdentity;
-use barque_identity::{Caller, Identity, Peer};
-use barque_model::{Attribute, ClusterName, InstanceId, Resources, StopCode, TaskId, TaskStatus, Verbatim};
+use barque_identity::{Caller, Identity, Peer, Security};
+use barque_model::id::ServiceKey;
+use barque_model::{
+    Attribute, ClusterName, DeploymentConfiguration, DeploymentId, InstanceId, Resources, StopCode, TaskId,
+    TaskStatus, Verbatim,
+};
 use barque_operations::{Consistency, Page};
 use barque_proto::control::v1::services_client::ServicesClient;
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::{CreateServiceRequest, RegisterTaskDefinitionRequest};
+use barque_proto::control::v1::{CreateServiceRequest, RegisterTaskDefinitionRequest, UpdateServiceRequest};
 use barque_proto::types::v1 as wire;
 use barque_proxy_api::dns::zone_service_server::ZoneService;
 use barque_proxy_api::dns::{WatchZonesRequest, Zone};
@@ -18,14 +22,18 @@ use barque_routing::service_connect::Proxies;
 use barque_service_kit::{Key, Resource, View};
 use barque_services::ZoneServer;
 use barque_state::builder::{new_task, task_report};
-use barque_state::command::{CreateCluster, RegisterInstance, ReportTasks, StartTasks, StopTasks};
+use barque_state::command::{
+    CreateCluster, RegisterInstance, ReportTasks, ServiceChanges, StartTasks, StopTasks, UpdateService,
+};
 use barque_state::{Command, State};
+use barque_test_support::wait;
+use barque_traffic::Traffic;
 use futures::StreamExt;
 use serde_json::json;
 use tonic::service::Routes;
 use tonic::{Request, Status};
 
-use super::{default_vpc, error, namespace, ok, service};
+use super::{default_vpc, error, namespace, ok, service, service_input};
 use crate::bad_rows;
 use crate::master::Master;
 
@@ -69,6 +77,13 @@ impl World {
         let catalog = barque_services::catalog(&master.services);
         let services = master.services.clone();
         let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
+
+        let world = Self { master, routes };
+        world.register("").await;
+        world
+    }
+
+    async fn register(&self, application_protocol: &str) {
         let name = "http".into();
         let protocol = "tcp".into();
         let container = wire::ContainerDefinition {
@@ -80,6 +95,7 @@ impl World {
                 name,
                 protocol,
                 container_port: 80,
+                application_protocol: application_protocol.into(),
                 ..Default::default()
             }],
             ..Default::default()
@@ -90,8 +106,7 @@ impl World {
             ..Default::default()
         };
         let register = request(RegisterTaskDefinitionRequest { spec: Some(spec) });
-        TaskDefinitionsClient::new(routes.clone()).register_task_definition(register).await.unwrap();
-        Self { master, routes }
+        TaskDefinitionsClient::new(self.routes.clone()).register_task_definition(register).await.unwrap();
     }
 
     async fn create(&self, name: &str, routing: wire::Routing) -> Result<(), Status> {
@@ -101,6 +116,17 @@ impl World {
         let create =
             CreateServiceRequest { name, task_definition, routing, desired_count: 2, ..Default::default() };
         ServicesClient::new(self.routes.clone()).create_service(request(create)).await.map(drop)
+    }
+
+    async fn configure(&self, name: &str, desired_count: u32, maximum_percent: u32) {
+        let key = ServiceKey { cluster: cluster(), name: name.parse().unwrap() };
+        let changes = ServiceChanges {
+            desired_count: Some(desired_count),
+            deployment_configuration: DeploymentConfiguration::between(0, maximum_percent).into(),
+            ..ServiceChanges::default()
+        };
+        let deployment = DeploymentId::from_entropy(1);
+        self.master.propose(Command::UpdateService(UpdateService { key, changes, deployment })).await;
     }
 
     async fn run(&self, number: u128, service: &str) {
@@ -214,6 +240,38 @@ async fn tasks_are_instances_until_their_stop_is_requested() {
 }
 
 #[tokio::test]
+async fn drain_ends_early_only_if_it_keeps_the_service_without_a_task() {
+    let world = World::start().await;
+    let master = &world.master;
+    let shop = namespace(master, "shop.internal", Some(&default_vpc())).await;
+    let traffic = Traffic::new(master.operations.to_context(), Security::plain());
+    tokio::spawn(crate::master::run(traffic.loops()));
+
+    for name in ["surging", "served", "single"] {
+        let mut input = service_input(&shop, name, "SRV");
+        input["DnsConfig"]["DnsRecords"][0]["TTL"] = json!(3000);
+        let created = ok(master, "CreateService", input).await;
+        world.create(name, registry(created["Service"]["Arn"].as_str().unwrap())).await.unwrap();
+    }
+    world.configure("surging", 1, 200).await;
+    world.configure("served", 2, 100).await;
+    world.configure("single", 1, 100).await;
+
+    for (number, name) in [(1, "surging"), (2, "served"), (3, "served"), (4, "single")] {
+        world.run(number, name).await;
+    }
+    for number in [1, 2, 4] {
+        world.stop(number).await;
+    }
+
+    let is_awaited = |number| {
+        world.read(|_, state| state.task(TaskId(number)).unwrap().drain.is_some_and(|it| it.awaits_proxies))
+    };
+    wait::until_true("the drain of the single task ends", async || !is_awaited(4)).await;
+    assert!(is_awaited(1) && is_awaited(2));
+}
+
+#[tokio::test]
 async fn bad_rows_affect_neither_other_records_nor_drains() {
     let world = World::start().await;
     let master = &world.master;
@@ -240,6 +298,26 @@ async fn bad_rows_affect_neither_other_records_nor_drains() {
 
     world.stop(1).await;
     assert_eq!(world.read(|view, state| drain_ms(view, state.task(TaskId(1)).unwrap())), 0);
+}
+
+#[tokio::test]
+async fn protocol_of_an_endpoint_cannot_change_while_it_has_tasks() {
+    let world = World::start().await;
+    namespace(&world.master, "shop", None).await;
+    world.create("idle", connect("shop", &[("idle", "")])).await.unwrap();
+    world.create("api", connect("shop", &[("api", "")])).await.unwrap();
+    world.run(1, "api").await;
+
+    world.register("http2").await;
+    let deploy = async |service: &str| {
+        let task_definition = Some("web:2".into());
+        let update = UpdateServiceRequest { service: service.into(), task_definition, ..Default::default() };
+        ServicesClient::new(world.routes.clone()).update_service(request(update)).await.map(drop)
+    };
+
+    deploy("idle").await.unwrap();
+    let status = deploy("api").await.unwrap_err();
+    assert!(status.message().contains("appProtocol of the discoveryName api"), "{status}");
 }
 
 #[tokio::test]
