@@ -59,7 +59,7 @@ def describe(arn):
 
 
 def stopped(arn):
-    return until("the task has stopped", lambda: (task := describe(arn))["lastStatus"] == "STOPPED" and task, 900)
+    return until("the task has stopped", lambda: (task := describe(arn))["lastStatus"] == "STOPPED" and task)
 
 
 def succeeds(*arns):

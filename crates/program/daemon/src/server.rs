@@ -46,7 +46,6 @@ use barque_identity::authorization::AWS_PATH;
 use barque_identity::{CertificateAuthority, CertificateIssuer, Clients, Security};
 use barque_model::Scope;
 use barque_operations::Operations;
-use barque_proto::peer::v1::settings_service_server::SettingsServiceServer;
 use barque_replica::{Replica, ReplicaConfig};
 use barque_seal::Sealer;
 use barque_service_kit::Services;
@@ -215,9 +214,8 @@ async fn serve(
     let listeners_stop = stop.child_token();
     let credentials = UserKeys::new(operations.to_context(), administrator);
     let (api, gateway) = front_ends(&operations, &services, cluster_id, credentials, listeners_stop.clone());
-    let grpc =
-        routes(&operations, api, &dispatcher, authority, &gateway).add_service(blobs.embedded.service());
-    let grpc = traffic.add_services(grpc).add_service(SettingsServiceServer::from_arc(settings.clone()));
+    let grpc = traffic.add_services(routes(&operations, api, &dispatcher, authority, &gateway));
+    let grpc = grpc.add_service(blobs.embedded.service()).add_service(settings.service());
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
 
     let acceptor = security::aws_acceptor(&security, aws_certificate.as_ref())?;

@@ -15,7 +15,8 @@ ip -n host-2 link set lan up
 ip -n host-2 link set lo up
 
 mkdir export
-/guest/modprobe nfsd
+# BusyBox's modprobe does not wait for a concurrent one, so two first mounts cannot load the client.
+/guest/modprobe -a nfsd nfsv4
 mount -t nfsd nfsd /proc/fs/nfsd
 exportfs -o rw,fsid=0,no_root_squash,no_subtree_check "10.0.0.0/24:$PWD/export"
 rpc.mountd -N 2 -N 3 >mountd.log 2>&1
@@ -72,7 +73,7 @@ export AWS_ENDPOINT_URL=https://10.0.0.1:7030 AWS_CA_BUNDLE="$PWD/ca.pem" AWS_DE
 
 "$python" "$scripts/shell_image.py" shell.tar shell:1
 "$barque" image load shell.tar
-"$python" "$scripts/file_systems.py" nfs shell:1
+"$python" -u "$scripts/file_systems.py" nfs shell:1
 
 [ "$(find export -type f -printf %f)" = remaining ]
 trap - EXIT

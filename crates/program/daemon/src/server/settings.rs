@@ -9,6 +9,7 @@ use super::blobs::BlobStores;
 use super::{ServerConfig, logs};
 use crate::error::Error;
 use barque_operations::{Caller, Consistency, OperationError, Operations};
+use barque_proto::peer::v1::settings_service_server::SettingsServiceServer;
 use barque_replica::{AlarmKind, BLOB_KIND};
 use document::Document;
 use std::convert::Infallible;
@@ -142,6 +143,11 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// Returns the gRPC service through which the settings are read and changed.
+    pub(super) fn service(self: &Arc<Self>) -> SettingsServiceServer<Self> {
+        SettingsServiceServer::from_arc(Arc::clone(self))
+    }
+
     /// Applies the settings as far as this master knows them. `file` is the result of [`read_file`].
     pub(super) async fn start(
         operations: &Operations,
