@@ -21,7 +21,7 @@ for service, *case in [
     ("sts", "get_session_token", "GetSessionToken", "InvalidAction"),
     ("sns", "list_topics", "ListTopics", "InvalidAction"),
     ("ec2", "describe_hosts", "DescribeHosts", "UnsupportedOperation"),
-    ("efs", "describe_file_systems", "GET /2015-02-01/file-systems", "UnknownOperationException"),
+    ("batch", "describe_job_queues", "POST /v1/describejobqueues", "UnknownOperationException"),
     ("route53", "list_hosted_zones", "GET /2013-04-01/hostedzone", "InvalidAction"),
     ("s3", "list_buckets", "GET /", "InvalidAction"),
 ]:
