@@ -81,12 +81,13 @@ fn prolongs_outage(state: &State, task: &Task) -> Option<bool> {
         return Some(false);
     }
 
+    let has_replacement = live().any(|other| !other.is_terminating());
     let is_at_maximum =
         live().count() >= service.deployment_configuration.total_max(service.desired_count) as usize;
     let definition = state.task_definition(&task.definition)?;
     let holds_volume =
         state.persistent_volumes(&task.cluster, &definition.spec).any(|(key, _)| key.cluster().is_some());
-    Some(is_at_maximum || holds_volume)
+    Some(is_at_maximum && !has_replacement || holds_volume)
 }
 
 fn nodes_of<'a>(pass: &'a Pass, group: &'a Group) -> impl Iterator<Item = Sender> {
