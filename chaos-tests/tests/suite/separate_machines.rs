@@ -1,6 +1,7 @@
 //! Follows the installation guide and the runbooks verbatim, on machines that have their own network, file system
 //! and systemd. `cargo xtask machines` runs these tests.
 
+mod compose;
 mod fargate;
 mod file_systems;
 mod forwarding;
