@@ -21,8 +21,8 @@ use crate::network::BridgeConfig;
 use crate::network::interface::{bridge_name, mac_address, network_of_bridge};
 use crate::network::switch::Switch;
 
-/// Number of probes per peer. Hosts send about one ICMP error per second.
-const ATTEMPTS: usize = 4;
+/// Number of probes per peer. They span three ARP requests, and hosts send about one ICMP error per second.
+const ATTEMPTS: usize = 7;
 /// How long to wait for the replies to one round of probes.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Interval at which the wait for replies also checks for ICMP errors.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use barque_runtime::{Protocol, SecurityGroups, Traffic, TrafficPeer, TrafficRule};
 use barque_test_support::need::{Need, require};
+use barque_test_support::wait;
 use ipnet::Ipv4Net;
 use rtnetlink::LinkUnspec;
 use tokio::sync::watch;
@@ -119,12 +120,16 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
 
     set_up(hosts[0].pid(), tasks[0].pid(), 0, states[0].path().to_owned()).await;
     shell(1, "ip address add 192.0.2.2/24 dev wire; ip link set wire up").await;
-    assert_eq!(check(0).await, expected(1, PeerReachability::PortClosed));
-    assert_eq!(check(1).await, expected(0, PeerReachability::Replied), "before the first local task");
+    // A new link drops packets until the kernel has processed its carrier, which it defers under load.
+    let converge = async |number: usize, expected: OverlayStatus| {
+        wait::until_true(&format!("host {number} reports {expected:?}"), async || check(number).await == expected).await;
+    };
+    converge(0, expected(1, PeerReachability::PortClosed)).await;
+    converge(1, expected(0, PeerReachability::Replied)).await;
 
     shell(1, "ip address flush dev wire").await;
     set_up(hosts[1].pid(), tasks[1].pid(), 1, states[1].path().to_owned()).await;
-    assert_eq!(check(0).await, expected(1, PeerReachability::Replied));
+    converge(0, expected(1, PeerReachability::Replied)).await;
     let block = "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; \
                  add rule ip t c udp dport 4789 drop'";
     shell(0, block).await;
