@@ -41,6 +41,8 @@ pub(crate) enum Failure {
     Connect(#[source] io::Error),
     #[error("the target did not accept a connection in time")]
     ConnectTimeout,
+    #[error("the target's machine stopped acknowledging")]
+    Silent,
     #[error("the target closed the connection")]
     Closed,
     #[error("the target sent a malformed response")]
@@ -65,7 +67,7 @@ impl Failure {
             Self::Connect(_) | Self::Closed | Self::MalformedResponse | Self::Http2(_) | Self::Removed => {
                 StatusCode::BAD_GATEWAY
             }
-            Self::ConnectTimeout | Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
+            Self::ConnectTimeout | Self::Silent | Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
             Self::ClientTimeout => StatusCode::REQUEST_TIMEOUT,
             Self::MalformedBody => StatusCode::BAD_REQUEST,
         }

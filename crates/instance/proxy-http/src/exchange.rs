@@ -5,7 +5,7 @@ use crate::body::UploadProgress;
 use crate::error::Failure;
 use crate::server::Connection;
 use crate::timer::IdleTimer;
-use crate::{Lease, Listener, Metric};
+use crate::{Lease, Listener, Metric, Permit};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
@@ -30,6 +30,7 @@ pub(crate) struct Exchange {
     pub(crate) received_bytes: u64,
     pub(crate) sent_bytes: u64,
     pub(crate) log_entry: Option<Box<Entry>>,
+    pub(crate) stream_permit: Option<Permit>,
 }
 
 impl Exchange {
@@ -52,6 +53,7 @@ impl Exchange {
             received_bytes: 0,
             sent_bytes: 0,
             log_entry: None,
+            stream_permit: None,
         }
     }
 
@@ -70,7 +72,7 @@ impl Exchange {
 
     /// Waits until the request must be aborted.
     pub(crate) fn poll_expired(&mut self, context: &mut Context<'_>) -> Poll<Failure> {
-        self.lease.as_ref().map_or(Poll::Pending, |lease| self.timer.poll_expired(context, lease))
+        self.lease.as_ref().map_or(Poll::Pending, |lease| self.timer.poll_expired(context, lease, false))
     }
 
     pub(crate) fn status(&self) -> u16 {
@@ -128,7 +130,13 @@ impl RequestTimer {
     }
 
     /// Waits until the target is removed, no data has moved for the idle timeout, or the group's request timeout ends.
-    pub(crate) fn poll_expired(&mut self, context: &mut Context<'_>, lease: &Lease) -> Poll<Failure> {
+    /// A request that `may_move` to another target also stops waiting if the machine of its own goes silent.
+    pub(crate) fn poll_expired(
+        &mut self,
+        context: &mut Context<'_>,
+        lease: &Lease,
+        may_move: bool,
+    ) -> Poll<Failure> {
         let limit =
             Some(lease.settings.config.request_timeout_ms).filter(|ms| *ms > 0).map(Duration::from_millis);
         // Idle time never exceeds total time, so the shorter timeout can serve for both.
@@ -140,6 +148,9 @@ impl RequestTimer {
             let is_idle = ready!(idle.poll_sample(context, timeout, was_active));
             if lease.target.is_removed() {
                 return Poll::Ready(Failure::Removed);
+            }
+            if lease.detect_silence() && may_move {
+                return Poll::Ready(Failure::Silent);
             }
             if is_idle
                 && self.upload.as_ref().is_some_and(|upload| upload.is_waiting_for_client.load(Relaxed))

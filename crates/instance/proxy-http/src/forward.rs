@@ -74,17 +74,21 @@ async fn send(
     let mut tried: Vec<SocketAddr> = Vec::new();
     loop {
         let lease = &*exchange.lease.insert(next);
+        let may_move = lease.has_alternative && request.is_replayable() && tried.len() < RETRIES_MAX;
         let result = tokio::select! {
             biased;
             result = send_once(lease, request, rewriter) => result,
-            failure = poll_fn(|context| exchange.timer.poll_expired(context, lease)) => Err(failure),
+            failure = poll_fn(|context| exchange.timer.poll_expired(context, lease, may_move)) => Err(failure),
         };
+        lease.observe(None);
+
         let may_replay = rewriter.listener.is_service_connect() && request.is_replayable();
         let may_retry = match &result {
             Ok(response) if !matches!(response.status().as_u16(), 502..=504) => return result,
             Err(Failure::ClientTimeout | Failure::MalformedBody) => return result,
             Ok(_) => may_replay,
             Err(Failure::Timeout) => false,
+            Err(Failure::Silent) => true,
             Err(_) => may_replay || !request.is_sent,
         };
         lease.report_failure();

@@ -13,7 +13,7 @@
 //!
 //! - Every request that a target receives has passed the rules as one request. Its host and framing are written anew,
 //!   and the only tunnel is a WebSocket that the target accepted.
-//! - A request is sent twice only if it is idempotent and has no body.
+//! - A request is sent twice only if no target has processed it, or if it is idempotent and has no body.
 //! - After [`TargetGroup::update`] returns, a draining target gets no new [`Lease`], and
 //!   [`TargetGroup::busy_targets`] lists it until its last lease is dropped.
 //! - A pooled connection belongs to one registration. It never serves a later target at the same address.
@@ -26,6 +26,7 @@
 
 mod access_log;
 mod body;
+mod budget;
 mod cookie;
 mod counters;
 mod error;
@@ -40,9 +41,10 @@ mod timer;
 mod upstream;
 
 pub use access_log::AccessLog;
+pub use budget::{Budget, Holder, Permit};
 pub use counters::{Counters, Metric, OpenConnection};
 pub use error::ConfigError;
 pub use group::{Lease, RETRIES_MAX, TargetGroup};
 pub use listener::{Listener, NodeResources};
 pub use server::{Client, TlsInfo, serve};
-pub use upstream::{Connector, Stream, target_tls_config};
+pub use upstream::{Connected, Connector, Peer, Stream, target_tls_config};

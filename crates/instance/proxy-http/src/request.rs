@@ -2,9 +2,10 @@
 
 use crate::body::RequestBody;
 use crate::error::aws_status;
+use crate::server::framing::{RawHead, is_refused};
 use http::header::{CONTENT_TYPE, HOST, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
-use http::{HeaderValue, Method, StatusCode, Version};
+use http::{HeaderValue, Method, StatusCode, Uri, Version};
 use http_body::Body as _;
 use std::borrow::Cow;
 
@@ -16,6 +17,7 @@ const FORWARDED_ADDRESSES_MAX: usize = 30;
 /// A request whose head has been parsed.
 pub(crate) struct Request {
     pub(crate) head: Parts,
+    pub(crate) raw: Option<Box<RawHead>>,
     pub(crate) host: Host,
     pub(crate) body: RequestBody,
     /// The value of `X-Amzn-Trace-Id`, or empty.
@@ -30,12 +32,11 @@ pub(crate) struct Request {
 impl Request {
     pub(crate) fn new(head: Parts, host: Host, body: RequestBody) -> Self {
         let has_body = !body.is_end_stream();
-        Self { head, host, body, trace_id: Vec::new(), ambiguity: None, is_sent: false, has_body }
+        Self { head, raw: None, host, body, trace_id: Vec::new(), ambiguity: None, is_sent: false, has_body }
     }
 
-    /// Checks the head, sets `ambiguity`, and returns the head's size in bytes. `had_content_length` is true if
-    /// hyper may have dropped that header in favor of `Transfer-Encoding`.
-    pub(crate) fn validate(&mut self, had_content_length: bool) -> Result<usize, StatusCode> {
+    /// Checks the head, sets `ambiguity`, and returns the head's size in bytes.
+    pub(crate) fn validate(&mut self) -> Result<usize, StatusCode> {
         let Parts { method, headers, version, .. } = &self.head;
         if method == Method::TRACE {
             return Err(StatusCode::METHOD_NOT_ALLOWED);
@@ -69,7 +70,7 @@ impl Request {
         if addresses > FORWARDED_ADDRESSES_MAX {
             return Err(aws_status(463));
         }
-        if encodings == 1 && had_content_length {
+        if self.raw.as_ref().is_some_and(|raw| raw.has_both_framing_headers) {
             ambiguity = Some("BothTeClPresent");
         } else if self.has_body
             // An HTTP/2 client may end a request without content in a separate, empty frame.
@@ -86,7 +87,13 @@ impl Request {
         Ok(size)
     }
 
-    /// Returns the path and query as the client sent them. After an authority, the path can be empty.
+    /// Returns the path and query as the client sent them, even if they are not a valid URI.
+    pub(crate) fn raw_target(&self) -> &[u8] {
+        let raw = self.raw.as_ref().and_then(|raw| raw.target.split(|byte| *byte == b'#').next());
+        raw.filter(|target| target.starts_with(b"/")).unwrap_or(self.target().as_bytes())
+    }
+
+    /// Returns the path and query. After an authority, the path can be empty.
     pub(crate) fn target(&self) -> &str {
         self.head.uri.path_and_query().map_or("", |target| target.as_str())
     }
@@ -114,6 +121,19 @@ impl Request {
         };
         self.head.version == Version::HTTP_2 && self.head.headers.get(CONTENT_TYPE).is_some_and(suffix)
     }
+}
+
+/// Replaces the placeholders in a URI, with percent-encoded bytes if it would otherwise be invalid. Returns whether the
+/// result is valid.
+pub(crate) fn restore_uri(head: &mut Parts, raw: &RawHead) -> bool {
+    if raw.target.is_empty() {
+        return true;
+    }
+
+    let encode =
+        |byte: &u8| if is_refused(*byte) { format!("%{byte:02X}") } else { char::from(*byte).into() };
+    let encoded = || Uri::try_from(raw.target.iter().map(encode).collect::<String>());
+    Uri::try_from(raw.target.as_slice()).or_else(|_| encoded()).map(|uri| head.uri = uri).is_ok()
 }
 
 /// Returns the items of a comma-separated header value.

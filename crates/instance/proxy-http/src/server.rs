@@ -2,6 +2,7 @@
 
 mod activity;
 mod client;
+pub(crate) mod framing;
 mod handler;
 mod stream;
 mod tunnel;
@@ -41,6 +42,7 @@ pub(crate) struct Connection {
     pub(crate) id: u128,
     pub(crate) activity: Activity,
     route: Box<Route>,
+    heads: Mutex<framing::PendingHeads>,
     /// The WebSocket that takes over when hyper has sent the response.
     tunnel: Mutex<Option<Box<Tunnel>>>,
 }
@@ -67,6 +69,7 @@ where
         activity: Activity::new(listener.as_deref()),
         client,
         route: Box::new(route),
+        heads: Mutex::default(),
         tunnel: Mutex::new(None),
     });
     if let Some(listener) = listener {

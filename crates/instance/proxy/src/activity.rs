@@ -50,11 +50,11 @@ impl Activity {
 
     /// Records every segment that a TCP socket receives as activity, including keepalives, which carry no data.
     pub(crate) async fn follow_segments(&self, socket: RawFd, timeout: Duration) -> Infallible {
-        let mut previous = received_segments(socket);
+        let mut previous = tcp_info(socket).tcpi_segs_in;
         loop {
             tokio::time::sleep(timeout / SAMPLES_PER_TIMEOUT).await;
 
-            let current = received_segments(socket);
+            let current = tcp_info(socket).tcpi_segs_in;
             if std::mem::replace(&mut previous, current) != current {
                 self.record(0);
             }
@@ -62,16 +62,16 @@ impl Activity {
     }
 }
 
-/// Returns the number of segments that a TCP socket has received, or 0 if it is unknown.
+/// Returns the kernel's statistics of a TCP socket, which are 0 where they are unknown.
 #[expect(unsafe_code, reason = "neither rustix nor nix wraps TCP_INFO")]
-fn received_segments(socket: RawFd) -> u32 {
+pub(crate) fn tcp_info(socket: RawFd) -> libc::tcp_info {
     let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
 
     // SAFETY: The structure consists of integers, and the kernel writes at most `length` bytes to it.
     unsafe {
         let mut info: libc::tcp_info = std::mem::zeroed();
         libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, (&raw mut info).cast(), &raw mut length);
-        info.tcpi_segs_in
+        info
     }
 }
 

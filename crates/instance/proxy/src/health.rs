@@ -6,6 +6,7 @@ use crate::error::NodeError;
 use crate::group::Upstream;
 use crate::proxy::Context;
 use barque_proxy_api::{self as api, HealthCheck, Protocol, TargetHealth};
+use barque_proxy_http::Permit;
 use parking_lot::Mutex;
 use probe::Failure;
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ use tokio_util::task::AbortOnDropHandle;
 /// The interval for a target without a result, so that it receives traffic soon after it starts to listen.
 /// The additional checks do not count towards the unhealthy threshold.
 const INITIAL_INTERVAL: Duration = Duration::from_millis(500);
+/// The longest pause of a check that has found no free slot.
+const SLOT_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Checks the settings of a health check.
 pub(crate) fn validate(check: &HealthCheck) -> Result<(), NodeError> {
@@ -133,15 +136,28 @@ struct Checker {
 }
 
 impl Checker {
+    /// The targets that passed their last check have a share of their own, so that they wait for no silent ones.
+    async fn acquire_slot(&self, is_responsive: bool) -> Permit {
+        let holder = self.upstream.dialer.holder.peer(is_responsive, usize::MAX);
+        loop {
+            if let Some(permit) = self.context.probes.acquire(&holder) {
+                return permit;
+            }
+            tokio::time::sleep(SLOT_BACKOFF.mul_f64(rand::random())).await;
+        }
+    }
+
     async fn run(self) {
         let interval = Duration::from_millis(self.check.interval_ms.min(u32::MAX.into()));
         let mut due = Instant::now();
+        let mut is_responsive = false;
         loop {
-            let permit = self.context.probes.acquire().await;
+            let permit = self.acquire_slot(is_responsive).await;
             let started = Instant::now();
             // Boxed, so that a waiting target does not hold the memory of a connection.
             let outcome = Box::pin(probe::run(&self.upstream, self.address, &self.check)).await;
             drop(permit);
+            is_responsive = outcome.is_ok();
             if outcome.is_ok() || started >= due {
                 // The jitter spreads the checks of targets that were added together.
                 due = started + interval.mul_f64(1.0 - rand::random::<f64>() / 10.0);

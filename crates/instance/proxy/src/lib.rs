@@ -12,7 +12,8 @@
 //! - A client from outside the VPC reaches only listeners whose allowed sources include it.
 //! - A node that has a namespace connects from the machine's own only to host ports.
 //! - A draining target is reported as idle only if no proxy process has anything in flight to it.
-//! - The number of connections and flows is bounded, each has a timeout, and no node can take all of them.
+//! - The number of connections and flows is bounded, each has a timeout, and no node, listener, client or target can
+//!   take all of them.
 //! - The process that serves traffic can enter no namespace and, under root, sees only its own directory.
 //! - A port or host name stays with the listener that claimed it first.
 //!
@@ -21,8 +22,8 @@
 //!
 //! **Modules**
 //! - Configuration: `proxy`, `catalog`, `node`, `group`, `service`, `certificate`.
-//! - Traffic: `ports`, `routes`, `accept`, `limit`, `tcp`, `udp`, `activity`, `proxy_protocol`, `network`,
-//!   `health`.
+//! - Traffic: `ports`, `routes`, `accept`, `tcp`, `udp`, `activity`, `proxy_protocol`, `network`,
+//!   `target_stream`, `health`.
 //! - Processes: `process`, `confine`, `broker`, `control`, `handover`, `supervisor`.
 
 mod accept;
@@ -36,7 +37,6 @@ mod error;
 mod group;
 mod handover;
 mod health;
-mod limit;
 mod network;
 mod node;
 mod ports;
@@ -46,6 +46,7 @@ mod proxy_protocol;
 mod routes;
 mod service;
 mod supervisor;
+mod target_stream;
 mod tcp;
 mod udp;
 

@@ -1,7 +1,9 @@
 //! Opens sockets inside network namespaces.
 
 use crate::broker;
-use barque_proxy_http::{Connector, Stream};
+use crate::proxy::Context;
+use crate::target_stream::TargetStream;
+use barque_proxy_http::{Budget, Connected, Connector, Holder};
 use parking_lot::RwLock;
 use rustix::net::SocketType;
 use std::fs::File;
@@ -78,32 +80,33 @@ impl ReservedPorts {
     }
 }
 
-/// Opens a node's connections to its targets.
-#[derive(Debug, Default)]
+/// The namespace from which a node connects, or `None` while the node waits for it.
+pub(crate) type Origin = Arc<RwLock<Option<Namespace>>>;
+
+/// Opens a node's connections to the targets of one group.
+#[derive(Debug)]
 pub(crate) struct Dialer {
-    /// `None` while the node waits for its namespace.
-    namespace: Arc<RwLock<Option<Namespace>>>,
+    pub(crate) holder: Holder,
+    namespace: Origin,
     /// Whether the targets are host ports, which are reached from the machine's own namespace.
     uses_host_network: AtomicBool,
     reserved_ports: ReservedPorts,
+    http_connections: Arc<Budget>,
 }
 
 impl Dialer {
-    /// Returns a dialer for one target group. It follows the namespace of this one.
-    pub(crate) fn for_group(&self, reserved_ports: &ReservedPorts) -> Self {
+    pub(crate) fn new(holder: Holder, namespace: &Origin, context: &Context) -> Self {
         Self {
-            namespace: Arc::clone(&self.namespace),
-            reserved_ports: reserved_ports.clone(),
-            ..Self::default()
+            holder,
+            namespace: Arc::clone(namespace),
+            uses_host_network: AtomicBool::new(false),
+            reserved_ports: context.reserved_ports.clone(),
+            http_connections: Arc::clone(&context.target_connections),
         }
     }
 
     pub(crate) fn use_host_network(&self, is_used: bool) {
         self.uses_host_network.store(is_used, Ordering::Relaxed);
-    }
-
-    pub(crate) fn set_namespace(&self, namespace: Option<Namespace>) {
-        *self.namespace.write() = namespace;
     }
 
     fn socket(&self, address: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
@@ -133,7 +136,10 @@ impl Dialer {
 
 #[async_trait::async_trait]
 impl Connector for Dialer {
-    async fn connect(&self, address: SocketAddr) -> io::Result<Box<dyn Stream>> {
-        Ok(Box::new(self.tcp(address).await?))
+    async fn connect(&self, address: SocketAddr) -> io::Result<Connected> {
+        let permit = self.http_connections.acquire(&self.holder.peer(address, usize::MAX));
+        let permit = permit.ok_or(io::ErrorKind::QuotaExceeded)?;
+
+        Ok(TargetStream::observe(self.tcp(address).await?, permit))
     }
 }

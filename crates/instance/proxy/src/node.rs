@@ -4,17 +4,13 @@ use crate::catalog::Catalog;
 use crate::certificate::Certificate;
 use crate::error::NodeError;
 use crate::group::{Group, Upstream};
-use crate::limit::Share;
-use crate::network::{Dialer, Namespace};
+use crate::network::{Dialer, Namespace, Origin};
 use crate::proxy::Context;
 use crate::service::{Environment, Service};
 use barque_proxy_api::{self as api, ListenerError, NodeKind};
-use barque_proxy_http::{AccessLog, Counters, NodeResources};
+use barque_proxy_http::{AccessLog, Counters, Holder, NodeResources};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The limit for one task's Service Connect connections, so that it cannot exhaust the proxy.
-const TASK_CONNECTIONS_MAX: usize = 4096;
 
 /// A load balancer's node, or the Service Connect listeners of a task.
 #[derive(Default)]
@@ -30,10 +26,9 @@ pub(crate) struct Node {
     pub(crate) namespace_error: Option<String>,
     certificates: BTreeMap<String, Arc<Certificate>>,
     groups: BTreeMap<String, Group>,
-    dialer: Dialer,
+    origin: Origin,
     counters: Arc<Counters>,
     access_log: Option<Arc<AccessLog>>,
-    connections: Option<Arc<Share>>,
 }
 
 impl Node {
@@ -61,9 +56,12 @@ impl Node {
         if self.config == *config && self.certificates.iter().all(is_current) {
             return Ok(());
         }
-        let upstream = |id: &str| match self.groups.get(id) {
+        let upstream = |group_id: &str| match self.groups.get(group_id) {
             Some(group) => Arc::clone(&group.upstream),
-            None => Upstream::new(config.kind(), self.dialer.for_group(&context.reserved_ports)),
+            None => Upstream::new(
+                config.kind(),
+                Dialer::new(Holder::new(id, group_id, usize::MAX), &self.origin, context),
+            ),
         };
         let upstreams: BTreeMap<_, _> =
             group_ids.into_iter().map(|id| (id.to_owned(), upstream(id))).collect();
@@ -76,11 +74,7 @@ impl Node {
             counters: Arc::clone(&self.counters),
             access_log: access_log.clone(),
         };
-        let is_task = config.kind() == NodeKind::ServiceConnect;
-        let limit = if is_task { TASK_CONNECTIONS_MAX } else { usize::MAX };
-        let connections = self.connections.get_or_insert_with(|| Share::new(limit));
-        let environment =
-            Environment { id, node: config, catalog, upstreams: &upstreams, resources, connections };
+        let environment = Environment { id, node: config, catalog, upstreams: &upstreams, resources };
         let compile = |listener| Service::compile(listener, &environment).map(Arc::new);
         self.services = config.listeners.iter().map(compile).collect::<Result<_, _>>()?;
         let ids =
@@ -113,11 +107,11 @@ impl Node {
     /// Stops listening. The groups remain until [`Self::update_groups`] finds them idle.
     pub(crate) fn remove(&mut self) {
         if !self.config.task.is_empty() {
-            self.dialer.set_namespace(None);
+            *self.origin.write() = None;
         }
         let groups = std::mem::take(&mut self.groups);
-        let dialer = std::mem::take(&mut self.dialer);
-        *self = Self { groups, dialer, ..Self::default() };
+        let origin = std::mem::take(&mut self.origin);
+        *self = Self { groups, origin, ..Self::default() };
     }
 
     /// Opens the node's namespaces.
@@ -131,7 +125,8 @@ impl Node {
         if interface.is_empty() && task.is_empty() {
             let is_local = self.config.kind() == NodeKind::ServiceConnect;
             self.namespaces = is_local.then(Namespace::default).into_iter().collect();
-            return self.dialer.set_namespace(Some(Namespace::default()));
+            *self.origin.write() = Some(Namespace::default());
+            return;
         }
         let mut opened = Vec::<Namespace>::new();
         let mut cause = "it does not exist yet".to_owned();
@@ -149,7 +144,7 @@ impl Node {
         if self.namespaces.is_empty() {
             self.namespace_error = Some(format!("failed to enter the network of {interface}{task}: {cause}"));
         }
-        self.dialer.set_namespace(self.namespaces.first().cloned());
+        *self.origin.write() = self.namespaces.first().cloned();
     }
 
     /// Applies target changes. Returns whether the node has any group left.

@@ -5,28 +5,34 @@ use crate::network::ReservedPorts;
 use crate::node::Node;
 use crate::ports::Ports;
 use barque_proxy_api::{LocalUpdate, Namespaces, NodeStatus, ProxyConfig, ProxyStatus};
+use barque_proxy_http::Budget;
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-/// The limit for client connections and UDP flows together.
-const CONNECTIONS_MAX: usize = 32_768;
-/// The descriptors per allowed connection: the client's, the target's, and a reserve for pools and probes.
-const DESCRIPTORS_PER_CONNECTION: usize = 3;
-/// The limit for concurrent health checks.
-const PROBES_MAX: usize = 256;
+// Each budget has a maximum, and a divisor of the open file limit. Together they leave descriptors for listeners.
+/// Client connections and UDP flows. A TCP connection also has a descriptor for its target.
+const CONNECTIONS: (usize, usize) = (32_768, 3);
+/// HTTP connections to targets.
+const TARGET_CONNECTIONS: (usize, usize) = (65_536, 4);
+/// The streams of HTTP/2 clients, each of which can need a connection to a target.
+const STREAMS: (usize, usize) = (65_536, 6);
+/// Concurrent health checks.
+const PROBES: (usize, usize) = (2048, 16);
 
 /// What all nodes and connections of a proxy share.
 pub(crate) struct Context {
     /// The directory for access logs.
     pub(crate) dir: PathBuf,
-    pub(crate) connections: Arc<Semaphore>,
+    pub(crate) connections: Arc<Budget>,
+    pub(crate) target_connections: Arc<Budget>,
+    pub(crate) streams: Arc<Budget>,
+    pub(crate) probes: Arc<Budget>,
     pub(crate) reserved_ports: ReservedPorts,
-    pub(crate) probes: Semaphore,
     pub(crate) health_changed: Notify,
     /// The tasks of listening sockets, connections and flows.
     pub(crate) tasks: TaskTracker,
@@ -59,13 +65,17 @@ impl Proxy {
     #[must_use]
     pub fn new(dir: &Path) -> Self {
         let descriptors = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok());
-        let limit = CONNECTIONS_MAX.min(descriptors.unwrap_or(usize::MAX) / DESCRIPTORS_PER_CONNECTION);
+        let budget = |(max, divisor): (usize, usize)| {
+            Budget::new(max.min(descriptors.unwrap_or(usize::MAX) / divisor))
+        };
         let dropped = CancellationToken::new();
         let context = Context {
             dir: dir.to_owned(),
-            connections: Arc::new(Semaphore::new(limit)),
+            connections: budget(CONNECTIONS),
+            target_connections: budget(TARGET_CONNECTIONS),
+            streams: budget(STREAMS),
+            probes: budget(PROBES),
             reserved_ports: ReservedPorts::default(),
-            probes: Semaphore::new(PROBES_MAX),
             health_changed: Notify::new(),
             tasks: TaskTracker::new(),
             dropped: dropped.clone(),

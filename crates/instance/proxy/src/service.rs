@@ -4,9 +4,8 @@ use crate::catalog::Catalog;
 use crate::certificate::{self, Certificate};
 use crate::error::NodeError;
 use crate::group::Upstream;
-use crate::limit::Share;
 use barque_proxy_api::{self as api, NodeKind, PORT_CLAIM, Protocol, StickinessKind, rule};
-use barque_proxy_http::{Counters, Listener, NodeResources};
+use barque_proxy_http::{Counters, Holder, Listener, NodeResources};
 use ipnet::IpNet;
 use rustls::ServerConfig;
 use std::collections::BTreeMap;
@@ -17,6 +16,8 @@ use std::time::Duration;
 
 const TCP_IDLE_TIMEOUT: Duration = Duration::from_secs(350);
 const UDP_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The limit for one task's Service Connect connections.
+const TASK_CONNECTIONS_MAX: usize = 4096;
 
 /// What the listeners of a node share.
 pub(crate) struct Environment<'a> {
@@ -25,7 +26,6 @@ pub(crate) struct Environment<'a> {
     pub(crate) catalog: &'a Catalog,
     pub(crate) upstreams: &'a BTreeMap<String, Arc<Upstream>>,
     pub(crate) resources: NodeResources,
-    pub(crate) connections: &'a Arc<Share>,
 }
 
 /// A listener of a node.
@@ -51,8 +51,7 @@ pub(crate) struct Service {
     pub(crate) tls: Option<Arc<ServerConfig>>,
     pub(crate) handler: Handler,
     pub(crate) counters: Arc<Counters>,
-    /// The node's open connections and flows.
-    pub(crate) connections: Arc<Share>,
+    holder: Holder,
 }
 
 pub(crate) enum Handler {
@@ -96,6 +95,8 @@ impl Service {
         if node.kind() == NodeKind::ServiceConnect && !address.is_some_and(|address| address.is_loopback()) {
             return Err(NodeError::invalid("Service Connect address", &listener.address));
         }
+        let connections_max =
+            if node.kind() == NodeKind::ServiceConnect { TASK_CONNECTIONS_MAX } else { usize::MAX };
         Ok(Self {
             node: environment.id.to_owned(),
             kind: node.kind(),
@@ -113,8 +114,17 @@ impl Service {
             tls: tls_config(node, listener, certificates)?,
             handler,
             counters: Arc::clone(&environment.resources.counters),
-            connections: Arc::clone(environment.connections),
+            holder: Holder::new(environment.id, &listener.id, connections_max),
         })
+    }
+
+    /// Returns the holder of a client's connections or streams.
+    pub(crate) fn holder_for(&self, client: IpAddr, max: usize) -> Holder {
+        match client {
+            IpAddr::V4(address) => self.holder.peer(address, max),
+            // An IPv6 host can use every address of its network.
+            IpAddr::V6(address) => self.holder.peer(address.to_bits() >> 64, max),
+        }
     }
 }
 

@@ -2,12 +2,11 @@
 
 use crate::activity::Activity;
 use crate::group::Upstream;
-use crate::limit::Permit;
 use crate::ports::Port;
 use crate::proxy_protocol;
 use crate::service::{Forward, Handler, Service};
 use barque_proxy_api::GroupSettings;
-use barque_proxy_http::{Lease, Metric};
+use barque_proxy_http::{Lease, Metric, Permit};
 use parking_lot::Mutex;
 use rustix::net::{RecvFlags, SendFlags};
 use std::cell::RefCell;
@@ -81,12 +80,13 @@ impl Relay {
     fn open(self: &Arc<Self>, peer: SocketAddr, service: &Service, forward: &Forward) -> Option<Arc<Flow>> {
         let mut flows = self.flows.lock();
         let total = &self.port.context.connections;
+        let holder = service.holder_for(peer.ip(), usize::MAX);
 
         // The flows leave as many connections free as they take, because only they can make room.
-        let has_room = flows.len() < FLOWS_MAX.min(total.available_permits());
-        let permit = has_room.then(|| service.connections.acquire(total)).flatten().or_else(|| {
+        let has_room = flows.len() < FLOWS_MAX.min(total.free());
+        let permit = has_room.then(|| total.acquire(&holder)).flatten().or_else(|| {
             evict_idlest(&mut flows);
-            service.connections.acquire(total)
+            total.acquire(&holder)
         });
         if permit.is_none() {
             service.counters.add(Metric::RejectedConnectionCount, 1);

@@ -4,7 +4,7 @@
 //! The target has its own strict parser, and checks that each request that it finds has passed the rules.
 
 use barque_proxy_api as api;
-use barque_proxy_http::{Client, Connector, Listener, NodeResources, Stream, TargetGroup, serve};
+use barque_proxy_http::{Client, Connected, Connector, Listener, NodeResources, TargetGroup, serve};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
@@ -41,7 +41,8 @@ async fn exchange(data: &[u8], separator: &[u8]) {
     let local = ([192, 0, 2, 2], PORT).into();
     let client = async {
         let route = move |_: Option<&str>| Some(listener.clone());
-        let serving = serve(far, Client { peer, local, tls: None }, route, CancellationToken::new());
+        let serving =
+            serve(far, Client { peer, local, tls: None, streams: None }, route, CancellationToken::new());
         let mut sink = tokio::io::sink();
         let _ = tokio::join!(serving, writer.write_all(requests), tokio::io::copy(&mut reader, &mut sink));
         assert_eq!(group.in_flight(), 0);
@@ -80,10 +81,10 @@ struct Pipes(mpsc::Sender<DuplexStream>);
 
 #[async_trait::async_trait]
 impl Connector for Pipes {
-    async fn connect(&self, _: SocketAddr) -> std::io::Result<Box<dyn Stream>> {
+    async fn connect(&self, _: SocketAddr) -> std::io::Result<Connected> {
         let (near, far) = duplex(23);
         self.0.send(far).await.map_err(std::io::Error::other)?;
-        Ok(Box::new(near))
+        Ok((Box::new(near), None))
     }
 }
 

@@ -3,8 +3,9 @@
 use super::Settings;
 use super::outlier::Outlier;
 use crate::cookie::stable_id;
-use crate::upstream::Pool;
+use crate::upstream::{Peer, Pool};
 use barque_proxy_api::NodeKind;
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -105,7 +106,9 @@ pub struct Lease {
     pub(crate) settings: Arc<Settings>,
     resets: usize,
     /// Whether another target was available for a retry when this one was selected.
-    has_alternative: bool,
+    pub(crate) has_alternative: bool,
+    /// The peer of the connection on which a request waits for the head of its response.
+    peer: Mutex<Option<Arc<dyn Peer>>>,
 }
 
 impl Lease {
@@ -116,6 +119,7 @@ impl Lease {
             settings: settings.clone(),
             resets: target.resets.load(SeqCst),
             has_alternative,
+            peer: Mutex::new(None),
         }
     }
 
@@ -158,10 +162,28 @@ impl Lease {
         let connected = tokio::time::timeout(timeout, connecting).await.ok();
 
         if connected.is_none() {
-            self.target.outlier.record_silence();
-            self.target.pool.clear();
+            self.avoid_target();
         }
         connected
+    }
+
+    pub(crate) fn observe(&self, peer: Option<Arc<dyn Peer>>) {
+        *self.peer.lock() = peer;
+    }
+
+    /// Returns whether the observed peer has gone silent, and then has the group avoid the target for a while.
+    pub(crate) fn detect_silence(&self) -> bool {
+        let is_silent = self.peer.lock().as_ref().is_some_and(|peer| peer.is_silent());
+
+        if is_silent {
+            self.avoid_target();
+        }
+        is_silent
+    }
+
+    fn avoid_target(&self) {
+        self.target.outlier.record_silence();
+        self.target.pool.clear();
     }
 
     /// Records a failure of the target. Service Connect ejects a target that fails repeatedly.

@@ -19,8 +19,6 @@ pub(crate) struct Activity {
     /// The requests that wait for the head of their response. Their own timers limit them.
     waiting_requests: AtomicUsize,
     has_partial_head: AtomicBool,
-    /// Whether a block of lines had both `Content-Length` and `Transfer-Encoding`.
-    pub(super) has_both_framing_headers: AtomicBool,
     pub(super) is_tunnel: AtomicBool,
     /// Whether the body of a request may not have been read to its end.
     pub(crate) has_unread_body: AtomicBool,
@@ -56,10 +54,14 @@ impl Activity {
 
     /// Records HTTP/1.1 input. Only the first bytes of a head count, so a client cannot prolong it by trickling.
     pub(super) fn record_input(&self) {
-        if self.requests.load(Relaxed) == 0 && !self.has_partial_head() {
+        if !self.has_requests() && !self.has_partial_head() {
             self.has_partial_head.store(true, Relaxed);
             self.touch();
         }
+    }
+
+    pub(super) fn has_requests(&self) -> bool {
+        self.requests.load(Relaxed) > 0
     }
 
     pub(super) fn has_partial_head(&self) -> bool {

@@ -1,7 +1,9 @@
 //! What is known about a client before its first request.
 
+use crate::{Budget, Holder};
 use rustls::{CipherSuite, ProtocolVersion};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// The endpoints and security of a client's connection.
 #[derive(Debug, Clone)]
@@ -12,6 +14,8 @@ pub struct Client {
     pub local: SocketAddr,
     /// `None` for plain HTTP.
     pub tls: Option<TlsInfo>,
+    /// What limits the client's HTTP/2 streams across its connections. A stream beyond the limit gets 503.
+    pub streams: Option<(Arc<Budget>, Holder)>,
 }
 
 impl Client {

@@ -7,7 +7,7 @@ use crate::body::{RequestBody, ResponseBody, Source};
 use crate::exchange::Exchange;
 use crate::forward::forward;
 use crate::listener::Action;
-use crate::request::{Host, Request};
+use crate::request::{Host, Request, restore_uri};
 use crate::{Listener, headers};
 use barque_proxy_api::{DesyncMode, NodeKind};
 use http::header::{CONNECTION, CONTENT_LENGTH, LOCATION, UPGRADE};
@@ -22,10 +22,20 @@ pub(super) async fn handle(
     connection: Arc<Connection>,
     request: http::Request<Incoming>,
 ) -> Result<Response<ResponseBody>, Infallible> {
-    let (head, body) = request.into_parts();
-    let host = Host::of(&head);
+    let (mut head, body) = request.into_parts();
+    let is_http2 = head.version == Version::HTTP_2;
+    let raw = if is_http2 { Some(None) } else { connection.heads.lock().pop_front() };
+    let is_intact =
+        raw.as_ref().is_some_and(|raw| raw.as_ref().is_none_or(|raw| restore_uri(&mut head, raw)));
+
+    let streams = connection.client.streams.as_ref().filter(|_| is_http2);
+    let stream_permit = streams.map(|(budget, holder)| budget.acquire(holder));
+    let is_within_limit = !matches!(stream_permit, Some(None));
+
+    let host = Host::of(&head).filter(|_| is_intact);
     let name = host.as_ref().map(Host::canonical_name);
-    let Some(listener) = (connection.route)(name.as_deref().filter(|name| !name.is_empty())) else {
+    let listener = (connection.route)(name.as_deref().filter(|name| !name.is_empty()));
+    let Some(listener) = listener.filter(|_| is_within_limit) else {
         let mut response = Source::status_page(StatusCode::SERVICE_UNAVAILABLE);
         request_close(head.version, &mut response);
         return Ok(response.map(|source| ResponseBody { source, exchange: None }));
@@ -37,7 +47,9 @@ pub(super) async fn handle(
         );
     let has_valid_host = host.is_some();
     let mut request = Request::new(head, host.unwrap_or_default(), RequestBody::new(body, &connection));
+    request.raw = raw.flatten();
     let mut exchange = Exchange::new(connection, listener.clone(), request.body.progress());
+    exchange.stream_permit = stream_permit.flatten();
 
     let result = match admit(&mut request, &mut exchange, has_valid_host) {
         Err(status) => Err(status),
@@ -67,7 +79,7 @@ fn default_host(listener: &Listener, connection: &Connection) -> Option<Host> {
 /// Validates a request, and starts its trace and its log entry.
 fn admit(request: &mut Request, exchange: &mut Exchange, has_valid_host: bool) -> Result<(), StatusCode> {
     let listener = &exchange.listener;
-    let size = request.validate(exchange.connection.activity.has_both_framing_headers.load(Relaxed));
+    let size = request.validate();
     if listener.kind == NodeKind::Application {
         request.trace_id = headers::trace_id(&request.head.headers);
     }

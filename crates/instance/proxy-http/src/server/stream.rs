@@ -1,6 +1,7 @@
 //! Observes the bytes between a client and hyper.
 
 use super::Connection;
+use super::framing::Scanner;
 use crate::Stream;
 use std::io;
 use std::pin::Pin;
@@ -16,6 +17,8 @@ const HTTP2_PREFIX: &[u8] = b"PRI * HTTP/2";
 /// How long input is discarded before a close, in all and without a byte. These are nginx's defaults.
 const LINGER_MAX: Duration = Duration::from_secs(30);
 const LINGER_IDLE_MAX: Duration = Duration::from_secs(5);
+/// The end of the input within this time after a request is a half-close. Later, it means that the client has left.
+const HALF_CLOSE_DELAY_MAX: Duration = Duration::from_millis(500);
 
 pub(super) struct ClientStream<S> {
     inner: S,
@@ -23,14 +26,24 @@ pub(super) struct ClientStream<S> {
     /// Bytes that were read to detect the protocol.
     peeked: Vec<u8>,
     /// `None` for HTTP/2, where only requests and their bodies count as activity.
-    scanner: Option<FramingScanner>,
+    scanner: Option<Scanner>,
+    last_input_at: Instant,
+    is_half_closed: bool,
     /// Once the sending side is closed: the idle timer, and the time beyond which it is not postponed.
     linger: Option<(Pin<Box<Sleep>>, Instant)>,
 }
 
 impl<S: Stream> ClientStream<S> {
     pub(super) fn new(inner: S, connection: Arc<Connection>) -> Self {
-        Self { inner, connection, peeked: Vec::new(), scanner: Some(FramingScanner::default()), linger: None }
+        Self {
+            inner,
+            connection,
+            peeked: Vec::new(),
+            scanner: Some(Scanner::default()),
+            last_input_at: Instant::now(),
+            is_half_closed: false,
+            linger: None,
+        }
     }
 
     pub(super) async fn has_http2_preface(&mut self) -> bool {
@@ -74,7 +87,7 @@ impl<S: Stream> AsyncRead for ClientStream<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { inner, connection, peeked, scanner, .. } = self.get_mut();
+        let Self { inner, connection, peeked, scanner, last_input_at, is_half_closed, .. } = self.get_mut();
         let start = buffer.filled().len();
         if peeked.is_empty() {
             ready!(Pin::new(inner).poll_read(context, buffer))?;
@@ -85,9 +98,20 @@ impl<S: Stream> AsyncRead for ClientStream<S> {
         if activity.is_tunnel.load(Relaxed) {
             activity.touch();
         } else if let Some(scanner) = scanner {
-            activity.record_input();
-            if scanner.scan(&buffer.filled()[start..]) {
-                activity.has_both_framing_headers.store(true, Relaxed);
+            let mut heads = connection.heads.lock();
+
+            if buffer.filled().len() > start {
+                *last_input_at = Instant::now();
+                activity.record_input();
+                scanner.scan(&mut buffer.filled_mut()[start..], &mut heads);
+                return Poll::Ready(Ok(()));
+            }
+
+            // The end of the input makes hyper abandon a request. It reads again after each response.
+            *is_half_closed |=
+                scanner.is_between_requests() && last_input_at.elapsed() < HALF_CLOSE_DELAY_MAX;
+            if *is_half_closed && (!heads.is_empty() || activity.has_requests()) {
+                return Poll::Pending;
             }
         }
         Poll::Ready(Ok(()))
@@ -124,55 +148,5 @@ impl<S: Stream> AsyncWrite for ClientStream<S> {
             ready!(self.poll_linger(context));
         }
         Poll::Ready(Ok(()))
-    }
-}
-
-/// Finds blocks of lines that have both framing headers, which hyper hides by dropping `Content-Length`.
-///
-/// It does not know where heads are, so a body that quotes such a head also matches. That errs on the safe side: a
-/// chunked request on the same connection then counts as ambiguous.
-#[derive(Default)]
-struct FramingScanner {
-    /// The start of the current line.
-    line: [u8; 18],
-    line_length: usize,
-    has_length: bool,
-    has_encoding: bool,
-}
-
-impl FramingScanner {
-    fn scan(&mut self, mut input: &[u8]) -> bool {
-        let mut has_both = false;
-        loop {
-            let end = memchr::memchr(b'\n', input);
-            let kept = end.unwrap_or(input.len()).min(self.line.len() - self.line_length);
-            self.line[self.line_length..][..kept].copy_from_slice(&input[..kept]);
-            self.line_length += kept;
-            let Some(end) = end else { return has_both };
-            input = &input[end + 1..];
-            let line = &self.line[..std::mem::take(&mut self.line_length)];
-            let starts_with =
-                |name: &[u8]| line.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name));
-            let is_blank = matches!(line, b"" | b"\r");
-            self.has_length = !is_blank && (self.has_length || starts_with(b"content-length:"));
-            self.has_encoding = !is_blank && (self.has_encoding || starts_with(b"transfer-encoding:"));
-            has_both |= self.has_length && self.has_encoding;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn scanner_is_independent_of_read_boundaries() {
-        let together = "POST / HTTP/1.1\r\nCONTENT-length: 1\r\nA: b\r\nTransfer-Encoding: chunked\r\n\r\n";
-        for (input, expected) in [(together.to_owned(), true), (together.replace("A: b", ""), false)] {
-            for size in 1..=input.len() {
-                let mut scanner = FramingScanner::default();
-                assert_eq!(input.as_bytes().chunks(size).any(|chunk| scanner.scan(chunk)), expected);
-            }
-        }
     }
 }

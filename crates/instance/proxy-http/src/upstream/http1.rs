@@ -7,7 +7,7 @@
 mod decode;
 mod encode;
 
-use super::{Stream, connect, with_connect_timeout};
+use super::{Connected, Peer, Stream, connect, with_connect_timeout};
 use crate::Lease;
 use crate::body::{NextFrame, Source};
 use crate::error::Failure;
@@ -30,6 +30,7 @@ const READ_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) struct Connection {
     pub(crate) stream: Box<dyn Stream>,
+    peer: Option<Arc<dyn Peer>>,
     /// What was read but not yet decoded.
     pub(crate) unread: Bytes,
     buffer: BytesMut,
@@ -37,8 +38,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    fn new(stream: Box<dyn Stream>) -> Self {
-        Self { stream, unread: Bytes::new(), buffer: BytesMut::new(), read_size: READ_BYTES_MIN }
+    fn new((stream, peer): Connected) -> Self {
+        Self { stream, peer, unread: Bytes::new(), buffer: BytesMut::new(), read_size: READ_BYTES_MIN }
     }
 
     /// Returns whether the target has neither closed an idle connection nor written to it. The runtime already knows
@@ -88,6 +89,7 @@ pub(crate) async fn send(
             Some(connection) => connection,
             None => Connection::new(Box::pin(with_connect_timeout(lease, connect(lease, false))).await?),
         };
+        lease.observe(connection.peer.clone());
         if connection.stream.write_all(&head).await.is_err() {
             if is_reused {
                 continue;
@@ -213,7 +215,7 @@ impl Drop for Transfer {
             && connection.unread.is_empty()
         {
             if connection.read_size > READ_BYTES_MIN {
-                connection = Connection::new(connection.stream);
+                connection = Connection::new((connection.stream, connection.peer));
             }
             self.target.pool.put_http1(connection, expiry);
         }

@@ -1,7 +1,7 @@
 //! Requests to HTTP/2 and gRPC targets.
 
 use super::replay::Replay;
-use super::{connect, with_connect_timeout};
+use super::{Peer, connect, with_connect_timeout};
 use crate::Lease;
 use crate::body::Source;
 use crate::error::Failure;
@@ -26,11 +26,14 @@ const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// The connections to one target on which a request is tried.
 const ATTEMPTS_MAX: usize = 3;
 
-pub(crate) struct Connection(SendRequest<Replay>);
+pub(crate) struct Connection {
+    sender: SendRequest<Replay>,
+    peer: Option<Arc<dyn Peer>>,
+}
 
 impl Connection {
     pub(super) fn is_closed(&self) -> bool {
-        self.0.is_closed()
+        self.sender.is_closed()
     }
 }
 
@@ -56,10 +59,11 @@ pub(crate) async fn send(
         };
         let outgoing = translate(lease, request, rewriter).map_err(|_| Failure::MalformedBody)?;
         let body = outgoing.body().clone();
+        lease.observe(connection.peer.clone());
         request.is_sent = true;
         attempts += 1;
 
-        let mut error = match connection.0.clone().try_send_request(outgoing).await {
+        let mut error = match connection.sender.clone().try_send_request(outgoing).await {
             Ok(mut response) => {
                 body.commit();
                 *response.version_mut() = Version::HTTP_11;
@@ -104,19 +108,19 @@ async fn open(lease: &Lease, expiry: Instant) -> io::Result<Arc<Connection>> {
     if let Some(connection) = pool.share_http2(expiry) {
         return Ok(connection);
     }
-    let stream = TokioIo::new(connect(lease, true).await?);
+    let (stream, peer) = connect(lease, true).await?;
     let (sender, driver) = Builder::new(TokioExecutor::new())
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         // With a smaller window, the streams of slow clients would stall those of others.
         .initial_connection_window_size(STREAM_WINDOW_BYTES * STREAMS_MAX as u32)
         .max_send_buf_size(64 << 10)
         .max_header_list_size(32 << 10)
-        .handshake(stream)
+        .handshake(TokioIo::new(stream))
         .await
         .map_err(io::Error::other)?;
     // The task ends when the connection has left the pool and its last stream has ended. Its errors reach the streams.
     TokioExecutor::new().execute(driver);
-    let connection = Arc::new(Connection(sender));
+    let connection = Arc::new(Connection { sender, peer });
     pool.add_http2(&connection, expiry);
     Ok(connection)
 }

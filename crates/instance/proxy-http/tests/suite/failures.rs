@@ -197,3 +197,32 @@ async fn service_connect_retries_and_limits_requests() {
     assert_eq!(client.call("GET /", "").await.status(), 504);
     wait::until_true("no request is in flight", async || balancer.web().in_flight() == 0).await;
 }
+
+#[tokio::test]
+async fn only_a_replayable_request_leaves_a_machine_that_has_gone_silent() {
+    for (start, expected) in [("GET /", "other"), ("POST /", "late")] {
+        let (mut balancer, target) = Balancer::manual().await;
+        balancer.set_group("web", &group(&[target.address(), named("other").await]));
+
+        let mut client = balancer.client().await;
+        client.start(start, "").await;
+        let mut upstream = tokio::select! {
+            upstream = target.accept() => upstream,
+            _ = client.receive() => {
+                client.start(start, "").await;
+                target.accept().await
+            }
+        };
+        upstream.receive().await;
+        crate::fixture::DEAD.lock().push(target.address());
+
+        let is_avoided = async || (0..4).all(|_| balancer.web().select(None, &[]).unwrap().key() == "1");
+        wait::until_true("the group avoids the target", is_avoided).await;
+        crate::fixture::DEAD.lock().clear();
+
+        if expected == "late" {
+            upstream.reply("", "late").await;
+        }
+        assert_eq!(client.receive().await.body, expected);
+    }
+}

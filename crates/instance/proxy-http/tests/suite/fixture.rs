@@ -2,7 +2,9 @@
 
 use crate::wire::{Manual, Wire, listen, tls_acceptor};
 use barque_proxy_api as api;
-use barque_proxy_http::{Client, Connector, Listener, NodeResources, Stream, TargetGroup, TlsInfo, serve};
+use barque_proxy_http::{
+    Client, Connected, Connector, Listener, NodeResources, Peer, Stream, TargetGroup, TlsInfo, serve,
+};
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,18 +18,29 @@ pub(crate) const REFUSING: SocketAddr =
 /// An address whose machine is dead, so that a connection is neither accepted nor refused.
 pub(crate) const SILENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 2);
 
+/// The targets whose machines count as dead on the connections that are open.
+pub(crate) static DEAD: Mutex<Vec<SocketAddr>> = Mutex::new(Vec::new());
+
+struct Machine(SocketAddr);
+
+impl Peer for Machine {
+    fn is_silent(&self) -> bool {
+        DEAD.lock().contains(&self.0)
+    }
+}
+
 pub(crate) struct Loopback;
 
 #[async_trait::async_trait]
 impl Connector for Loopback {
-    async fn connect(&self, address: SocketAddr) -> std::io::Result<Box<dyn Stream>> {
+    async fn connect(&self, address: SocketAddr) -> std::io::Result<Connected> {
         if address == SILENT {
             std::future::pending::<()>().await;
         }
 
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Box::new(stream))
+        Ok((Box::new(stream), Some(Arc::new(Machine(address)))))
     }
 }
 
@@ -62,8 +75,13 @@ impl Balancer {
                         }
                         None => (None, Box::new(stream)),
                     };
-                    serve(stream, Client { peer, local, tls }, move |_| current.lock().clone(), shutdown)
-                        .await;
+                    serve(
+                        stream,
+                        Client { peer, local, tls, streams: None },
+                        move |_| current.lock().clone(),
+                        shutdown,
+                    )
+                    .await;
                 }
             })
         };

@@ -203,3 +203,24 @@ async fn http2_get_with_content_is_ambiguous() {
     let request = Request::get("https://web/").body(Full::from("GET /admin HTTP/1.1\r\nHost: web\r\n\r\n"));
     assert_eq!(within(client.send_request(request.unwrap())).await.unwrap().status(), 400);
 }
+
+#[tokio::test]
+async fn target_receives_the_request_target_and_header_names_as_sent() {
+    let (balancer, target) = Balancer::manual().await;
+    let mut client = balancer.client().await;
+    let start = "GET /<a>?q={\"a\":1}&b>1";
+    client.start(start, "SOAPAction: x\r\nx-lower: y\r\n").await;
+
+    let head = target.accept().await.receive().await.head;
+    assert!(head.starts_with(start) && head.contains("\nSOAPAction: x\r\nx-lower: y"), "{head}");
+}
+
+#[tokio::test]
+async fn half_closing_client_receives_its_responses() {
+    let balancer = Balancer::new(&crate::fixture::group(&[crate::wire::named("a").await])).await;
+    let mut client = balancer.client().await;
+    client.send(&"GET / HTTP/1.1\r\nHost: web\r\n\r\n".repeat(2)).await;
+    client.0.shutdown().await.unwrap();
+
+    assert_eq!(client.rest().await.matches("200 OK").count(), 2);
+}

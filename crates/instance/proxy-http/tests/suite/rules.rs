@@ -160,6 +160,8 @@ async fn requests_are_logged_and_counted() {
     client.receive().await;
     client.start("GET /abandoned", "").await;
     upstream.receive().await;
+    // So soon after the request, only a reset tells a departure from a half-close.
+    client.0.get_ref().set_zero_linger().unwrap();
     drop(client);
     assert_eq!(upstream.rest().await, "", "the request to the target is canceled");
 

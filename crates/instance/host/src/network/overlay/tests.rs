@@ -122,7 +122,10 @@ async fn probe_distinguishes_open_closed_and_blocked_ports() {
     shell(1, "ip address add 192.0.2.2/24 dev wire; ip link set wire up").await;
     // A new link drops packets until the kernel has processed its carrier, which it defers under load.
     let converge = async |number: usize, expected: OverlayStatus| {
-        wait::until_true(&format!("host {number} reports {expected:?}"), async || check(number).await == expected).await;
+        wait::until_true(&format!("host {number} reports {expected:?}"), async || {
+            check(number).await == expected
+        })
+        .await;
     };
     converge(0, expected(1, PeerReachability::PortClosed)).await;
     converge(1, expected(0, PeerReachability::Replied)).await;

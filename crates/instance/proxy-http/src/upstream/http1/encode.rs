@@ -5,6 +5,7 @@ use crate::body::RequestBody;
 use crate::error::Failure;
 use crate::headers::Rewriter;
 use crate::request::Request;
+use crate::server::framing::title_case;
 use bytes::buf::Chain;
 use bytes::{Buf, Bytes};
 use http::Method;
@@ -18,22 +19,23 @@ use tokio::io::AsyncWrite as _;
 pub(super) fn head(request: &Request, rewriter: Rewriter<'_>) -> Vec<u8> {
     let mut head = Vec::with_capacity(1024);
     let method = &request.head.method;
-    let target = request.target();
-    let separator = if target.starts_with('?') { " /" } else { " " };
-    for part in
-        [method.as_str(), separator, target, " HTTP/1.1\r\nHost: "].into_iter().chain(rewriter.host(request))
-    {
+    let target = request.raw_target();
+    head.extend_from_slice(method.as_str().as_bytes());
+    head.extend_from_slice(if target.starts_with(b"?") { b" /" } else { b" " });
+    head.extend_from_slice(target);
+
+    for part in [" HTTP/1.1\r\nHost: "].into_iter().chain(rewriter.host(request)).chain(["\r\n"]) {
         head.extend_from_slice(part.as_bytes());
     }
-    head.extend_from_slice(b"\r\n");
-    rewriter.for_each_header(request, |name, value| write_header(&mut head, name, value));
+    rewriter.for_each_header(request, |name, value| write_header(&mut head, request, name, value));
+
     let declares_length = || {
         matches!(*method, Method::POST | Method::PUT | Method::PATCH)
             || request.head.headers.contains_key(CONTENT_LENGTH)
     };
     match request.body.size_hint().exact() {
         Some(0) if !declares_length() => {}
-        Some(length) => write_header(&mut head, "content-length", length.to_string().as_bytes()),
+        Some(length) => write_header(&mut head, request, "content-length", length.to_string().as_bytes()),
         None => head.extend_from_slice(b"Transfer-Encoding: chunked\r\n"),
     }
     if request.is_websocket() {
@@ -45,12 +47,12 @@ pub(super) fn head(request: &Request, rewriter: Rewriter<'_>) -> Vec<u8> {
     head
 }
 
-/// Writes a header with its name in title case, which some applications expect.
-fn write_header(head: &mut Vec<u8>, name: &str, value: &[u8]) {
-    let mut previous = b'-';
-    head.extend(name.bytes().map(|byte| {
-        if std::mem::replace(&mut previous, byte) == b'-' { byte.to_ascii_uppercase() } else { byte }
-    }));
+/// Writes a header with the client's spelling of its name or else in title case, because some applications depend on it.
+fn write_header(head: &mut Vec<u8>, request: &Request, name: &str, value: &[u8]) {
+    match request.raw.as_ref().and_then(|raw| raw.spelling(name)) {
+        Some(spelling) => head.extend_from_slice(spelling.as_bytes()),
+        None => head.extend(title_case(name.as_bytes())),
+    }
     head.extend_from_slice(b": ");
     head.extend_from_slice(value);
     head.extend_from_slice(b"\r\n");
