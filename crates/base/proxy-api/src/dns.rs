@@ -61,7 +61,7 @@ impl RecordSet {
     fn diff(&self, new: &Self) -> Self {
         let changed = new.endpoints.iter().filter(|(id, endpoint)| self.endpoints.get(*id) != Some(endpoint));
         Self {
-            endpoints: changed.map(|(id, endpoint)| (id.clone(), *endpoint)).collect(),
+            endpoints: changed.map(|(id, endpoint)| (id.clone(), endpoint.clone())).collect(),
             removed_endpoints: removed(&self.endpoints, &new.endpoints),
             ..*new
         }

@@ -15,6 +15,7 @@
 
 pub mod dns;
 
+mod addresses;
 mod claim;
 mod link;
 mod update;
@@ -30,6 +31,7 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/barque.proxy.v1.rs"));
 }
 
+pub use addresses::FurtherAddresses;
 pub use claim::PORT_CLAIM;
 pub use generated::*;
 pub use link::ProxyLink;

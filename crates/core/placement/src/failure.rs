@@ -48,6 +48,8 @@ pub enum FilterFailure {
     PortInUse(Port),
     /// The host reserves a required port.
     PortReserved(Port),
+    /// A load balancer listens on a required port, or may still send it the traffic of another service.
+    PortOfLoadBalancer(Port),
     /// The instance has reached its network interface limit.
     NoInterface,
     /// The instance is in none of the task's subnets.
@@ -81,7 +83,7 @@ impl FilterFailure {
             Self::Memory { .. } => "RESOURCE:MEMORY",
             Self::Device { kind: ResourceType::Gpu, .. } => "RESOURCE:GPU",
             Self::Device { kind: ResourceType::NeuronDevice, .. } => "RESOURCE:NEURON_DEVICE",
-            Self::PortInUse(_) | Self::PortReserved(_) => "RESOURCE:PORTS",
+            Self::PortInUse(_) | Self::PortReserved(_) | Self::PortOfLoadBalancer(_) => "RESOURCE:PORTS",
             Self::NoInterface => "RESOURCE:ENI",
             Self::OutsideSubnets => "LOCATION",
             Self::FargateOnly | Self::Attribute(_) => "ATTRIBUTE",
@@ -105,6 +107,7 @@ impl FilterFailure {
             | Self::FullDisk
             | Self::PortInUse(_)
             | Self::PortReserved(_)
+            | Self::PortOfLoadBalancer(_)
             | Self::NoInterface
             | Self::OutsideSubnets
             | Self::FargateOnly
@@ -124,6 +127,9 @@ impl FilterFailure {
                 Some("add a subnet in a zone that has instances, or join a host with `--zone`")
             }
             Self::PortReserved(_) => Some("use another host port, or change an agent's `reserved_ports`"),
+            Self::PortOfLoadBalancer(_) => {
+                Some("use another host port, or join a host without an `ingress_address`")
+            }
             Self::Attribute(attribute) => barque_model::capability::remedy(&attribute.name),
             Self::NotMember { .. } => {
                 Some("change the constraint, or add the attribute to an agent's `attributes`")
@@ -152,6 +158,7 @@ impl FilterFailure {
             Self::Device { kind, .. } => kind.to_string(),
             Self::PortInUse(port) => format!("port {port} taken"),
             Self::PortReserved(port) => format!("port {port} reserved"),
+            Self::PortOfLoadBalancer(port) => format!("port {port} used by a load balancer"),
             Self::NoInterface => "network interfaces".into(),
             Self::OutsideSubnets => "other subnet".into(),
             Self::FargateOnly => "for FARGATE".into(),
@@ -187,6 +194,7 @@ impl fmt::Display for FilterFailure {
             }
             Self::PortInUse(port) => write!(f, "port {port} is taken"),
             Self::PortReserved(port) => write!(f, "port {port} is reserved"),
+            Self::PortOfLoadBalancer(port) => write!(f, "port {port} is used by a load balancer"),
             Self::NoInterface => f.write_str("it has reached its network interface limit"),
             Self::OutsideSubnets => f.write_str("its zone has none of the subnets"),
             Self::FargateOnly => f.write_str("it is reserved for launch type FARGATE"),

@@ -2,7 +2,9 @@
 //! in an index, so that placement needs no knowledge of their bodies.
 
 use alloc::string::ToString;
-use barque_model::{InstanceId, Port};
+use alloc::vec::{self, Vec};
+use barque_model::task_definition::TaskDefinitionSpec;
+use barque_model::{InstanceId, Port, Routing};
 use barque_state::State;
 use barque_state::routes::{self, Claimant};
 use barque_state::store::Selector;
@@ -26,4 +28,19 @@ pub fn instances<'a>(
     nodes
         .filter_map(|node| node.row.key.id.rsplit(':').next()?.parse().ok())
         .chain(routes::instances(state, port, claimant))
+}
+
+/// Returns [`instances`] for each port of a service's tasks, and none for the ports that the tasks
+/// [relocate](routes::relocated_ports).
+pub fn avoided_instances<'a>(
+    state: &'a State,
+    spec: &TaskDefinitionSpec,
+    routing: Option<&Routing>,
+    claimant: Claimant<'a>,
+) -> impl Fn(Port) -> vec::IntoIter<InstanceId> + use<'a> {
+    let relocated = routes::relocated_ports(state, spec, routing);
+
+    move |port| {
+        Vec::from_iter(instances(state, port, claimant).filter(|_| !relocated.contains(&port))).into_iter()
+    }
 }

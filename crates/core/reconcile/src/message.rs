@@ -361,9 +361,9 @@ fn ecs_reason(filter_failure: &FilterFailure) -> String {
         FilterFailure::Cpu { .. } => "has insufficient CPU units available".into(),
         FilterFailure::Memory { .. } => "has insufficient memory available".into(),
         FilterFailure::Device { kind, .. } => format!("has insufficient {kind} resources available"),
-        FilterFailure::PortInUse(_) | FilterFailure::PortReserved(_) => {
-            "is already using a port required by your task".into()
-        }
+        FilterFailure::PortInUse(_)
+        | FilterFailure::PortReserved(_)
+        | FilterFailure::PortOfLoadBalancer(_) => "is already using a port required by your task".into(),
         FilterFailure::NoInterface => "has insufficient network interfaces available".into(),
         FilterFailure::OutsideSubnets => "is in none of the subnets of your task".into(),
         FilterFailure::FargateOnly => "is for tasks of launch type FARGATE".into(),

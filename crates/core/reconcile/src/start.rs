@@ -186,9 +186,12 @@ pub(crate) fn request(
         .with_zones(state.network().zones(network))
         .with_routing(service.routing_of(deployment.id))
         .with_volumes(state.volume_constraint(&service.key.cluster, &definition.spec))
-        .with_listeners(|port| {
-            crate::listeners::instances(state, port, Some((&service.key.cluster, &service.key.name)))
-        })
+        .with_listeners(crate::listeners::avoided_instances(
+            state,
+            &definition.spec,
+            service.routing_of(deployment.id),
+            Some((&service.key.cluster, &service.key.name)),
+        ))
         .with_vpc(state.network().vpc_of(network))
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(service_strategies(&service.placement_strategy)))

@@ -9,7 +9,10 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use barque_model::id::ServiceKey;
-use barque_model::{ClusterName, ContainerInstance, InstanceId, Port, ServiceName, VpcId, attribute};
+use barque_model::task_definition::{NetworkMode, TaskDefinitionSpec};
+use barque_model::{
+    ClusterName, ContainerInstance, InstanceId, Port, Routing, ServiceName, VpcId, attribute,
+};
 use barque_store::{Row, Selector};
 use core::net::Ipv4Addr;
 
@@ -112,4 +115,37 @@ fn of_others<'a>(
 
 fn value<'a>(row: &'a Row, index: &str) -> Option<&'a str> {
     row.indexes.iter().find(|entry| entry.name == index).map(|entry| entry.value.as_str())
+}
+
+/// The kind of a listener's row.
+pub const LISTENER_KIND: &str = "elb:listener";
+/// The index of the listeners that accept clients on their hosts' addresses, by port, such as `80/tcp`.
+pub const LISTENERS_BY_PORT: &str = "port";
+
+/// Returns the static host ports that a task publishes as dynamic ones, because a listener has the same number. These are
+/// only ports of the `bridge` network mode that a load balancer targets, since it follows the reported binding.
+#[must_use]
+pub fn relocated_ports(
+    state: &State,
+    spec: &TaskDefinitionSpec,
+    routing: Option<&Routing>,
+) -> BTreeSet<Port> {
+    let balancers = routing.filter(|_| spec.network_mode == NetworkMode::Bridge).into_iter();
+    let targeted = balancers.flat_map(|routing| &routing.load_balancers).flat_map(|balancer| {
+        let mappings = spec.container(&balancer.container_name).into_iter().flat_map(|it| &it.port_mappings);
+        mappings.filter(|mapping| mapping.container_port == balancer.container_port && mapping.host_port != 0)
+    });
+
+    let has_listener = |port: &Port| {
+        let selector = Selector::Index {
+            kind: LISTENER_KIND.into(),
+            name: LISTENERS_BY_PORT.into(),
+            value: port.to_string(),
+        };
+        state.store().select(&selector, None).next().is_some()
+    };
+    targeted
+        .map(|mapping| Port { protocol: mapping.protocol, number: mapping.host_port })
+        .filter(has_listener)
+        .collect()
 }

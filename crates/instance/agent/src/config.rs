@@ -47,6 +47,8 @@ pub struct AgentConfig {
     pub address: Option<Ipv4Addr>,
     /// The address at which the host accepts clients of load balancers. Without one, it hosts no nodes.
     pub ingress_address: Option<IngressAddress>,
+    /// The other addresses that the host offers to load balancers.
+    pub further_addresses: barque_proxy_api::FurtherAddresses,
     /// The address at which outside resolvers can query the names of load balancers.
     pub ingress_dns: Option<SocketAddr>,
     /// The resources offered to tasks. `None` detects them from the kernel.
@@ -214,6 +216,7 @@ impl AgentConfig {
             security: Security::plain(),
             address: None,
             ingress_address: None,
+            further_addresses: Default::default(),
             ingress_dns: None,
             resources: None,
             reserved_memory_mib: 0,

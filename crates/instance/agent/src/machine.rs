@@ -98,6 +98,7 @@ pub(crate) fn attributes(
             IngressAddress::Fixed(address) => address,
         };
         add(with_value(INGRESS_ADDRESS_ATTRIBUTE, &address.to_string()));
+        config.further_addresses.to_attributes().for_each(|(name, value)| add(with_value(&name, &value)));
     }
     if locator.is_some() && config.state.mountable_dir().is_some() {
         add(Attribute { name: barque_model::function::CAPABILITY.to_owned(), value: None });

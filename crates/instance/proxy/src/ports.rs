@@ -104,12 +104,15 @@ impl Ports {
     fn assign(&mut self, nodes: &[&Node], context: &Context) -> BTreeMap<Key, (Namespace, Routes)> {
         let mut listeners: Vec<_> =
             nodes.iter().flat_map(|node| node.services.iter().map(move |service| (node, service))).collect();
-        listeners.sort_by_key(|(node, service)| (service.claimed_at_ms, node.config.created_at_ms));
+        listeners.sort_by_key(|(node, service)| {
+            (service.is_exclusive, service.claimed_at_ms, node.config.created_at_ms)
+        });
         let mut wanted = BTreeMap::new();
         for (node, service) in listeners {
             let inner_ip = service.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
             let inner = node.namespaces.iter().map(|namespace| (namespace.clone(), inner_ip, false));
-            let outer = service.ingress_address.map(|ip| (Namespace::default(), ip, true));
+            let outer = service.ingress_address.iter().chain(&service.further_addresses);
+            let outer = outer.map(|ip| (Namespace::default(), *ip, true));
             for (namespace, ip, is_ingress) in inner.chain(outer) {
                 let is_alias = service.kind == NodeKind::ServiceConnect;
                 let port = if is_alias { namespace.alias_port(service.port) } else { service.port };
@@ -160,7 +163,9 @@ impl Ports {
             namespace.redirect_aliases()?;
         }
         let mut bound = key;
-        let descriptor = match self.bind(key, namespace) {
+        let may_float =
+            routes.services.iter().any(|service| service.further_addresses.contains(&key.address.ip()));
+        let descriptor = match self.bind(key, namespace, may_float) {
             Err(error)
                 if error.kind() == io::ErrorKind::PermissionDenied
                     && routes.is_ingress
@@ -168,7 +173,7 @@ impl Ports {
             {
                 bound.address.set_port(key.address.port() + UNPRIVILEGED_PORT_OFFSET);
                 context.reserved_ports.check(bound.address.port())?;
-                self.bind(bound, namespace).map_err(|error| {
+                self.bind(bound, namespace, may_float).map_err(|error| {
                     io::Error::other(format!("it requires root, and port {}: {error}", bound.address.port()))
                 })?
             }
@@ -197,16 +202,20 @@ impl Ports {
         })
     }
 
-    fn bind(&mut self, key: Key, namespace: &Namespace) -> io::Result<OwnedFd> {
+    fn bind(&mut self, key: Key, namespace: &Namespace, may_float: bool) -> io::Result<OwnedFd> {
         if let Some(socket) = self.inherited.remove(&key) {
             return Ok(socket);
         }
+
+        let socket =
+            namespace.socket(key.address, if key.is_udp { SocketType::DGRAM } else { SocketType::STREAM })?;
+        // Linux applies this option to IPv6 sockets too.
+        sockopt::set_ip_freebind(&socket, may_float)?;
         if key.is_udp {
-            let socket = namespace.socket(key.address, SocketType::DGRAM)?;
             rustix::net::bind(&socket, &key.address)?;
             return Ok(socket);
         }
-        let socket = namespace.socket(key.address, SocketType::STREAM)?;
+
         sockopt::set_socket_reuseaddr(&socket, true)?;
         // Accepted sockets inherit this option.
         sockopt::set_tcp_nodelay(&socket, true)?;

@@ -44,7 +44,9 @@ impl Routes {
         }
         for (position, service) in self.services.iter().enumerate() {
             let own = service.host_names.iter().map(|name| (name, 0));
-            for (name, since_ms) in own.chain(service.claims.iter().map(|(name, since)| (name, *since))) {
+            // A listener with addresses of its own is here only for its DNS name.
+            let claims = service.claims.iter().filter(|_| !service.is_exclusive);
+            for (name, since_ms) in own.chain(claims.map(|(name, since)| (name, *since))) {
                 let claim = |length| Claim { since_ms, specificity: Reverse(length), service: position };
                 if let Some(suffix) = name.strip_prefix('*') {
                     self.suffixes.push((claim(suffix.len()), suffix.to_owned()));
@@ -66,7 +68,7 @@ impl Routes {
                 Some((Arc::clone(service), message))
             })
         };
-        self.services.iter().filter_map(conflict).collect()
+        self.services.iter().filter(|service| !service.is_exclusive).filter_map(conflict).collect()
     }
 
     /// Returns a listener that admits `peer`. Without one, the connection is refused before it is read.

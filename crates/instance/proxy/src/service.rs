@@ -38,6 +38,10 @@ pub(crate) struct Service {
     /// The address inside the node's namespaces, or `None` for all.
     pub(crate) address: Option<IpAddr>,
     pub(crate) ingress_address: Option<IpAddr>,
+    /// The addresses that the machine need not have.
+    pub(crate) further_addresses: Vec<IpAddr>,
+    /// Whether the listener leaves the ingress address to other load balancers.
+    pub(crate) is_exclusive: bool,
     pub(crate) allowed_sources: Vec<IpNet>,
     /// The load balancer's own names.
     pub(crate) host_names: Vec<String>,
@@ -104,7 +108,16 @@ impl Service {
             protocol,
             port: port.ok_or_else(|| NodeError::invalid("listener port", listener.port))?,
             address,
-            ingress_address: optional_address(&node.ingress_address)?,
+            // Clients resolve every name below `localhost` to the ingress address, so it must still lead here.
+            ingress_address: optional_address(&node.ingress_address)?.filter(|_| {
+                !listener.is_exclusive || node.host_names.iter().any(|name| name.ends_with(".localhost"))
+            }),
+            further_addresses: listener
+                .further_addresses
+                .iter()
+                .filter_map(|text| optional_address(text).transpose())
+                .collect::<Result<_, _>>()?,
+            is_exclusive: listener.is_exclusive,
             allowed_sources: listener.allowed_sources.iter().map(source).collect::<Result<_, _>>()?,
             host_names: node.host_names.clone(),
             claimed_at_ms: since(PORT_CLAIM),

@@ -140,7 +140,7 @@ impl AssignedTask {
     fn from_state(state: &State, id: TaskId) -> Option<Self> {
         let task = state.task(id)?;
         // Definitions are never removed while a task uses them.
-        let definition = Arc::clone(state.task_definition(&task.definition)?);
+        let definition = with_relocated_ports(state, task, state.task_definition(&task.definition)?);
         let key = |name: &ServiceName| ServiceKey { cluster: task.cluster.clone(), name: name.clone() };
         let service = task.service.as_ref().and_then(|(name, _)| state.service(&key(name))).cloned();
 
@@ -154,6 +154,22 @@ impl AssignedTask {
     fn security_groups(&self) -> Vec<SecurityGroupId> {
         self.task.security_groups()
     }
+}
+
+/// Returns the definition by which the agent runs a task, in which the [relocated](routes::relocated_ports) host ports are
+/// dynamic.
+fn with_relocated_ports(state: &State, task: &Task, definition: &Arc<TaskDefinition>) -> Arc<TaskDefinition> {
+    let mut definition = Arc::clone(definition);
+
+    for port in routes::relocated_ports(state, &definition.spec, task.routing.as_deref()) {
+        let containers = &mut Arc::make_mut(&mut definition).spec.containers;
+        for mapping in containers.iter_mut().flat_map(|container| &mut container.port_mappings) {
+            if (mapping.protocol, mapping.host_port) == (port.protocol, port.number) {
+                mapping.host_port = 0;
+            }
+        }
+    }
+    definition
 }
 
 /// Returns an assignment that contains only the task's ID.

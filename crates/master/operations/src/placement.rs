@@ -236,13 +236,12 @@ impl Operations {
             .with_zones(state.network().zones(network))
             .with_routing(service.map(|service| &service.routing))
             .with_volumes(state.volume_constraint(cluster, &definition.spec))
-            .with_listeners(|port| {
-                barque_reconcile::listeners::instances(
-                    state,
-                    port,
-                    service.map(|it| (&it.key.cluster, &it.key.name)),
-                )
-            })
+            .with_listeners(barque_reconcile::listeners::avoided_instances(
+                state,
+                &definition.spec,
+                service.map(|it| &it.routing),
+                service.map(|it| (&it.key.cluster, &it.key.name)),
+            ))
             .with_vpc(state.network().vpc_of(network))
             .with_security_group_filter(state.restricts_traffic(network))
             .with_strategies(strategies);

@@ -128,6 +128,7 @@ pub(crate) fn has_tags<R>(resource: &Stored<R>, tags: &[Tag]) -> bool {
 pub(crate) fn is_repeated(existing: &Stored<LoadBalancer>, requested: &LoadBalancer, tags: &[Tag]) -> bool {
     (existing.r#type, existing.is_internal, &existing.zones, &existing.security_groups)
         == (requested.r#type, requested.is_internal, &requested.zones, &requested.security_groups)
+        && existing.is_dualstack == requested.is_dualstack
         && has_tags(existing, tags)
 }
 

@@ -14,6 +14,7 @@ mod access;
 mod attributes;
 mod balancer;
 mod classic;
+mod exposure;
 mod targets;
 mod tls;
 mod v2;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use barque_model::{ContainerInstance, InstanceId, InstanceStatus, capability};
 use barque_routing::Workloads;
-use barque_routing::elb::{LoadBalancer, TargetGroup};
+use barque_routing::elb::{HostAddresses, LoadBalancer, TargetGroup};
 use barque_routing::service_connect::Proxies;
 use barque_service_kit::control::contain;
 use barque_service_kit::{Resource, StoreError, View};
@@ -152,16 +152,15 @@ fn has_routed_tasks(state: &State) -> bool {
 }
 
 fn ingress(instance: &ContainerInstance) -> Option<(InstanceId, Ingress)> {
-    // The masters remove this attribute from a host that was not granted ingress.
     let ingress = Ingress {
-        address: instance.attribute(barque_model::attribute::INGRESS_ADDRESS)?.parse().ok()?,
+        addresses: HostAddresses::of(instance)?,
         zone: instance.zone().to_owned(),
         is_connected: instance.connected,
         is_active: instance.effective_status() == InstanceStatus::Active,
         // The simulated runtime accepts interfaces, but creates no namespace for them.
         has_interfaces: instance.attribute(capability::VPCS).is_some() && !is_simulated(instance),
     };
-    (!instance.is_fargate()).then_some((instance.id, ingress))
+    Some((instance.id, ingress))
 }
 
 pub(crate) fn is_simulated(instance: &ContainerInstance) -> bool {

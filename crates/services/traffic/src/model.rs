@@ -1,7 +1,6 @@
 //! The compiled form of all load balancers, from which each machine's configuration is selected.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use barque_model::{InstanceId, ManagedInterface, routing};
@@ -70,7 +69,7 @@ pub(crate) struct GroupMember {
 /// An instance that can host nodes.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Ingress {
-    pub(crate) address: IpAddr,
+    pub(crate) addresses: elb::HostAddresses,
     pub(crate) zone: String,
     pub(crate) is_connected: bool,
     pub(crate) is_active: bool,
@@ -82,6 +81,19 @@ impl Balancer {
     /// Returns whether a node listens on the ingress address of its instance.
     pub(crate) const fn is_exposed(&self, node: &elb::Node) -> bool {
         !self.row.is_internal || node.interface.is_empty()
+    }
+
+    fn config_of(&self, node: &elb::Node, host: Option<&Ingress>) -> api::Node {
+        let mut config = api::Node { interface: node.interface.clone(), ..self.template.clone() };
+        let Some(Ingress { addresses, .. }) = host.filter(|_| self.is_exposed(node)) else { return config };
+        config.ingress_address = addresses.ingress.to_string();
+
+        for listener in &mut config.listeners {
+            let shared = addresses.extra_for(&self.row).filter(|_| !listener.is_exclusive);
+            listener.further_addresses =
+                shared.chain(addresses.own_for(&self.row)).map(|it| it.to_string()).collect();
+        }
+        config
     }
 
     /// Returns the host ports that a node occupies, in the form of [`elb::Node::ports`].
@@ -142,11 +154,7 @@ impl Model {
                 config.target_groups.insert(name.to_owned(), group.unwrap_or_default());
             }
             config.certificates.extend(balancer.certificates.clone());
-            let ingress_address =
-                if balancer.is_exposed(node) { node.ingress_address.clone() } else { String::new() };
-            let node =
-                api::Node { interface: node.interface.clone(), ingress_address, ..balancer.template.clone() };
-            config.nodes.insert(id.clone(), node);
+            config.nodes.insert(id.clone(), balancer.config_of(node, self.ingress.get(&instance)));
         }
         for (id, node) in self.service_connect.nodes.get(&instance).into_iter().flatten() {
             for name in node.target_groups() {

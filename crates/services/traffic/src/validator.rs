@@ -4,9 +4,9 @@ use barque_context::routing_validator::{RoutingRequest, RoutingValidator};
 use barque_context::{ErrorKind, MasterContext, OperationError};
 use barque_model::routing::{self, AdvancedConfiguration, Routing};
 use barque_model::task_definition::NetworkMode;
-use barque_model::{Scope, SecurityGroupId};
+use barque_model::{InstanceId, Scope, SecurityGroupId};
 use barque_routing::cloud_map;
-use barque_routing::elb::{LoadBalancer, Rule, TargetGroup, TargetType};
+use barque_routing::elb::{LoadBalancer, NODES_BY_PORT, Node, Rule, TargetGroup, TargetType};
 use barque_service_kit::{Resource, Transaction, View};
 use barque_state::State;
 use barque_state::store::Commit;
@@ -53,6 +53,7 @@ impl RoutingValidator for Validator {
                 }
             }
         }
+        check_host_ports(request, routing)?;
         cloud_map::validate(&view, request, routing)
     }
 
@@ -86,6 +87,30 @@ impl RoutingValidator for Validator {
         let arn = cloud_map::Namespace::arn_of(master.scope(), &namespace.id);
         Ok(tx.into_commit().map(|commit| (arn, commit)))
     }
+}
+
+/// Refuses the tasks of a load balancer if listeners have one of their host ports on every instance.
+fn check_host_ports(request: &RoutingRequest<'_>, routing: &Routing) -> Result<(), OperationError> {
+    let Some(spec) = request.definition.filter(|_| !routing.load_balancers.is_empty()) else { return Ok(()) };
+    let view = View::new(request.state, request.state.now(), request.scope, None);
+    let relocated = barque_state::routes::relocated_ports(request.state, spec, Some(routing));
+
+    for port in spec.static_ports().into_iter().filter(|port| !relocated.contains(port)) {
+        let nodes: Vec<_> =
+            view.find::<Node>(NODES_BY_PORT, &port.to_string(), None).collect::<Result<_, _>>()?;
+        let node_on = |id: InstanceId| nodes.iter().find(|node| node.instance == id.to_string());
+        let instances = request.state.instances_of(&request.service.cluster);
+        let blocking: Option<Vec<_>> = instances.map(|instance| node_on(instance.id)).collect();
+
+        if let Some(node) = blocking.as_ref().and_then(|nodes| nodes.first()) {
+            return Err(OperationError::invalid(format!(
+                "The tasks need the host port {port}, on which the load balancer {} listens on every container instance. \
+                 Use another host port, the awsvpc network mode, or the bridge network mode with this port as the target.",
+                node.load_balancer
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn check_classic(view: &View<'_>, name: &str) -> Result<(), OperationError> {

@@ -11,8 +11,10 @@ pub(super) fn check(request: &Request, candidate: &Candidate) -> bool {
 
 pub(super) fn explain(request: &Request, candidate: &Candidate) -> Option<FilterFailure> {
     let port = conflict(request, candidate)?;
-    Some(if is_reserved(port, request, candidate) {
+    Some(if candidate.instance.reserved_ports.contains(&port) {
         FilterFailure::PortReserved(port)
+    } else if is_reserved(port, request, candidate) {
+        FilterFailure::PortOfLoadBalancer(port)
     } else {
         FilterFailure::PortInUse(port)
     })

@@ -139,13 +139,12 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
         .with_zones(state.network().zones(network))
         .with_routing(first.routing.as_deref())
         .with_volumes(state.volume_constraint(&first.cluster, &definition.spec))
-        .with_listeners(|port| {
-            crate::listeners::instances(
-                state,
-                port,
-                first.service.as_ref().map(|(name, _)| (&first.cluster, name)),
-            )
-        })
+        .with_listeners(crate::listeners::avoided_instances(
+            state,
+            &definition.spec,
+            first.routing.as_deref(),
+            first.service.as_ref().map(|(name, _)| (&first.cluster, name)),
+        ))
         .with_vpc(state.network().vpc_of(network))
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(first.placement.strategy.clone()))

@@ -13,7 +13,15 @@ const RESPONSE: u8 = 0x80;
 
 static RESOLVER: LazyLock<OfflineResolver> = LazyLock::new(|| {
     let endpoint = |number: u32| {
-        (number.to_string(), Endpoint { address: 0xc000_0200 + number, port: 80, is_healthy: number > 2 })
+        (
+            number.to_string(),
+            Endpoint {
+                address: 0xc000_0200 + number,
+                port: 80,
+                is_healthy: number > 2,
+                ..Endpoint::default()
+            },
+        )
     };
     let address_ttl_s = Some(5);
     let srv_ttl_s = Some(5);

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `SERVICE.NAMESPACE` | A, SRV | up to eight healthy instances, or one if the service is `WEIGHTED` |
 //! | `INSTANCE.SERVICE.NAMESPACE` | A | the address of that instance; SRV records use these names as targets |
-//! | a load balancer's name | A | its nodes |
+//! | a load balancer's name | A, AAAA | its nodes |
 //! | a Service Connect alias | A | the loopback address at which the proxy listens in the task |
 
 mod sync;
@@ -16,7 +16,7 @@ use super::table::{TASKS_MAX, response_to};
 use barque_proxy_api::dns::{Endpoint, PUBLIC_ZONE, RecordSet, Zones};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use simple_dns::rdata::{A, RData, SOA, SRV};
+use simple_dns::rdata::{A, AAAA, RData, SOA, SRV};
 use simple_dns::{CLASS, Name, Packet, QTYPE, Question, RCODE, ResourceRecord, TYPE};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -111,7 +111,11 @@ impl<'a, 'p> Query<'a, 'p> {
                 self.client.address(endpoint.address).filter(|it| !(excludes_loopback && it.is_loopback()));
             Some((id.as_str(), address?, endpoint))
         };
-        records.endpoints.iter().filter_map(reach).collect()
+        // Tasks have no IPv6 addresses, so only outside resolvers get any.
+        let has_type = |(_, it): &(_, &Endpoint)| {
+            !self.asks(TYPE::AAAA) || self.client.is_external && ipv6_address(it).is_some()
+        };
+        records.endpoints.iter().filter(has_type).filter_map(reach).collect()
     }
 
     fn fill(&self, response: &mut Packet<'p>, records: &RecordSet, selected: &[Reachable<'_>]) {
@@ -121,6 +125,11 @@ impl<'a, 'p> Query<'a, 'p> {
             let addresses =
                 selected.iter().map(|(_, address, _)| *address).filter(|address| seen.insert(*address));
             response.answers.extend(addresses.map(|address| a(owner(), ttl_s, address)));
+        } else if let Some(ttl_s) = records.address_ttl_s.filter(|_| self.asks(TYPE::AAAA)) {
+            let addresses: BTreeSet<_> =
+                selected.iter().filter_map(|(.., endpoint)| ipv6_address(endpoint)).collect();
+            let data = addresses.into_iter().map(|address| RData::AAAA(AAAA { address }));
+            response.answers.extend(data.map(|data| ResourceRecord::new(owner(), CLASS::IN, ttl_s, data)));
         } else if let Some(ttl_s) = records.srv_ttl_s.filter(|_| self.asks(TYPE::SRV)) {
             for (id, address, endpoint) in selected {
                 let target = Some(format!("{id}.{}", self.name)).filter(|name| name.len() <= NAME_LENGTH_MAX);
@@ -173,6 +182,10 @@ fn select<'a>(
     let mut selected: Vec<_> = endpoints.choose_multiple(rng, count).copied().collect();
     selected.shuffle(rng);
     selected
+}
+
+fn ipv6_address(endpoint: &Endpoint) -> Option<u128> {
+    endpoint.ipv6_address.as_slice().try_into().ok().map(u128::from_be_bytes)
 }
 
 fn a(name: Name<'_>, ttl_s: u32, address: Ipv4Addr) -> ResourceRecord<'_> {

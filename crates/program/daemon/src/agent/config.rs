@@ -16,11 +16,12 @@ use barque_image::{Proxies, PullOptions};
 use barque_model::container_definition::PortRange;
 use barque_model::{Attribute, Port, Protocol, Resources, Tag, attribute, tag};
 use barque_outbound::IpNet;
+use barque_proxy_api::FurtherAddresses;
 use barque_runtime::PullBehavior;
 use barque_runtime_docker::DockerConfig;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
@@ -90,6 +91,15 @@ pub struct AgentFile {
     /// empty, the host runs no load balancer nodes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub ingress_address: String,
+    /// Further addresses, floating or IPv6, at which all internet-facing load balancers accept clients.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ingress_extra_addresses: Vec<IpAddr>,
+    /// Addresses for load balancers that need one of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ingress_spare_addresses: Vec<IpAddr>,
+    /// What DNS publishes in place of each address of this host.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ingress_published_addresses: BTreeMap<IpAddr, IpAddr>,
     /// Listen address of the DNS server to which the load balancers' domain is delegated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress_dns_addr: Option<SocketAddr>,
@@ -413,6 +423,7 @@ impl AgentFile {
         let socket = self.docker_config().ok().map(|engine| engine.socket);
         config.tasks.denied_paths.extend(socket);
         (config.address, config.ingress_address) = (self.address, self.ingress_address()?);
+        config.further_addresses = self.further_addresses()?;
         (config.ingress_dns, config.introspection) = (self.ingress_dns_addr, self.introspection()?);
         config.metadata_files = self.metadata_files;
         if let Some([steady, burst]) = self.metadata_rate {
@@ -472,6 +483,32 @@ impl AgentFile {
                 expected: "an IPv4 address of this host, \"auto\" or \"\"",
             }),
         }
+    }
+
+    fn further_addresses(&self) -> Result<FurtherAddresses, ConfigError> {
+        let (extra, spare) = (&self.ingress_extra_addresses, &self.ingress_spare_addresses);
+        let published = &self.ingress_published_addresses;
+        let out_of_range = |key, requirement| Err(ConfigError::OutOfRange { key, requirement });
+
+        let mut seen = std::collections::BTreeSet::from_iter(self.ingress_address.parse::<IpAddr>());
+        for (key, list) in [("ingress_extra_addresses", extra), ("ingress_spare_addresses", spare)] {
+            if !list.is_empty() && self.ingress_address.is_empty() {
+                return out_of_range(key, "empty unless ingress_address is set");
+            }
+            if list.len() > 64
+                || list.iter().any(|it| it.is_unspecified() || it.is_multicast() || !seen.insert(*it))
+            {
+                return out_of_range(key, "at most 64 unicast addresses that no other setting lists");
+            }
+        }
+        if published
+            .iter()
+            .any(|(local, public)| local.is_ipv4() != public.is_ipv4() || public.is_unspecified())
+        {
+            return out_of_range("ingress_published_addresses", "pairs of two IPv4 or two IPv6 addresses");
+        }
+
+        Ok(FurtherAddresses { extra: extra.clone(), spare: spare.clone(), published: published.clone() })
     }
 
     /// Returns the listen address of the introspection API. If several agents on a host use the default

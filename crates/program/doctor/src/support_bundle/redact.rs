@@ -20,7 +20,7 @@ const KEY_FILE_BYTES_MAX: u64 = 64 * 1024;
 /// Keys whose values are kept.
 const PLAIN_KEYS: &str = "name zone zones cluster cluster_id group region account timing runtime driver \
     raft_addr control_addr aws_addr listen address masters join introspection_addr ingress_dns_addr monitoring_addr current \
-    data_dir images_dir dir agent aws_certificate certificate_authority ca_bundle log_level metadata_rate \
+    ingress_address ingress_extra_addresses ingress_spare_addresses data_dir images_dir dir agent aws_certificate certificate_authority ca_bundle log_level metadata_rate \
     dynamic_ports pull_behavior engine_auth_type no_proxy kept_images denied_capabilities denied_paths \
     allowed_paths allowed_read_only_paths task_wait task_wait_jitter image_interval image_age_min \
     ECS_CLUSTER ECS_DATADIR ECS_LOGLEVEL ECS_IMAGE_PULL_BEHAVIOR ECS_ENGINE_AUTH_TYPE ECS_RESERVED_PORTS \

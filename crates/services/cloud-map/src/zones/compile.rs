@@ -1,7 +1,7 @@
 //! Derives the DNS zones from the rows and the tasks.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use barque_model::InterfaceId;
 use barque_proxy_api::dns::{Endpoint, PUBLIC_ZONE, RecordSet, Zone};
@@ -41,7 +41,7 @@ fn records<'a>(zones: &'a mut Zones, zone: &str, name: &str) -> &'a mut RecordSe
 }
 
 const fn endpoint(address: Ipv4Addr, is_healthy: bool) -> Endpoint {
-    Endpoint { address: address.to_bits(), port: 0, is_healthy }
+    Endpoint { address: address.to_bits(), port: 0, is_healthy, ipv6_address: Vec::new() }
 }
 
 fn add_namespaces(zones: &mut Zones, view: &View<'_>, workloads: &Workloads) {
@@ -84,13 +84,37 @@ fn add_load_balancer(zones: &mut Zones, view: &View<'_>, balancer: &LoadBalancer
         let interface =
             node.interface.parse::<InterfaceId>().ok().and_then(|id| view.network().interface(id));
         let private = interface.map(|interface| interface.address);
-        let public = private.filter(|_| balancer.is_internal).or_else(|| node.ingress_address.parse().ok());
         let is_healthy = node.is_ready && node.errors.is_empty();
-        for (zone, address) in [(balancer.vpc.as_str(), private), (PUBLIC_ZONE, public)] {
-            let Some(address) = address else { continue };
-            let records = records(zones, zone, name);
-            records.address_ttl_s = Some(LOAD_BALANCER_TTL_S);
-            records.endpoints.insert(node.instance.clone(), endpoint(address, is_healthy));
+
+        let private = Vec::from_iter(private.map(|address| endpoint(address, is_healthy)));
+        let is_private = balancer.is_internal && !private.is_empty();
+        let public = if is_private { private.clone() } else { public_endpoints(&node, is_healthy) };
+
+        for (zone, endpoints) in [(balancer.vpc.as_str(), private), (PUBLIC_ZONE, public)] {
+            for (position, endpoint) in endpoints.into_iter().enumerate() {
+                let records = records(zones, zone, name);
+                records.address_ttl_s = Some(LOAD_BALANCER_TTL_S);
+                records.endpoints.insert(format!("{}.{position}", node.instance), endpoint);
+            }
         }
     }
+}
+
+/// Returns an endpoint for each published address of a node. An endpoint always has an IPv4 address, so the further ones
+/// repeat the first.
+fn public_endpoints(node: &Node, is_healthy: bool) -> Vec<Endpoint> {
+    let default = node.published_addresses.is_empty().then_some(&node.ingress_address);
+    let published = || node.published_addresses.iter().chain(default);
+    let Some(first) = published().find_map(|address| address.parse().ok()) else { return Vec::new() };
+
+    let port = node.ports.iter().find_map(|port| port.strip_suffix("/tcp")?.parse().ok()).unwrap_or(0);
+    let port = node.substituted_ports.get(&port).copied().unwrap_or(port);
+
+    let endpoints = published().filter_map(|address| address.parse().ok()).map(|address| match address {
+        IpAddr::V4(address) => Endpoint { port, ..endpoint(address, is_healthy) },
+        IpAddr::V6(address) => {
+            Endpoint { port, ipv6_address: address.octets().into(), ..endpoint(first, is_healthy) }
+        }
+    });
+    endpoints.collect()
 }

@@ -90,7 +90,7 @@ async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<()
     let is_local = name.ends_with(".localhost");
     let needs_address = context.cluster.endpoint_public_access
         && (is_local || name.ends_with(&format!(".elb.{DEFAULT_LOAD_BALANCER_DOMAIN}")));
-    let nodes = || balancer.nodes.iter().filter(|_| needs_address);
+    let nodes = || balancer.nodes.iter().filter(|node| needs_address && !node.ingress_address.is_empty());
     let mut addresses = Vec::from_iter(nodes().map(|node| node.ingress_address.clone()));
     addresses.sort();
     addresses.dedup();

@@ -14,6 +14,7 @@ use super::shapes::{
 };
 use super::{access_to, find, misconfigured, save, settings};
 use crate::balancer::LISTENERS_MAX;
+use crate::exposure::Before;
 use crate::{access, non_empty, tls};
 
 const PROTOCOLS: [(Protocol, &str); 4] =
@@ -149,6 +150,10 @@ pub(super) fn add(
         existing.push((listener, group));
     }
     save(tx, balancer)?;
+
+    for (listener, _) in &existing[before..] {
+        Before::default().settle(tx, &listener.id())?;
+    }
     Ok(existing.len() - before)
 }
 

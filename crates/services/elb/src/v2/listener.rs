@@ -13,6 +13,7 @@ use super::shapes::{
 };
 use super::{Addressed, action, list, non_empty, paginate, protocol_of, tags};
 use crate::balancer::{self, LISTENERS_MAX};
+use crate::exposure::Before;
 use crate::{access, tls};
 
 const ALPN_POLICIES: &[&str] = &["HTTP1Only", "HTTP2Only", "HTTP2Optional", "HTTP2Preferred", "None"];
@@ -212,6 +213,7 @@ impl Mutation for op::CreateListener {
         tx.put(&listener)?;
         barque_service_kit::tags::add::<Listener>(tx, &listener.id(), tags)?;
         tx.put(&rule)?;
+        Before::default().settle(tx, &listener.id())?;
         Ok(CreateListenerOutput { listeners: Some(vec![describe(tx, &listener)?]) })
     }
 }
@@ -233,6 +235,7 @@ impl Mutation for op::ModifyListener {
         input: &ModifyListenerInput,
     ) -> Result<ModifyListenerOutput, Error> {
         let mut listener = Listener::find(tx, &input.listener_arn)?.value;
+        let before = Before::of(tx, &listener)?;
         let ssl_policy = input.ssl_policy.as_deref();
         let alpn_policy = list(&input.alpn_policy);
         let certificates = list(&input.certificates);
@@ -251,6 +254,7 @@ impl Mutation for op::ModifyListener {
             tx.put(&rule)?;
         }
         tx.put(&listener)?;
+        before.settle(tx, &listener.id())?;
         Ok(ModifyListenerOutput { listeners: Some(vec![describe(tx, &listener)?]) })
     }
 }

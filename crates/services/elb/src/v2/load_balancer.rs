@@ -26,7 +26,7 @@ fn describe(view: &View<'_>, balancer: &LoadBalancer) -> Result<shapes::LoadBala
         canonical_hosted_zone_id: Some(balancer::HOSTED_ZONE_ID.to_owned()),
         created_time: Some(Timestamp::from_ms(balancer.created_at_ms)),
         dns_name: Some(balancer.dns_name.clone()),
-        ip_address_type: Some(IpAddressType::Ipv4),
+        ip_address_type: Some(ip_address_type(balancer)),
         load_balancer_arn: Some(balancer.arn(view.scope())),
         load_balancer_name: Some(balancer.name.clone()),
         scheme: LoadBalancerSchemeEnum::parse(balancer::scheme(balancer.is_internal)),
@@ -40,6 +40,10 @@ fn describe(view: &View<'_>, balancer: &LoadBalancer) -> Result<shapes::LoadBala
         vpc_id: Some(balancer.vpc.clone()),
         ..Default::default()
     })
+}
+
+const fn ip_address_type(balancer: &LoadBalancer) -> IpAddressType {
+    if balancer.is_dualstack { IpAddressType::Dualstack } else { IpAddressType::Ipv4 }
 }
 
 fn zones(balancer: &LoadBalancer) -> Vec<AvailabilityZone> {
@@ -68,6 +72,7 @@ fn requested(input: &CreateLoadBalancerInput) -> Result<LoadBalancer, Error> {
         name: input.name.clone(),
         r#type: if is_network { LoadBalancerType::Network } else { LoadBalancerType::Application }.into(),
         is_internal: input.scheme == Some(LoadBalancerSchemeEnum::Internal),
+        is_dualstack: input.ip_address_type == Some(IpAddressType::Dualstack),
         ..Default::default()
     })
 }
@@ -82,6 +87,7 @@ impl Mutation for op::CreateLoadBalancer {
         "SubnetMappings.SubnetId",
         "SecurityGroups",
         "IpAddressType=ipv4",
+        "IpAddressType=dualstack",
         "EnablePrefixForIpv6SourceNat=off",
         "Tags",
     ];
@@ -186,6 +192,7 @@ impl Mutation for op::SetSubnets {
         "Subnets",
         "SubnetMappings.SubnetId",
         "IpAddressType=ipv4",
+        "IpAddressType=dualstack",
         "EnablePrefixForIpv6SourceNat=off",
     ];
 
@@ -201,9 +208,11 @@ impl Mutation for op::SetSubnets {
             &mut changed,
             &subnet_ids(list(&input.subnets), list(&input.subnet_mappings))?,
         )?;
+        changed.is_dualstack =
+            input.ip_address_type.map_or(changed.is_dualstack, |it| it == IpAddressType::Dualstack);
         tx.put(&changed)?;
         let availability_zones = Some(zones(&changed));
-        let ip_address_type = Some(IpAddressType::Ipv4);
+        let ip_address_type = Some(ip_address_type(&changed));
         Ok(SetSubnetsOutput { availability_zones, ip_address_type, ..Default::default() })
     }
 }
@@ -238,7 +247,8 @@ impl Mutation for op::SetSecurityGroups {
 }
 
 impl Mutation for op::SetIpAddressType {
-    const FIELDS: &'static [&'static str] = &["LoadBalancerArn", "IpAddressType=ipv4"];
+    const FIELDS: &'static [&'static str] =
+        &["LoadBalancerArn", "IpAddressType=ipv4", "IpAddressType=dualstack"];
 
     fn access(view: &View<'_>, input: &SetIpAddressTypeInput) -> Result<Vec<Access>, Error> {
         Ok(vec![LoadBalancer::access(view, &input.load_balancer_arn)?])
@@ -249,7 +259,9 @@ impl Mutation for op::SetIpAddressType {
         _: &Caller,
         input: &SetIpAddressTypeInput,
     ) -> Result<SetIpAddressTypeOutput, Error> {
-        LoadBalancer::find(tx, &input.load_balancer_arn)?;
-        Ok(SetIpAddressTypeOutput { ip_address_type: Some(IpAddressType::Ipv4) })
+        let mut changed = LoadBalancer::find(tx, &input.load_balancer_arn)?.value;
+        changed.is_dualstack = input.ip_address_type == IpAddressType::Dualstack;
+        tx.put(&changed)?;
+        Ok(SetIpAddressTypeOutput { ip_address_type: Some(ip_address_type(&changed)) })
     }
 }

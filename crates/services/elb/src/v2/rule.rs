@@ -9,6 +9,7 @@ use super::shapes::{
     code, op,
 };
 use super::{Addressed, action, condition, list, paginate, tags};
+use crate::exposure::Before;
 use crate::{access, balancer};
 
 /// The maximum number of rules of a load balancer, besides the default rules.
@@ -63,6 +64,13 @@ fn find_changeable(view: &View<'_>, arn: &str, verb: &str) -> Result<Rule, Error
     Ok(rule)
 }
 
+/// Stores a rule, unless it would serve the requests of another load balancer.
+fn put(tx: &mut Transaction<'_>, listener: &Listener, rule: &Rule) -> Result<(), Error> {
+    let before = Before::of(tx, listener)?;
+    tx.put(rule)?;
+    before.settle(tx, &listener.id())
+}
+
 fn check_priorities(view: &View<'_>, listener: &Listener) -> Result<(), Error> {
     let rules = listener.rules(view)?;
     rules.windows(2).find(|pair| pair[0].priority == pair[1].priority).map_or(Ok(()), |pair| {
@@ -99,7 +107,7 @@ impl Mutation for op::CreateRule {
         };
         action::set(tx, &mut rule, &input.actions)?;
         action::check(tx, &listener, &rule)?;
-        tx.put(&rule)?;
+        put(tx, &listener, &rule)?;
         check_priorities(tx, &listener)?;
         barque_service_kit::tags::add::<Rule>(tx, &rule.id(), tags::parse(list(&input.tags)))?;
         Ok(CreateRuleOutput { rules: Some(vec![describe(tx, &rule)]) })
@@ -116,14 +124,15 @@ impl Mutation for op::ModifyRule {
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &ModifyRuleInput) -> Result<ModifyRuleOutput, Error> {
         let mut rule = find_changeable(tx, &input.rule_arn, "modified")?;
+        let listener = Listener::load(tx, &rule.listener)?.value;
         if !list(&input.conditions).is_empty() {
             rule.conditions = condition::parse(list(&input.conditions))?;
         }
         if !list(&input.actions).is_empty() {
             action::set(tx, &mut rule, list(&input.actions))?;
-            action::check(tx, &Listener::load(tx, &rule.listener)?.value, &rule)?;
+            action::check(tx, &listener, &rule)?;
         }
-        tx.put(&rule)?;
+        put(tx, &listener, &rule)?;
         Ok(ModifyRuleOutput { rules: Some(vec![describe(tx, &rule)]) })
     }
 }

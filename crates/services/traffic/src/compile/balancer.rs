@@ -112,6 +112,7 @@ fn add_listener(view: &View<'_>, balancer: &mut Balancer, row: &elb::Listener) -
             rules: rules.clone(),
             idle_timeout_ms,
             claimed_at_ms: claims.clone().collect(),
+            is_exclusive: row.exposure() == elb::Exposure::Exclusive,
             ..api::Listener::default()
         });
     }

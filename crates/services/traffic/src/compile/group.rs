@@ -80,8 +80,18 @@ fn exclusion(
         return Some("Target is in an Availability Zone that is not enabled for the load balancer");
     }
     let is_udp = row.protocol() == elb::Protocol::Udp;
+
+    let host = member.instance.filter(|_| member.task.is_none());
+    let node = host.and_then(|id| view.get::<elb::Node>(&format!("{}:{id}", balancer.id())).ok()?);
+    let port = format!("{}/{}", member.port, if is_udp { "udp" } else { "tcp" });
+    if node.is_some_and(|node| {
+        node.ports.contains(&port) && node.ingress_address == address.to_string() && node.errors.is_empty()
+    }) {
+        return Some("The load balancer itself listens on this port of the instance");
+    }
+
     (row.target_type() != TargetType::Ip
-        && !security::allows_target(view, balancer, is_udp, (address, member.port)))
+        && !security::allows_target(view, balancer, is_udp, (address, member.declared_port)))
     .then_some("The load balancer's security groups do not allow outbound traffic to the target")
 }
 

@@ -21,7 +21,8 @@ pub(super) fn allowed_sources(
             Peer::Ipv6Addresses(block) => Some(block.to_string()),
             Peer::Group(_) => None,
         });
-    ranges.collect()
+    let is_open_to_ipv6 = balancer.is_dualstack && balancer.security_groups.is_empty();
+    ranges.chain(is_open_to_ipv6.then(|| "::/0".to_owned())).collect()
 }
 
 /// Returns whether the outbound rules allow traffic to a port of a machine. Machines have no security groups, so a

@@ -66,9 +66,9 @@ fn observe(
     is_past_grace: impl FnOnce() -> bool,
 ) -> Option<Node> {
     let ingress = pass.model.ingress.get(&instance)?;
-    let ingress_address = ingress.address.to_string();
     let ports = balancer.ports_of(stored);
-    let mut node = Node { ingress_address, ports, is_ready: false, errors: Vec::new(), ..stored.clone() };
+    let mut node = Node { ports, is_ready: false, errors: Vec::new(), ..stored.clone() };
+    ingress.addresses.assign(&balancer.row, &mut node);
     if !ingress.is_connected {
         return Some(node);
     }

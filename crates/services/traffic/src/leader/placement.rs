@@ -68,7 +68,7 @@ fn is_valid(model: &Model, balancer: &Balancer, instance: InstanceId, node: &Nod
     match model.interfaces.get(&node.interface) {
         Some(interface) => ingress.has_interfaces && interface.subnet.to_string() == zone.subnet,
         None => {
-            let is_allowed = ingress.address.is_loopback() || !needs_interfaces(model, balancer);
+            let is_allowed = ingress.addresses.ingress.is_loopback() || !needs_interfaces(model, balancer);
             !ingress.has_interfaces && node.interface.is_empty() && is_allowed
         }
     }
@@ -98,6 +98,8 @@ fn groups_of(balancer: &LoadBalancer) -> Vec<SecurityGroupId> {
 struct Available<'a> {
     by_zone: BTreeMap<&'a str, Vec<(&'a InstanceId, &'a Ingress)>>,
     on_localhost: Vec<(&'a InstanceId, &'a Ingress)>,
+    /// The instances with further addresses. One that is draining can still hold a floating address.
+    with_addresses: Vec<(&'a InstanceId, &'a Ingress)>,
 }
 
 impl<'a> Available<'a> {
@@ -105,8 +107,15 @@ impl<'a> Available<'a> {
         let mut available = Self::default();
         for (id, ingress) in model.ingress.iter().filter(|(_, ingress)| ingress.is_available()) {
             available.by_zone.entry(&ingress.zone).or_default().push((id, ingress));
-            available.on_localhost.extend((ingress.address == Ipv4Addr::LOCALHOST).then_some((id, ingress)));
+            available
+                .on_localhost
+                .extend((ingress.addresses.ingress == Ipv4Addr::LOCALHOST).then_some((id, ingress)));
         }
+
+        let has_addresses =
+            |it: &Ingress| !it.addresses.further.extra.is_empty() || it.addresses.spare().next().is_some();
+        available.with_addresses =
+            model.ingress.iter().filter(|(_, it)| it.is_connected && has_addresses(it)).collect();
         available
     }
 
@@ -121,7 +130,10 @@ impl<'a> Available<'a> {
             .iter()
             .filter(move |(zone, _)| serving.len() < NODES_MIN || fills_zone(balancer, serving, zone));
         let on_localhost = self.on_localhost.iter().take_while(move |_| needs_localhost(balancer, serving));
-        zones.flat_map(|(_, instances)| instances).chain(on_localhost).copied()
+        let holders = self.with_addresses.iter().filter(|(_, it)| {
+            it.addresses.extra_for(balancer).chain(it.addresses.own_for(balancer)).next().is_some()
+        });
+        zones.flat_map(|(_, instances)| instances).chain(on_localhost).chain(holders).copied()
     }
 }
 
@@ -132,8 +144,8 @@ fn fills_zone(balancer: &LoadBalancer, serving: &[(&Ingress, &str)], zone: &str)
 
 /// Names below `localhost` resolve to its address, whatever the nodes are.
 fn needs_localhost(balancer: &LoadBalancer, serving: &[(&Ingress, &str)]) -> bool {
-    balancer.dns_name.ends_with(".localhost")
-        && serving.iter().all(|(other, _)| other.address != Ipv4Addr::LOCALHOST)
+    balancer.is_on_localhost()
+        && serving.iter().all(|(other, _)| other.addresses.ingress != Ipv4Addr::LOCALHOST)
 }
 
 /// Returns the instance and zone of a further node, if the load balancer needs one. `hosts` has the zone of each
@@ -148,13 +160,14 @@ fn next_host<'a>(
     let serving = hosts.iter().filter_map(|(id, zone)| Some((model.ingress.get(id)?, *zone)));
     let serving: Vec<_> = serving.filter(|(ingress, _)| ingress.is_available()).collect();
     let own_zone = |ingress: &Ingress| balancer.row.zones.iter().find(|zone| zone.name == ingress.zone);
-    let is_localhost =
-        |it: &Ingress| it.address == Ipv4Addr::LOCALHOST && needs_localhost(&balancer.row, &serving);
+    let is_localhost = |it: &Ingress| {
+        it.addresses.ingress == Ipv4Addr::LOCALHOST && needs_localhost(&balancer.row, &serving)
+    };
     let needs_interfaces = needs_interfaces(model, balancer);
     let (id, ingress) = available
         .wanted_by(&balancer.row, &serving)
         .filter(|(id, _)| !hosts.contains_key(id))
-        .filter(|(_, it)| it.has_interfaces || it.address.is_loopback() || !needs_interfaces)
+        .filter(|(_, it)| it.has_interfaces || it.addresses.ingress.is_loopback() || !needs_interfaces)
         .min_by_key(|(id, it)| {
             let fills_zone = fills_zone(&balancer.row, &serving, &it.zone);
             (!is_localhost(it), !fills_zone, own_zone(it).is_none(), load.get(id), **id)
@@ -189,10 +202,10 @@ fn add_node(
         load_balancer: balancer.to_owned(),
         instance: instance.to_string(),
         zone: zone.to_owned(),
-        ingress_address: ingress.address.to_string(),
         ..Node::default()
     };
     let (Some(subnet), None) = (subnet, tx.get::<Node>(&node.id())?) else { return Ok(()) };
+    ingress.addresses.assign(&row, &mut node);
     if ingress.has_interfaces {
         let id = InterfaceId::of(&tx.uuid());
         let owner = format!("{INTERFACE_OWNER_PREFIX}{balancer}");
@@ -217,7 +230,10 @@ mod tests {
     #[test]
     fn load_balancer_examines_only_zones_that_lack_a_node() {
         let ingress = |number: u8| Ingress {
-            address: Ipv4Addr::new(192, 0, 2, number).into(),
+            addresses: barque_routing::elb::HostAddresses {
+                ingress: Ipv4Addr::new(192, 0, 2, number),
+                further: Default::default(),
+            },
             zone: (number % 3).to_string(),
             is_connected: true,
             is_active: true,

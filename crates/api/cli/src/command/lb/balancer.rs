@@ -35,9 +35,23 @@ pub(crate) struct Node {
     pub(super) instance: String,
     pub(super) zone: String,
     pub(super) ingress_address: String,
+    pub(super) further_addresses: Vec<String>,
+    pub(super) published_addresses: Vec<String>,
     pub(super) is_ready: bool,
     pub(super) errors: Vec<String>,
     pub(crate) substituted_ports: BTreeMap<u64, u64>,
+}
+
+impl Node {
+    pub(super) fn describe_addresses(&self) -> String {
+        let addresses = format!("{} {}", self.ingress_address, self.further_addresses.join(" "));
+
+        match (addresses.trim(), self.published_addresses.join(" ")) {
+            ("", _) => "-".into(),
+            (addresses, published) if published.is_empty() || published == addresses => addresses.into(),
+            (addresses, published) => format!("{addresses} (in DNS: {published})"),
+        }
+    }
 }
 
 impl Balancer {

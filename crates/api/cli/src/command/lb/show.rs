@@ -58,7 +58,7 @@ impl Details {
             vec![
                 short(&node.instance),
                 node.zone.clone(),
-                node.ingress_address.clone(),
+                node.describe_addresses(),
                 state,
                 node.errors.join("; "),
             ]

@@ -8,7 +8,12 @@ fn set(ttls: [Option<u32>; 3], endpoints: &[(&str, [u8; 4], bool)]) -> RecordSet
     let endpoint = |(id, address, is_healthy): &(&str, [u8; 4], bool)| {
         (
             (*id).to_owned(),
-            Endpoint { address: u32::from_be_bytes(*address), port: 80, is_healthy: *is_healthy },
+            Endpoint {
+                address: u32::from_be_bytes(*address),
+                port: 80,
+                is_healthy: *is_healthy,
+                ..Endpoint::default()
+            },
         )
     };
     let [address_ttl_s, srv_ttl_s, soa_ttl_s] = ttls;
@@ -136,7 +141,8 @@ fn answers_each_record_type() {
 
 #[test]
 fn routing_policy_limits_answer() {
-    let endpoint = |address: u32| (address.to_string(), Endpoint { address, port: 0, is_healthy: true });
+    let endpoint =
+        |address: u32| (address.to_string(), Endpoint { address, is_healthy: true, ..Endpoint::default() });
     for (is_weighted, count) in [(false, 8), (true, 1)] {
         let endpoints = (1..=20).map(endpoint).collect();
         let records = RecordSet { address_ttl_s: Some(1), is_weighted, endpoints, ..RecordSet::default() };

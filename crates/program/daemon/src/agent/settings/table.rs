@@ -134,6 +134,11 @@ pub(super) const SETTINGS: &[Setting] = &[
      masters"),
     setting("ingress_address", "", Text, "", "IPv4 address at which this host accepts clients of load balancers, or `auto` for `address`; if \
      empty, the host runs no load balancer nodes"),
+    setting("ingress_extra_addresses", "", Names, "", "Further IPv4 and IPv6 addresses, which can float between hosts, at which all \
+     internet-facing load balancers accept clients"),
+    setting("ingress_spare_addresses", "", Names, "", "IPv4 and IPv6 addresses, which can float between hosts, for load balancers \
+     that have the same port as another"),
+    setting("ingress_published_addresses", "", Pairs, "", "The address that DNS publishes in place of each address of this host, as behind NAT"),
     setting("ingress_dns_addr", "", Text, "", "Listen address, such as `192.0.2.10:53`, at which outside resolvers can query the names of load \
      balancers; off by default"),
     setting("ingress_reserved_ports", "", Numbers, "22, 2375, 2376, 4789, 7010, 7020, 7030, 7050, 51678, 51679", "TCP and UDP ports that load \

@@ -3,6 +3,7 @@
 use barque_reconcile::listeners::{NODE_KIND, NODES_BY_PORT};
 use barque_service_kit::{IndexEntry, Reference, Resource};
 use barque_state::routes;
+use barque_state::routes::{LISTENER_KIND, LISTENERS_BY_PORT};
 
 use super::{
     Action, Certificate, Listener, LoadBalancer, LoadBalancerType, Node, Protocol, Route, Rule, Target,
@@ -91,10 +92,15 @@ impl Listener {
 }
 
 impl Resource for Listener {
-    const KIND: &'static str = "elb:listener";
+    const KIND: &'static str = LISTENER_KIND;
 
     fn id(&self) -> String {
         format!("{}/{}", self.load_balancer, self.suffix)
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        let ports = self.host_ports().filter(|_| self.exposure() != super::Exposure::Unspecified);
+        ports.map(|port| IndexEntry::new(LISTENERS_BY_PORT, port.to_string())).collect()
     }
 
     fn references(&self) -> Vec<Reference> {

@@ -20,6 +20,9 @@ pub struct Member {
     pub id: String,
     /// The port that receives traffic.
     pub port: u16,
+    /// The port in the registration or the task definition, which security groups name. It differs from `port` if a
+    /// task has relocated its host port.
+    pub declared_port: u16,
     /// The address that receives traffic. It is `None` if the instance is gone or has not reported one.
     pub address: Option<Ipv4Addr>,
     /// The instance that hosts the target, if it is known.
@@ -170,6 +173,7 @@ impl TargetGroup {
             key: format!("{}:{port}", target.target),
             id: target.target.clone(),
             port,
+            declared_port: port,
             address: if is_ip {
                 target.target.parse().ok()
             } else {
@@ -185,7 +189,13 @@ impl TargetGroup {
     fn task_member(&self, state: &State, task: &Arc<Task>, target: &routing::Target) -> Option<Member> {
         let instance = state.instance_of(task)?;
         let published = task.reachable_port(&target.container_name, target.container_port);
-        let port = if self.is_classic() { u16::try_from(self.port).ok()? } else { published };
+        let container = state.task_definition(&task.definition)?.spec.container(&target.container_name);
+        let mut mappings = container.into_iter().flat_map(|container| &container.port_mappings);
+        let mapping = mappings.find(|it| it.container_port == target.container_port && it.host_port != 0);
+        let host_port = mapping.filter(|_| task.interface.is_none()).map_or(published, |it| it.host_port);
+
+        let declared_port = if self.is_classic() { u16::try_from(self.port).ok()? } else { host_port };
+        let port = if declared_port == host_port { published } else { declared_port };
         let (id, address) = match &task.interface {
             Some(interface) => (interface.address.to_string(), Some(interface.address)),
             None if port == published => (instance.name.clone(), task_address(instance)),
@@ -195,6 +205,7 @@ impl TargetGroup {
             key: format!("task/{}:{port}", task.id),
             id,
             port,
+            declared_port,
             address,
             instance: Some(instance.id),
             zone: zone_of(instance),

@@ -1,0 +1,105 @@
+//! The addresses and ports of hosts at which load balancers accept clients.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use barque_model::{ContainerInstance, Port, attribute};
+use barque_proxy_api::FurtherAddresses;
+
+use super::{Listener, LoadBalancer, Node, Protocol};
+
+/// The number of spare addresses of a host whose ingress address is a loopback address.
+const LOOPBACK_SPARES: u32 = 200;
+
+/// The addresses of an instance that can host nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostAddresses {
+    /// The ingress address.
+    pub ingress: Ipv4Addr,
+    /// The addresses in the agent's other settings.
+    pub further: FurtherAddresses,
+}
+
+impl HostAddresses {
+    /// Returns `None` for an instance that hosts no nodes.
+    #[must_use]
+    pub fn of(instance: &ContainerInstance) -> Option<Self> {
+        // The masters remove this attribute from a host that was not granted ingress.
+        let ingress = instance.attribute(attribute::INGRESS_ADDRESS).filter(|_| !instance.is_fargate())?;
+        let attributes =
+            instance.attributes.iter().filter_map(|it| Some((it.name.as_str(), it.value.as_deref()?)));
+
+        Some(Self { ingress: ingress.parse().ok()?, further: FurtherAddresses::from_attributes(attributes) })
+    }
+
+    /// Returns the addresses for load balancers that need their own. Loopback has them without configuration.
+    pub fn spare(&self) -> impl Iterator<Item = IpAddr> {
+        let loopback = (1..=LOOPBACK_SPARES).filter(|_| self.ingress.is_loopback());
+        let loopback =
+            loopback.map(|number| Ipv4Addr::from_bits(self.ingress.to_bits() ^ (number << 16)).into());
+
+        self.further.spare.iter().copied().chain(loopback)
+    }
+
+    /// Returns the addresses besides the ingress address that `balancer` shares with others on this host.
+    pub fn extra_for(&self, balancer: &LoadBalancer) -> impl Iterator<Item = IpAddr> {
+        self.further.extra.iter().copied().filter(|address| balancer.listens_on(*address))
+    }
+
+    /// Returns the own addresses of `balancer` that this host offers.
+    pub fn own_for(&self, balancer: &LoadBalancer) -> impl Iterator<Item = IpAddr> {
+        let own = balancer.own_addresses.iter().filter_map(|address| address.parse().ok());
+        own.filter(|own| balancer.listens_on(*own) && self.spare().any(|spare| spare == *own))
+    }
+
+    /// Sets the addresses of a node of `balancer` on this host.
+    pub fn assign(&self, balancer: &LoadBalancer, node: &mut Node) {
+        let is_shared = balancer.own_addresses.is_empty();
+        let mut addresses: Vec<IpAddr> = if is_shared {
+            [self.ingress.into()].into_iter().chain(self.extra_for(balancer)).collect()
+        } else {
+            self.own_for(balancer).collect()
+        };
+        addresses.sort_by_key(IpAddr::is_ipv6);
+
+        // An extra IPv4 address may be floating without a holder, so it is published only on request.
+        let published = addresses.iter().enumerate().filter_map(|(position, address)| {
+            let is_default = position == 0 || address.is_ipv6();
+            self.further.published.get(address).or(is_default.then_some(address))
+        });
+        node.published_addresses = published.map(IpAddr::to_string).collect();
+
+        let mut texts = addresses.iter().map(IpAddr::to_string);
+        node.ingress_address =
+            addresses.first().filter(|it| it.is_ipv4()).and_then(|_| texts.next()).unwrap_or_default();
+        node.further_addresses = texts.collect();
+
+        if node.published_addresses == [node.ingress_address.as_str()] {
+            node.published_addresses.clear();
+        }
+    }
+}
+
+impl LoadBalancer {
+    const fn listens_on(&self, address: IpAddr) -> bool {
+        !self.is_internal && (address.is_ipv4() || self.is_dualstack)
+    }
+
+    /// Returns whether clients resolve the DNS name to 127.0.0.1, whatever the nodes' addresses are.
+    #[must_use]
+    pub fn is_on_localhost(&self) -> bool {
+        self.dns_name.ends_with(".localhost")
+    }
+}
+
+impl Listener {
+    /// Returns the ports that the listener binds.
+    pub fn host_ports(&self) -> impl Iterator<Item = Port> + use<> {
+        let has_tcp = self.protocol() != Protocol::Udp;
+        let has_udp = matches!(self.protocol(), Protocol::Udp | Protocol::TcpUdp);
+        let number = u16::try_from(self.port).unwrap_or_default();
+
+        let protocols =
+            [has_tcp.then_some(barque_model::Protocol::Tcp), has_udp.then_some(barque_model::Protocol::Udp)];
+        protocols.into_iter().flatten().map(move |protocol| Port { protocol, number })
+    }
+}
