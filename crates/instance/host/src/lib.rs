@@ -20,5 +20,6 @@ pub mod port;
 pub mod privileges;
 pub mod staging;
 pub mod stats;
+pub mod unix_socket;
 
 pub use error::{CgroupError, NetworkError, StageError};

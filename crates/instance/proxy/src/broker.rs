@@ -4,7 +4,7 @@
 //! A confined proxy requests them from a child process that handles no traffic. That process keeps no state, because
 //! each request carries the descriptor of its namespace. A proxy that is not confined performs them itself.
 
-use crate::handover::{receive_descriptor, send_descriptor};
+use barque_host::unix_socket::{receive_descriptor, send_descriptor};
 use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
