@@ -52,6 +52,7 @@ fn main() -> ExitCode {
             agent::run(options).map_err(|error| remedy::append(&error, "agent", config.as_deref()))
         }
         Command::Proxy(options) => proxy::run(&options),
+        Command::DnsStandby(options) => barque_daemon::dns_standby::run(&options),
         Command::Dev(options) => barque_dev::run(options),
         Command::Authority(Authority::Lost(command)) => {
             return client::run(barque_cli::run_revocation(command));

@@ -69,6 +69,9 @@ pub(crate) enum Command {
     /// Serve load balancers and Service Connect (started by the agent)
     #[command(hide = true)]
     Proxy(ProxyOptions),
+    /// Answer DNS queries while the agent is down (started by the agent)
+    #[command(hide = true)]
+    DnsStandby(barque_daemon::dns_standby::DnsStandbyOptions),
     /// Client commands.
     #[command(flatten)]
     Client(Box<barque_cli::Command>),

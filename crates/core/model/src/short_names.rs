@@ -8,6 +8,7 @@ use crate::task_definition::{NetworkMode, TaskDefinitionSpec};
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 /// The label whose value is prepended to a name without dots to form the name of a service.
 pub const PREFIX_LABEL: &str = "barque.dns.service-prefix";
@@ -26,16 +27,36 @@ pub fn are_defined(spec: &TaskDefinitionSpec) -> bool {
         && labels(spec, PREFIX_LABEL).chain(labels(spec, ALIASES_LABEL)).next().is_some()
 }
 
-/// Returns the service that a name denotes. The name may end with [`SEARCH_DOMAIN`], and must be in lower case.
-#[must_use]
-pub fn service(spec: &TaskDefinitionSpec, name: &str) -> Option<ServiceName> {
-    let name = name.strip_suffix(SEARCH_DOMAIN).and_then(|name| name.strip_suffix('.')).unwrap_or(name);
-    let aliases = labels(spec, ALIASES_LABEL).flat_map(|list| list.split(','));
-    let alias = aliases.filter_map(|pair| pair.split_once('=')).find_map(|(alias, service)| {
-        alias.trim().eq_ignore_ascii_case(name).then(|| service.trim().to_owned())
-    });
-    let prefixed = || Some(format!("{}{name}", labels(spec, PREFIX_LABEL).next()?));
-    ServiceName::new(&alias.or_else(prefixed).filter(|_| !name.is_empty())?).ok()
+/// The short names of a task.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ShortNames {
+    /// The value of the first [`PREFIX_LABEL`].
+    pub prefix: Option<String>,
+    /// The values of [`ALIASES_LABEL`].
+    pub aliases: Vec<String>,
+}
+
+impl ShortNames {
+    /// Returns `None` unless short names [`are_defined`].
+    #[must_use]
+    pub fn of(spec: &TaskDefinitionSpec) -> Option<Self> {
+        are_defined(spec).then(|| Self {
+            prefix: labels(spec, PREFIX_LABEL).next().map(str::to_owned),
+            aliases: labels(spec, ALIASES_LABEL).map(str::to_owned).collect(),
+        })
+    }
+
+    /// Returns the service that a name denotes. The name may end with [`SEARCH_DOMAIN`], and must be in lower case.
+    #[must_use]
+    pub fn service(&self, name: &str) -> Option<ServiceName> {
+        let name = name.strip_suffix(SEARCH_DOMAIN).and_then(|name| name.strip_suffix('.')).unwrap_or(name);
+        let aliases = self.aliases.iter().flat_map(|list| list.split(','));
+        let alias = aliases.filter_map(|pair| pair.split_once('=')).find_map(|(alias, service)| {
+            alias.trim().eq_ignore_ascii_case(name).then(|| service.trim().to_owned())
+        });
+        let prefixed = || Some(format!("{}{name}", self.prefix.as_ref()?));
+        ServiceName::new(&alias.or_else(prefixed).filter(|_| !name.is_empty())?).ok()
+    }
 }
 
 fn labels<'a>(spec: &'a TaskDefinitionSpec, name: &'a str) -> impl Iterator<Item = &'a str> {

@@ -252,34 +252,31 @@ impl Components {
         }
     }
 
-    /// Starts the subscription to DNS zones, if containers or outside resolvers can query them.
+    /// Starts the DNS server and its subscriptions, and returns its sockets.
     async fn start_dns(
         &mut self,
         config: &AgentConfig,
         shared: &Shared,
         connections: &watch::Receiver<Option<Connections>>,
-        serves_containers: bool,
-    ) -> Arc<Names> {
+    ) -> names::Sockets {
         let proxy = config.proxy.as_ref().map(|link| link.status.subscribe());
-        let names = Arc::new(Names::new(shared.views.clone(), Arc::clone(&shared.scope), proxy));
-        let address = config.ingress_dns;
-        if serves_containers || address.is_some() {
-            let data_dir = config.state.mountable_dir();
-            let sync = names::ZoneSync::restore(
-                Arc::clone(&names),
-                connections.clone(),
-                data_dir,
-                address.is_some(),
-            );
-            self.start("DNS zone watcher", sync.await.run(shared.stop.clone()));
+        let mut names = Names::new(shared.views.clone(), Arc::clone(&shared.scope), proxy);
+        if let Some(data_dir) = config.state.mountable_dir() {
+            names = names.restore(&data_dir).await;
         }
-        if let Some(address) = address {
-            self.start(
-                "ingress DNS server",
-                names::serve_resolvers(Arc::clone(&names), address, shared.stop.clone()),
-            );
-        }
-        names
+        let names = Arc::new(names);
+
+        let serves_resolvers = config.ingress_dns.is_some();
+        let sync =
+            names::ZoneSync { names: Arc::clone(&names), connections: connections.clone(), serves_resolvers };
+        self.start("DNS zone watcher", sync.run(shared.stop.clone()));
+
+        let watch = names::Watch { names: Arc::clone(&names), connections: connections.clone() };
+        self.start("service name watcher", watch.run(shared.stop.clone()));
+
+        let (sockets, server) = names.start(config, shared.stop.clone()).await;
+        self.start("DNS server", server);
+        sockets
     }
 
     /// Starts DNS and, if the runtime supports it, the metadata endpoint.
@@ -291,12 +288,13 @@ impl Components {
         connections: watch::Receiver<Option<Connections>>,
         endpoint_setup: Option<EndpointSetup>,
     ) {
-        let names = self.start_dns(config, shared, &connections, endpoint_setup.is_some()).await;
+        if endpoint_setup.is_none() && config.ingress_dns.is_none() {
+            return;
+        }
+        let dns_sockets = self.start_dns(config, shared, &connections).await;
         let Some(endpoint_setup) = endpoint_setup else { return };
-        let watch = names::Watch { names: Arc::clone(&names), connections: connections.clone() };
-        self.start("service name watcher", watch.run(shared.stop.clone()));
         let endpoint = Endpoint {
-            names,
+            dns_sockets,
             functions: Arc::clone(&shared.functions),
             tags: config.tags.clone(),
             runtime: Arc::clone(&shared.runtime),

@@ -110,6 +110,8 @@ pub struct AgentConfig {
     pub registry_auth: RegistryAuth,
     /// Loads images that arrive over a stream. Without it, `barque image load` is rejected for this instance.
     pub image_loader: Option<Arc<dyn ImageLoader>>,
+    /// Starts the process that answers DNS queries while the agent is down. Without it, they fail meanwhile.
+    pub dns_standby: Option<Arc<dyn crate::DnsStandbyLauncher>>,
     /// When to pull an image from its registry (`ECS_IMAGE_PULL_BEHAVIOR`).
     pub pull_behavior: PullBehavior,
     /// Garbage collection settings.
@@ -249,6 +251,7 @@ impl AgentConfig {
             liveness: LivenessProbe::default(),
             registry_auth: RegistryAuth::default(),
             image_loader: None,
+            dns_standby: None,
             pull_behavior: PullBehavior::Default,
             cleanup: Cleanup::default(),
             stopped_tasks_max: 100,

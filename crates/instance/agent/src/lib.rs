@@ -97,6 +97,7 @@ pub use gpu::{Gpu, find as find_gpus};
 pub use host::Host;
 pub use liveness::LivenessProbe;
 pub use log_delivery::OwnLog;
+pub use names::{DnsStandbyLauncher, serve_dns_standby, stop_dns_standby};
 pub use operator::OperatorPolicy;
 pub use policy::TaskPolicy;
 pub use readiness::Readiness;

@@ -8,7 +8,8 @@
 //!
 //! Containers send queries to their own DNS sockets (`barque_runtime::DnsSockets`), which identify their task. The
 //! first query for a built-in name waits for a master's response, after which the master streams changes. Zones
-//! are subscribed as soon as a task is assigned. All records are still served while no master is reachable.
+//! are subscribed as soon as a task is assigned. All records are still served while no master is reachable, and a
+//! separate process serves them while the agent is down (`standby`).
 //!
 //! A task also resolves its [short names](barque_model::short_names) and the addresses of its VPC (`addresses`).
 //!
@@ -17,28 +18,41 @@
 mod addresses;
 mod client;
 mod offline;
+mod probe;
 mod relay;
 mod resolver;
 mod server;
+mod snapshot;
+mod sockets;
+mod standby;
 mod table;
 mod watch;
 mod zones;
 
 pub use offline::OfflineResolver;
-pub(crate) use server::{open, serve_resolvers};
+pub(crate) use sockets::Sockets;
+pub use standby::{DnsStandbyLauncher, serve_dns_standby, stop_dns_standby};
 pub(crate) use watch::Watch;
 pub(crate) use zones::ZoneSync;
 
+use crate::config::AgentConfig;
 use crate::engine::Views;
-use barque_model::Scope;
+use crate::error::AgentError;
+use barque_model::{Scope, TaskId};
 use barque_proxy_api::ProxyStatus;
 use barque_proxy_api::dns::Zones;
+use client::Client;
+use futures::future::OptionFuture;
 use parking_lot::{Mutex, RwLock};
+use standby::Standby;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use table::{ServiceKey, Table};
 use tokio::sync::watch as signal;
+use tokio_util::sync::CancellationToken;
 
 /// Maximum wait for what a query's answer depends on. DNS clients typically time out after five seconds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,6 +67,11 @@ pub(crate) struct Names {
     views: Views,
     /// The region, which is part of the private DNS names of addresses.
     scope: Option<Arc<Mutex<Scope>>>,
+    /// The clients and the region of the snapshot, for a process that does not know them itself.
+    stored_clients: BTreeMap<TaskId, Client>,
+    stored_region: String,
+    /// The nodes of load balancers that have failed this host's probes.
+    unreachable: RwLock<Arc<BTreeSet<SocketAddrV4>>>,
     /// The status of the proxy, if the agent has one.
     proxy: Option<signal::Receiver<ProxyStatus>>,
     /// Signals that a new service should be watched.
@@ -68,6 +87,45 @@ impl Names {
         proxy: Option<signal::Receiver<ProxyStatus>>,
     ) -> Self {
         Self { views, scope: Some(scope), proxy, ..Self::default() }
+    }
+
+    /// Takes over the sockets of an earlier agent. Returns the set of sockets, and a future that serves it until `stop`.
+    pub(crate) async fn start(
+        self: Arc<Self>,
+        config: &AgentConfig,
+        stop: CancellationToken,
+    ) -> (Sockets, impl Future<Output = Result<(), AgentError>> + use<>) {
+        let data_dir = config.state.mountable_dir();
+        let launcher = config.dns_standby.clone();
+        let standby =
+            data_dir.clone().zip(launcher).map(|(data_dir, launcher)| Standby { data_dir, launcher });
+
+        let inherited = OptionFuture::from(standby.as_ref().map(Standby::inherit)).await;
+        let sockets = Sockets(signal::Sender::new(inherited.unwrap_or_default()));
+        let address = config.ingress_dns;
+
+        (sockets.clone(), async move {
+            let supervising = OptionFuture::from(standby.as_ref().map(|standby| standby.supervise(&sockets)));
+            let serving = async {
+                tokio::join!(biased; sockets.listen_for_resolvers(address), sockets.serve(Arc::clone(&self)), supervising)
+            };
+            let saving =
+                OptionFuture::from(data_dir.as_ref().map(|dir| self.save_changes(dir, stop.clone())));
+
+            // The standby reads the snapshot when the heartbeats end, so the last one is stored first.
+            tokio::select! {
+                _ = async { tokio::join!(saving, stop.cancelled()) } => Ok(()),
+                (_, never, _) = serving => match never {},
+            }
+        })
+    }
+
+    fn client(&self, task: TaskId) -> Option<Client> {
+        self.views.get(task).as_deref().map(Client::of).or_else(|| self.stored_clients.get(&task).cloned())
+    }
+
+    fn region(&self) -> String {
+        self.scope.as_ref().map_or_else(|| self.stored_region.clone(), |scope| scope.lock().region.clone())
     }
 
     /// Waits until a master has sent the service's records. After [`LOOKUP_TIMEOUT`] it returns with the

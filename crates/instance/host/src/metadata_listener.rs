@@ -108,7 +108,10 @@ async fn listen(ways: ListenerOptions) -> Result<Option<BoundSockets>, NetworkEr
         listening => listening.map_err(|source| NetworkError::Listen { address: METADATA_ADDR, source })?,
     };
     let dns = ways.has_dns.then(bind_dns).transpose().unwrap_or_else(|error| {
-        tracing::warn!(%error, "failed to open the DNS listener; the container cannot resolve service names");
+        // The sockets that an earlier agent has bound reach this one through its standby.
+        if error.kind() != ErrorKind::AddrInUse {
+            tracing::warn!(%error, "failed to open the DNS listener; the container cannot resolve service names");
+        }
         None
     });
     Ok(Some(([Some(listener), port_80::listen()].into_iter().flatten().collect(), local_addresses, dns)))

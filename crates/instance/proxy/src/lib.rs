@@ -53,4 +53,4 @@ mod udp;
 pub use confine::confine;
 pub use process::serve;
 pub use proxy::Proxy;
-pub use supervisor::{Launcher, Supervisor, stop};
+pub use supervisor::{Launcher, Supervisor, is_serving, stop};

@@ -34,6 +34,7 @@ use worker::{SocketName, Worker};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The minimum time between the starts of two processes.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_TIMEOUT: Duration = Duration::from_millis(800);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts proxy processes.
@@ -200,6 +201,23 @@ impl Workers {
             }
         }
     }
+}
+
+/// Returns whether a proxy process of `dir` responds at once, and serves a load balancer.
+pub async fn is_serving(dir: &Path) -> bool {
+    for name in SocketName::list(dir).into_iter().rev() {
+        let received =
+            tokio::time::timeout(CHECK_TIMEOUT, async { Worker::connect(dir, name).await?.receive().await });
+        let Ok(Ok(LocalStatus { status: Some(status), is_draining: false, .. })) = received.await else {
+            continue;
+        };
+
+        let mut balancers = status.nodes.iter().filter(|(id, _)| !id.starts_with("task/"));
+        if balancers.any(|(_, node)| node.errors.iter().all(|error| !error.listener.is_empty())) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Ends the proxy processes of `dir`, whose supervisor must not be running, and deletes the stored

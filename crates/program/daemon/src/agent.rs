@@ -162,6 +162,7 @@ async fn run_with_updates(
     loop {
         let mut agent = AgentConfig { program: updatable(config, &program), ..config.agent_config()? };
         agent.own_log.clone_from(&own_log);
+        agent.dns_standby = Some(Arc::new(crate::dns_standby::Launcher));
         agent
             .tasks
             .denied_paths

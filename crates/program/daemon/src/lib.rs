@@ -10,6 +10,7 @@
 pub mod agent;
 pub mod authority;
 pub mod config;
+pub mod dns_standby;
 pub mod error;
 pub mod grant_options;
 pub mod known_masters;

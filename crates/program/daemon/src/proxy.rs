@@ -21,7 +21,7 @@ use std::sync::Arc;
 use tokio::runtime::Builder;
 
 /// The running binary, even if an update has replaced its file.
-const CURRENT_EXE: &str = "/proc/self/exe";
+pub(crate) const CURRENT_EXE: &str = "/proc/self/exe";
 /// The default number of threads, if the host has that many cores.
 const THREADS_DEFAULT: usize = 4;
 /// The size beyond which the log is rotated when a process starts.
@@ -116,9 +116,15 @@ fn reserved_ports(config: &AgentFile) -> Vec<u16> {
     configured.iter().copied().chain(own.map(|address| address.port())).collect()
 }
 
-/// Ends the proxy of an agent whose tasks are being stopped, and deletes its configuration.
+/// Ends the proxy and the DNS standby of an agent whose tasks are being stopped, and deletes its configuration.
 pub(crate) async fn stop(config: &AgentFile) {
     barque_proxy::stop(&directory(config)).await;
+    barque_agent::stop_dns_standby(&config.data_dir).await;
+}
+
+/// Returns whether the proxy of an agent responds and serves a load balancer. The agent itself need not be running.
+pub async fn is_serving(config: &AgentFile) -> bool {
+    barque_proxy::is_serving(&directory(config)).await
 }
 
 /// Starts this binary as a proxy.

@@ -59,7 +59,8 @@ fn find(data_dir: &Path) -> Vec<Pid> {
 /// Returns whether `line` is the command line of a master, agent or proxy in `data_dir`.
 fn belongs_to_data_dir(arguments: &[String], data_dir: &Path) -> bool {
     let mut args = arguments.iter().skip(1);
-    let is_role = args.next().is_some_and(|role| ["server", "agent", "proxy"].contains(&role.as_str()));
+    let is_role =
+        args.next().is_some_and(|role| ["server", "agent", "proxy", "dns-standby"].contains(&role.as_str()));
     is_role && args.any(|arg| Path::new(arg).starts_with(data_dir))
 }
 

@@ -4,9 +4,7 @@
 use super::routes::router;
 use super::state::{ActiveListener, Endpoint, Owner, view};
 use crate::clock::wall_ms;
-use crate::engine::Views;
 use crate::error::AgentError;
-use crate::names;
 use axum::Router;
 use barque_host::metadata_listener::HostMetadataListener;
 use barque_runtime::{ContainerId, MetadataListener, RuntimeEvent};
@@ -74,25 +72,27 @@ pub(crate) async fn serve(
                         && let Some(listener) = served.remove(&id)
                     {
                         listener.server.abort();
+                        endpoint.dns_sockets.retain(|container, _| *container != id);
                     }
                 }
                 // The next sweep handles any missed exits.
                 Some(RuntimeEvent::Lagged) => {}
                 None => return Err(AgentError::Internal("the runtime's event stream ended".to_owned())),
             },
-            _ = sweeps.tick() => sweep(&endpoint.views, &mut served),
+            _ = sweeps.tick() => sweep(&endpoint, &mut served),
             Some(_) = servers.join_next() => {}
         }
     }
 }
 
 /// Closes the listeners whose containers have all exited.
-fn sweep(views: &Views, served: &mut BTreeMap<ContainerId, Served>) {
+fn sweep(endpoint: &Endpoint, served: &mut BTreeMap<ContainerId, Served>) {
     let is_used = |id: &ContainerId, is_shared: bool| {
-        let Some(view) = view(views, &id.task) else { return false };
+        let Some(view) = view(&endpoint.views, &id.task) else { return false };
         let mut containers = view.containers.iter();
         containers.any(|container| (is_shared || container.name == id.name) && !container.has_ended)
     };
+    endpoint.dns_sockets.retain(is_used);
     served.retain(|id, listener| {
         let keep = is_used(id, listener.is_shared);
         if !keep {
@@ -107,7 +107,9 @@ fn open_with_dns(
     listener: MetadataListener,
 ) -> io::Result<impl Future<Output = ()> + use<>> {
     let task = listener.container.task.0.parse().ok();
-    let dns = listener.dns.map(|sockets| names::open(&endpoint.names, task, sockets)).transpose()?;
+    if let Some(sockets) = listener.dns {
+        endpoint.dns_sockets.insert(&listener.container, listener.is_shared, sockets);
+    }
     if let Some(task) = task {
         endpoint.views.put_addresses(task, &listener.container.name, listener.addresses);
     }
@@ -116,16 +118,7 @@ fn open_with_dns(
     } else {
         Owner::Container(listener.container)
     };
-    let open = open(endpoint, owner, listener.listeners)?;
-    Ok(async move {
-        // The DNS server ends only on a socket error, which affects only this container.
-        let dns = async {
-            if let Some(dns) = dns {
-                dns.await;
-            }
-        };
-        tokio::join!(open, dns);
-    })
+    open(endpoint, owner, listener.listeners)
 }
 
 /// Returns the router for a new listener.

@@ -58,7 +58,7 @@ impl OfflineRouters {
             pool: crate::pool::Pool::default(),
             credential_cache: CredentialCache::default(),
             rate: UNLIMITED,
-            names: Arc::default(),
+            dns_sockets: Default::default(),
             functions: Arc::default(),
             log_deliveries: Arc::new(crate::log_delivery::LogDeliveries::new(BTreeMap::new())),
             locator: Arc::new(EndpointLocator::well_known(PathSecret::generate())),

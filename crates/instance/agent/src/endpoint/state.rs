@@ -4,7 +4,7 @@ use super::locator::EndpointLocator;
 use crate::config::RequestRate;
 use crate::engine::{TaskView, Views};
 use crate::log_delivery::LogDeliveries;
-use crate::names::Names;
+use crate::names;
 use crate::role::RoleCredentials;
 use crate::session_view::{Connections, SessionView};
 use axum::http::StatusCode;
@@ -142,7 +142,7 @@ pub(crate) struct Endpoint {
     pub(crate) credential_cache: CredentialCache,
     /// The request rate limit per container.
     pub(crate) rate: RequestRate,
-    pub(crate) names: Arc<Names>,
+    pub(crate) dns_sockets: names::Sockets,
     pub(crate) functions: Arc<crate::function::Functions>,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
     pub(crate) locator: Arc<EndpointLocator>,

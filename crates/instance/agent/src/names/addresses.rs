@@ -8,7 +8,8 @@
 //! The host's resolvers do not know these addresses, and servers that look up their clients would wait for them.
 
 use super::table::{name_of, question_of, response_to};
-use barque_model::NetworkInterface;
+use barque_model::network::AddressRange;
+use barque_model::{NetworkInterface, SubnetId, VpcId};
 use simple_dns::rdata::{A, PTR, RData};
 use simple_dns::{CLASS, Name, Packet, QTYPE, ResourceRecord};
 use std::net::Ipv4Addr;
@@ -16,13 +17,19 @@ use std::net::Ipv4Addr;
 /// TTL of the records, which never change.
 const TTL_S: u32 = 60;
 
-/// Returns the response if the query is about an address in the VPC of the client's interface.
-pub(super) fn answer<'p>(packet: &Packet<'p>, client: NetworkInterface, region: &str) -> Option<Packet<'p>> {
+/// Returns the response if the query is about an address in `network`.
+pub(super) fn answer<'p>(packet: &Packet<'p>, network: AddressRange, region: &str) -> Option<Packet<'p>> {
     let question = question_of(packet)?;
     let name = name_of(question);
     let private_name = |address| {
-        let interface = NetworkInterface { address, ..client };
-        client.network.contains(address).then(|| interface.private_dns_name(region))
+        let interface = NetworkInterface {
+            vpc: VpcId::DEFAULT,
+            subnet: SubnetId(0),
+            address,
+            network,
+            is_released: false,
+        };
+        network.contains(address).then(|| interface.private_dns_name(region))
     };
     let data = if let Some(reversed) = name.strip_suffix(".in-addr.arpa") {
         let address = Ipv4Addr::from_bits(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes());
@@ -42,21 +49,13 @@ pub(super) fn answer<'p>(packet: &Packet<'p>, client: NetworkInterface, region: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use barque_model::{SubnetId, VpcId};
     use simple_dns::{Question, TYPE};
 
     /// Returns the data of the answers, or `None` if the query is left to other sources.
     fn ask(kind: TYPE, name: &str) -> Option<Vec<RData<'static>>> {
-        let client = NetworkInterface {
-            vpc: VpcId::DEFAULT,
-            subnet: SubnetId(1),
-            address: Ipv4Addr::new(10, 178, 0, 9),
-            network: "10.178.0.0/16".parse().unwrap(),
-            is_released: false,
-        };
         let mut query = Packet::new_query(1);
         query.questions.push(Question::new(Name::new_unchecked(name), kind.into(), CLASS::IN.into(), false));
-        let response = answer(&query, client, "us-east-1")?;
+        let response = answer(&query, "10.178.0.0/16".parse().unwrap(), "us-east-1")?;
         Some(response.answers.into_iter().map(|record| record.rdata.into_owned()).collect())
     }
 

@@ -2,9 +2,12 @@
 
 use super::table::ServiceKey;
 use crate::engine::TaskView;
-use barque_model::{ClusterName, Task, TaskDefinition, VpcId, short_names};
-use barque_proxy_api::dns::PUBLIC_ZONE;
-use std::net::Ipv4Addr;
+use barque_model::network::AddressRange;
+use barque_model::short_names::ShortNames;
+use barque_model::{Task, VpcId};
+use barque_proxy_api::dns::{self, PUBLIC_ZONE};
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 
 /// The sender of a query. The default is a container whose task is unknown.
@@ -14,14 +17,16 @@ pub(super) struct Client {
     pub(super) namespace: Option<String>,
     /// The ID of the task's VPC. A task without an interface is in the default VPC.
     pub(super) vpc: Option<String>,
-    /// Whether the task has an interface of its own.
-    pub(super) has_interface: bool,
+    /// The range of that VPC, if the task has an interface of its own.
+    pub(super) network: Option<AddressRange>,
     /// The address at which the client reaches this host.
     pub(super) host_address: Option<Ipv4Addr>,
     /// Whether the client is a resolver outside the installation.
     pub(super) is_external: bool,
-    /// The task's cluster and definition, if it has short names.
-    pub(super) short_names: Option<(ClusterName, Arc<TaskDefinition>)>,
+    /// The nodes that the client does not get, because they have failed this host's probes.
+    pub(super) unreachable: Arc<BTreeSet<SocketAddrV4>>,
+    /// The task's cluster, and its short names.
+    pub(super) short_names: Option<(String, ShortNames)>,
 }
 
 impl Client {
@@ -30,18 +35,44 @@ impl Client {
         Self {
             namespace: task.service_connect().map(|connect| connect.namespace_arn.clone()),
             vpc: Some(task.interface.as_ref().map_or(VpcId::DEFAULT, |interface| interface.vpc).to_string()),
-            has_interface: task.interface.is_some(),
-            short_names: short_names::are_defined(&view.state.definition.spec)
-                .then(|| (task.cluster.clone(), Arc::clone(&view.state.definition))),
+            network: task.interface.map(|interface| interface.network),
+            short_names: ShortNames::of(&view.state.definition.spec)
+                .map(|names| (task.cluster.to_string(), names)),
             ..Self::default()
+        }
+    }
+
+    pub(super) fn from_stored(stored: dns::Client) -> Self {
+        let short_names = ShortNames { prefix: stored.service_prefix, aliases: stored.aliases };
+
+        Self {
+            namespace: stored.namespace,
+            vpc: stored.vpc,
+            network: stored.network.and_then(|range| range.parse().ok()),
+            short_names: stored.cluster.map(|cluster| (cluster, short_names)),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn into_stored(self) -> dns::Client {
+        let (cluster, short_names) = self.short_names.unzip();
+        let ShortNames { prefix, aliases } = short_names.unwrap_or_default();
+        let network = self.network.map(|range| range.to_string());
+
+        dns::Client {
+            namespace: self.namespace,
+            vpc: self.vpc,
+            network,
+            cluster,
+            service_prefix: prefix,
+            aliases,
         }
     }
 
     /// Returns the service for which `name`, in lower case, is a short name.
     pub(super) fn service_named(&self, name: &str) -> Option<ServiceKey> {
-        let (cluster, definition) = self.short_names.as_ref()?;
-        let service = short_names::service(&definition.spec, name)?;
-        Some((cluster.as_str().to_ascii_lowercase(), service.as_str().to_ascii_lowercase()))
+        let (cluster, short_names) = self.short_names.as_ref()?;
+        Some((cluster.to_ascii_lowercase(), short_names.service(name)?.as_str().to_ascii_lowercase()))
     }
 
     /// Returns the IDs of the client's zones, in order of precedence. A task without an interface prefers a load
@@ -49,7 +80,7 @@ impl Client {
     pub(super) fn zones(&self) -> impl Iterator<Item = &str> {
         let vpc = self.vpc.as_deref();
         let public = Some(PUBLIC_ZONE);
-        let [first, second] = if self.has_interface { [vpc, public] } else { [public, vpc] };
+        let [first, second] = if self.network.is_some() { [vpc, public] } else { [public, vpc] };
         [self.namespace.as_deref(), first, second].into_iter().flatten()
     }
 

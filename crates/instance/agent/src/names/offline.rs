@@ -3,6 +3,7 @@
 use super::Names;
 use super::relay::Transport;
 use super::resolver::{Lookup, Origin, Resolver};
+use super::table::Table;
 use barque_proto::agent::v1::NamedServices;
 use barque_proxy_api::dns::Zones;
 use std::net::Ipv4Addr;
@@ -17,12 +18,8 @@ impl OfflineResolver {
     /// Creates a resolver for `zones` and the built-in names of `services`.
     #[must_use]
     pub fn new(zones: Zones, services: NamedServices) -> Self {
-        let names = Names { zones: zones.into(), ..Names::default() };
-        for service in &services.services {
-            names.table.lock().record_query(&(service.cluster.clone(), service.name.clone()), Instant::now());
-        }
-        names.table.lock().apply_update(services);
-        Self(Arc::new(names))
+        let table = Table::restore(services, Instant::now());
+        Self(Arc::new(Names { zones: zones.into(), table: table.into(), ..Names::default() }))
     }
 
     /// Returns the response to a container or an outside resolver, which is empty if the query is dropped. Returns

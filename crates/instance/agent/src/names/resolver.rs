@@ -87,22 +87,19 @@ impl Resolver {
             );
         };
         let Some(packet) = packet else { return Lookup::Forward };
-        let view = task.and_then(|task| self.names.views.get(task));
-        let client = Client { host_address, ..view.as_deref().map(Client::of).unwrap_or_default() };
+        let known = task.and_then(|task| self.names.client(task));
+        let is_known = known.is_some();
+        let client = Client { host_address, ..known.unwrap_or_default() };
         let zones = self.names.zones.read();
         let Some(query) = Query::new(&zones, &client, &packet) else { return Lookup::Forward };
         let lacks_zone = self.names.expects_zones.load(Ordering::Relaxed)
             && client.zones().any(|id| !zones.zones.contains_key(id));
-        // A restarted agent serves a container's sockets shortly before it has loaded the task.
-        let is_early = |task| view.is_none() || lacks_zone || (query.is_alias() && !self.has_listeners(task));
+        let is_early = |task| !is_known || lacks_zone || (query.is_alias() && !self.has_listeners(task));
         if may_wait && task.is_some_and(is_early) {
             return Lookup::Early;
         }
         let built_in = || self.names.table.lock().reply(&packet, &client, Instant::now(), &mut rand::rng());
-        let of_address = || {
-            let interface = view.as_ref()?.state.task.interface?;
-            addresses::answer(&packet, interface, &self.names.scope.as_ref()?.lock().region)
-        };
+        let of_address = || addresses::answer(&packet, client.network?, &self.names.region());
         let answer = match query.answer(&mut rand::rng()).map_or_else(built_in, Reply::Answer) {
             Reply::Answer(answer) => Some(answer),
             Reply::CacheMiss(service) => return Lookup::Unresolved(service),
@@ -124,7 +121,11 @@ impl Resolver {
     /// so that two servers cannot be made to respond to each other.
     fn answer_external(&self, packet: &Packet<'_>, transport: Transport) -> Option<Vec<u8>> {
         let zones = self.names.zones.read();
-        let client = Client { is_external: true, ..Client::default() };
+        let client = Client {
+            is_external: true,
+            unreachable: Arc::clone(&self.names.unreachable.read()),
+            ..Client::default()
+        };
         let query = Query::new(&zones, &client, packet)?;
         let Some(mut answer) = query.answer(&mut rand::rng()).or_else(|| query.denial()) else {
             return error_response(packet, RCODE::Refused);

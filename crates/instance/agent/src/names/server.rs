@@ -3,8 +3,6 @@
 use super::Names;
 use super::relay::{self, Transport};
 use super::resolver::{Lookup, Origin, Resolver};
-use crate::error::AgentError;
-use barque_model::TaskId;
 use barque_runtime::DnsSockets;
 use std::future::Future;
 use std::io;
@@ -14,7 +12,6 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 
 /// Maximum query size, in bytes.
 const QUERY_BYTES_MAX: usize = 4096;
@@ -24,49 +21,28 @@ const PENDING_MAX: usize = 64;
 const BURST_MAX: usize = 1024;
 /// Limits the queries of all servers beyond [`PENDING_MAX`], because each holds a socket and a buffer.
 static BURSTS: Semaphore = Semaphore::const_new(4 * BURST_MAX);
-/// Retry backoff if the address for outside resolvers cannot be bound.
-const BIND_BACKOFF: Duration = Duration::from_secs(10);
 /// Idle timeout for TCP connections.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Retry backoff after a socket error, which may be caused by temporary resource exhaustion.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Returns a future that serves a container of `task` until it is dropped.
-pub(crate) fn open(
+/// Returns a future that serves `sockets` until it is dropped.
+pub(super) fn open(
     names: &Arc<Names>,
-    task: Option<TaskId>,
-    sockets: DnsSockets,
+    origin: Origin,
+    sockets: &DnsSockets,
 ) -> io::Result<impl Future<Output = ()> + use<>> {
-    let udp = UdpSocket::from_std(sockets.udp)?;
-    let tcp = TcpListener::from_std(sockets.tcp)?;
-    let origin = Origin::Container { task, host_address: sockets.host_address };
-    Ok(serve(Resolver { names: Arc::clone(names), origin }, udp, tcp))
-}
+    let udp = Arc::new(UdpSocket::from_std(sockets.udp.try_clone()?)?);
+    let tcp = TcpListener::from_std(sockets.tcp.try_clone()?)?;
+    let resolver = Resolver { names: Arc::clone(names), origin };
 
-/// Serves the names of load balancers to outside resolvers until the agent stops. The agent's tasks do not depend
-/// on this, so an address that cannot be bound is retried.
-pub(crate) async fn serve_resolvers(
-    names: Arc<Names>,
-    address: SocketAddr,
-    stop: CancellationToken,
-) -> Result<(), AgentError> {
-    let serving = async {
-        loop {
-            match tokio::try_join!(UdpSocket::bind(address), TcpListener::bind(address)) {
-                Ok((udp, tcp)) => return serve(Resolver { names, origin: Origin::External }, udp, tcp).await,
-                Err(error) => {
-                    tracing::error!(%address, %error, "failed to listen on ingress_dns_addr; retrying")
-                }
-            }
-            tokio::time::sleep(BIND_BACKOFF).await;
+    Ok(async move {
+        tokio::select! {
+            () = serve_packets(&resolver, udp) => {}
+            () = serve_connections(&resolver, tcp) => {}
+            never = super::probe::run(&resolver.names), if matches!(origin, Origin::External) => match never {},
         }
-    };
-    stop.run_until_cancelled(serving).await;
-    Ok(())
-}
-
-async fn serve(resolver: Resolver, udp: UdpSocket, tcp: TcpListener) {
-    tokio::join!(serve_packets(&resolver, Arc::new(udp)), serve_connections(&resolver, tcp));
+    })
 }
 
 async fn serve_packets(resolver: &Resolver, socket: Arc<UdpSocket>) {
@@ -164,7 +140,12 @@ mod tests {
         let udp = net::UdpSocket::bind(address).unwrap();
         tcp.set_nonblocking(true).unwrap();
         udp.set_nonblocking(true).unwrap();
-        let serving = open(&names, None, DnsSockets { udp, tcp, host_address: None }).unwrap();
+        let serving = open(
+            &names,
+            Origin::Container { task: None, host_address: None },
+            &DnsSockets { udp, tcp, host_address: None },
+        )
+        .unwrap();
         (address, AbortOnDropHandle::new(tokio::spawn(serving)))
     }
 

@@ -11,7 +11,7 @@
 
 use super::client::Client;
 use barque_model::limits;
-use barque_proto::agent::v1::{NamedPort, NamedServices, ServiceName, TaskAddress};
+use barque_proto::agent::v1::{NamedPort, NamedService, NamedServices, ServiceName, TaskAddress};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use simple_dns::rdata::{A, OPT, RData, SRV};
@@ -118,6 +118,33 @@ impl Table {
     /// Returns whether a master has sent the state of the service.
     pub(super) fn is_cached(&self, service: &ServiceKey) -> bool {
         self.services.get(service).is_some_and(|service| !matches!(service.state, ServiceState::Pending))
+    }
+
+    /// Returns the cached services.
+    pub(super) fn snapshot(&self) -> NamedServices {
+        let services = self.services.iter().filter_map(|((cluster, name), service)| {
+            let named =
+                NamedService { cluster: cluster.clone(), name: name.clone(), ..NamedService::default() };
+            match &service.state {
+                ServiceState::Pending => None,
+                ServiceState::NotFound => Some(NamedService { is_gone: true, ..named }),
+                ServiceState::Tasks(tasks) => {
+                    Some(NamedService { tasks: tasks.values().cloned().collect(), ..named })
+                }
+            }
+        });
+        NamedServices { services: services.collect() }
+    }
+
+    /// Returns a table with the services of a [snapshot](Self::snapshot).
+    pub(super) fn restore(snapshot: NamedServices, now: Instant) -> Self {
+        let mut table = Self::default();
+        for service in &snapshot.services {
+            table.record_query(&(service.cluster.clone(), service.name.clone()), now);
+        }
+
+        table.apply_update(snapshot);
+        table
     }
 
     /// Applies an update from a master.

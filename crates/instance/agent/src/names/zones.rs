@@ -62,7 +62,9 @@ impl<'a, 'p> Query<'a, 'p> {
         }
         let mut response = response_to(self.packet, self.question);
         match found {
-            Some((records, endpoints)) => self.fill(&mut response, records, &select(records, endpoints, rng)),
+            Some((records, endpoints)) => {
+                self.fill(&mut response, records, &select(records, endpoints, self.client, rng))
+            }
             None => {
                 let (address, ttl_s) = self.instance()?;
                 response
@@ -169,15 +171,22 @@ impl<'a, 'p> Query<'a, 'p> {
     }
 }
 
-/// Chooses the endpoints of an answer, in random order: healthy ones or, if there are none, any.
+/// Chooses the endpoints of an answer, in random order: reachable and healthy ones or, if there are none, any.
 fn select<'a>(
     records: &RecordSet,
     mut endpoints: Vec<Reachable<'a>>,
+    client: &Client,
     rng: &mut impl Rng,
 ) -> Vec<Reachable<'a>> {
-    if endpoints.iter().any(|(_, _, endpoint)| endpoint.is_healthy) {
-        endpoints.retain(|(_, _, endpoint)| endpoint.is_healthy);
+    let responds = |it: &Endpoint| {
+        super::probe::address(it).is_none_or(|address| !client.unreachable.contains(&address))
+    };
+    for is_preferred in [&responds as &dyn Fn(&Endpoint) -> bool, &|it| it.is_healthy] {
+        if endpoints.iter().any(|(_, _, endpoint)| is_preferred(endpoint)) {
+            endpoints.retain(|(_, _, endpoint)| is_preferred(endpoint));
+        }
     }
+
     let count = if records.is_weighted { 1 } else { TASKS_MAX };
     let mut selected: Vec<_> = endpoints.choose_multiple(rng, count).copied().collect();
     selected.shuffle(rng);

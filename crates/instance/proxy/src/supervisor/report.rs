@@ -69,6 +69,10 @@ fn merge(config: &ProxyConfig, workers: &Workers) -> Option<ProxyStatus> {
             ProxyStatus { applied_index: config.index, nodes, ..ProxyStatus::default() }
         }
     };
+    if workers.all.iter().rfind(|worker| !worker.is_draining).is_some_and(super::Worker::is_silent) {
+        let error = ListenerError { listener: String::new(), message: "the proxy does not respond".into() };
+        merged.nodes.values_mut().for_each(|node| node.errors.push(error.clone()));
+    }
     for (_, status) in statuses {
         merged.applied_index = merged.applied_index.min(status.applied_index);
         for (node_id, node) in &status.nodes {

@@ -121,6 +121,11 @@ impl Worker {
         Err(io::ErrorKind::TimedOut.into())
     }
 
+    /// Returns whether the process has missed several reports in a row.
+    pub(super) fn is_silent(&self) -> bool {
+        self.silent_intervals > 0 || self.heard_at.elapsed() > SILENCE_INTERVAL / 2
+    }
+
     pub(super) fn record(&mut self, status: LocalStatus) {
         self.is_draining |= status.is_draining;
         (self.status, self.heard_at, self.silent_intervals) = (Some(status), Instant::now(), 0);

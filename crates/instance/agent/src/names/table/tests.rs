@@ -258,8 +258,7 @@ fn short_names_denote_services_of_the_same_cluster() {
     use barque_model::short_names::{ALIASES_LABEL, PREFIX_LABEL};
     use barque_model::task_definition::TaskDefinitionSpec;
     use barque_model::{
-        ClusterName, ContainerDefinition, Family, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus,
-        Timestamp,
+        ContainerDefinition, Family, TaskDefinition, TaskDefinitionId, TaskDefinitionStatus, Timestamp,
     };
 
     let labels = [(PREFIX_LABEL, "Que"), (ALIASES_LABEL, "jobs.local=Queue_1, ue_2=Queue_1")];
@@ -279,7 +278,8 @@ fn short_names_denote_services_of_the_same_cluster() {
         requires_attributes: Vec::new(),
         compatibilities: Vec::new(),
     };
-    let short_names = Some((ClusterName::new("Prod").unwrap(), std::sync::Arc::new(definition)));
+    let short_names =
+        barque_model::short_names::ShortNames::of(&definition.spec).map(|names| ("Prod".to_owned(), names));
     let mut table = table();
     table.record_query(&("prod".into(), "quest".into()), Instant::now());
     table.apply_update(NamedServices { services: vec![gone("prod", "quest")] });

@@ -1,4 +1,4 @@
-//! Subscribes to the zones of this host's tasks, and keeps a copy on disk for a restart without masters.
+//! Subscribes to the zones of this host's tasks.
 
 use crate::error::AgentError;
 use crate::names::Names;
@@ -8,11 +8,8 @@ use barque_model::TaskStatus;
 use barque_model::task_definition::NetworkMode;
 use barque_proxy_api::MAX_MESSAGE_BYTES;
 use barque_proxy_api::dns::zone_service_client::ZoneServiceClient;
-use barque_proxy_api::dns::{PUBLIC_ZONE, WatchZonesRequest, Zones};
-use prost::Message;
+use barque_proxy_api::dns::{PUBLIC_ZONE, WatchZonesRequest};
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -20,87 +17,41 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::transport::Channel;
 
-/// The file in the agent's data directory.
-const FILE_NAME: &str = "dns-zones.pb";
 /// Retry backoff before reopening an ended stream on the same connection.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// Minimum time between writes of the file.
-const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the zones up to date.
 pub(crate) struct ZoneSync {
-    names: Arc<Names>,
-    connections: watch::Receiver<Option<Connections>>,
-    file: Option<PathBuf>,
+    pub(crate) names: Arc<Names>,
+    pub(crate) connections: watch::Receiver<Option<Connections>>,
     /// Whether the host serves the public zone even without tasks.
-    serves_resolvers: bool,
+    pub(crate) serves_resolvers: bool,
 }
 
 impl ZoneSync {
-    /// Loads the zones that an earlier agent stored in `data_dir`.
-    pub(crate) async fn restore(
-        names: Arc<Names>,
-        connections: watch::Receiver<Option<Connections>>,
-        data_dir: Option<PathBuf>,
-        serves_resolvers: bool,
-    ) -> Self {
-        let file = data_dir.map(|dir| dir.join(FILE_NAME));
-        if let Some(file) = &file {
-            match tokio::fs::read(file).await.and_then(|bytes| Ok(Zones::decode(bytes.as_slice())?)) {
-                Ok(zones) => *names.zones.write() = zones,
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => {
-                    tracing::warn!(%error, file = %file.display(), "failed to read the stored DNS zones")
-                }
-            }
-        }
-        Self { names, connections, file, serves_resolvers }
-    }
-
     /// Follows the current master until the agent stops.
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<(), AgentError> {
         let mut connections = self.connections.clone();
-        let changes = watch::Sender::new(());
-        let mut unsaved = changes.subscribe();
         let follow = async {
             while connections.wait_for(Option::is_some).await.is_ok() {
                 let Some(master) = connections.borrow_and_update().clone() else { continue };
                 tokio::select! {
                     _ = connections.changed() => {}
-                    () = self.follow_master(master.session, &changes) => {}
+                    () = self.follow_master(master.session) => {}
                 }
                 self.names.expect_zones(false);
             }
         };
-        let save = async {
-            let Some(file) = &self.file else { return };
-            while unsaved.changed().await.is_ok() {
-                self.save(file).await;
-                tokio::time::sleep(SAVE_INTERVAL).await;
-            }
-        };
-        stop.run_until_cancelled(futures::future::join(follow, save)).await;
-        if let Some(file) = self.file.as_ref().filter(|_| unsaved.has_changed().unwrap_or_default()) {
-            self.save(file).await;
-        }
+        stop.run_until_cancelled(follow).await;
         stop.cancelled().await;
         Ok(())
     }
 
-    async fn save(&self, file: &Path) {
-        let file = file.to_owned();
-        let bytes = self.names.zones.read().encode_to_vec();
-        let written = tokio::task::spawn_blocking(move || barque_files::durable::write(&file, &bytes)).await;
-        if let Ok(Err(error)) = written {
-            tracing::warn!(%error, "failed to store the DNS zones; a restart without masters serves older records");
-        }
-    }
-
-    async fn follow_master(&self, channel: Channel, changes: &watch::Sender<()>) {
+    async fn follow_master(&self, channel: Channel) {
         let mut client = ZoneServiceClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
         self.names.expect_zones(true);
         loop {
-            let Err(error) = self.subscribe(&mut client, changes).await else { continue };
+            let Err(error) = self.subscribe(&mut client).await else { continue };
             tracing::debug!(%error, "DNS zone stream ended");
             self.names.expect_zones(false);
             tokio::time::sleep(RETRY_BACKOFF.mul_f64(0.5 + rand::random::<f64>())).await;
@@ -108,11 +59,7 @@ impl ZoneSync {
     }
 
     /// Applies a master's updates. Returns when a task needs a zone that the subscription lacks.
-    async fn subscribe(
-        &self,
-        client: &mut ZoneServiceClient<Channel>,
-        changes: &watch::Sender<()>,
-    ) -> Result<(), Status> {
+    async fn subscribe(&self, client: &mut ZoneServiceClient<Channel>) -> Result<(), Status> {
         let mut tasks = self.names.views.subscribe();
         let wanted = self.wanted();
         let outgrown = async { while tasks.changed().await.is_ok() && self.wanted().is_subset(&wanted) {} };
@@ -130,7 +77,6 @@ impl ZoneSync {
                 }
                 drop(stored);
                 self.names.expect_zones(true);
-                changes.send_replace(());
             }
             Err(Status::unavailable("the master closed the stream"))
         };

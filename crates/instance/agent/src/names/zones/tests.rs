@@ -46,7 +46,12 @@ fn zones() -> Zones {
 
 fn task(vpc: &str) -> Client {
     let host_address = Some(Ipv4Addr::new(10, 177, 0, 1));
-    Client { vpc: Some(vpc.to_owned()), has_interface: true, host_address, ..Client::default() }
+    Client {
+        vpc: Some(vpc.to_owned()),
+        network: "10.0.0.0/16".parse().ok(),
+        host_address,
+        ..Client::default()
+    }
 }
 
 /// Returns the response code and the records of all sections, after a round trip through the wire format.
@@ -78,7 +83,7 @@ fn answers_depend_on_client() {
     let clients = [
         ("inside", task("vpc-a")),
         ("other VPC", task("vpc-b")),
-        ("bridge", Client { has_interface: false, ..task("vpc-a") }),
+        ("bridge", Client { network: None, ..task("vpc-a") }),
         ("connected", Client { namespace: Some("connect".to_owned()), ..task("vpc-a") }),
         ("external", Client { is_external: true, ..Client::default() }),
     ];
