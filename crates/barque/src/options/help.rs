@@ -7,7 +7,18 @@ use clap::{Command, CommandFactory};
 pub(super) const GROUPS: &[(&str, &[&str])] = &[
     (
         "Set up hosts",
-        &["init", "join", "join-token", "uninstall", "dev", "doctor", "server", "agent", "completions"],
+        &[
+            "init",
+            "join",
+            "join-token",
+            "uninstall",
+            "keepalived",
+            "dev",
+            "doctor",
+            "server",
+            "agent",
+            "completions",
+        ],
     ),
     (
         "Run workloads",
@@ -63,6 +74,8 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque join --master --agent --zone us-east-1b -",
     "barque join-token --master",
     "barque uninstall --purge",
+    "barque keepalived config --ingress 192.0.2.100",
+    "barque keepalived check",
     "barque dev --demo",
     "barque dev --masters 1 --agents 2 --runtime sim",
     "barque doctor --config /etc/barque/agent.toml",

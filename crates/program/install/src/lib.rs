@@ -1,5 +1,6 @@
 //! `barque init`, `barque join`, `barque join-token` and `barque uninstall`: manage the systemd services of
-//! one host. `barque config`, `barque recover` and `barque restore` maintain an installed master.
+//! one host. `barque config`, `barque recover` and `barque restore` maintain an installed master, and
+//! `barque keepalived` configures floating addresses.
 //!
 //! **Invariants**
 //! - Planning an installation reads the host, queries the masters and runs the preflight checks, and changes nothing.
@@ -16,6 +17,7 @@ mod admin;
 mod agent;
 mod credentials;
 mod host;
+mod keepalived;
 mod layout;
 mod master;
 mod membership;
@@ -26,6 +28,7 @@ mod token;
 mod uninstall;
 
 pub(crate) use host::HostOptions;
+pub use keepalived::Keepalived;
 pub(crate) use layout::PREVIOUS_PREFIX;
 pub(crate) use master::recovery::MasterService;
 pub use token::JoinTokenOptions;
@@ -51,6 +54,9 @@ pub enum Install {
     JoinToken(JoinTokenOptions),
     /// Remove this host from its installation, along with its services and containers
     Uninstall(UninstallOptions),
+    /// Let addresses of load balancers and masters float between hosts
+    #[command(subcommand)]
+    Keepalived(Keepalived),
 }
 
 /// Options of `barque init`.
@@ -93,6 +99,7 @@ pub fn run(command: Install) -> Result<(), Error> {
         Install::Join(options) => runtime.block_on(join(options)),
         Install::JoinToken(options) => runtime.block_on(token::print(&options)),
         Install::Uninstall(options) => runtime.block_on(uninstall::run(&options)),
+        Install::Keepalived(command) => runtime.block_on(keepalived::run(command)),
     }
 }
 
