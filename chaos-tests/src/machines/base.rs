@@ -9,9 +9,9 @@ use std::process::Command;
 use std::time::Duration;
 
 const SUITE: &str = "bookworm";
-const PACKAGES: &str = "systemd,dbus,passwd,iproute2,procps,nftables,curl,e2fsprogs";
+const PACKAGES: &str = "systemd,dbus,passwd,iproute2,procps,nftables,curl,e2fsprogs,keepalived";
 /// Changes with [`PACKAGES`], so that an existing base is not reused.
-const REVISION: u32 = 2;
+const REVISION: u32 = 3;
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(540);
 
 /// Returns the base, and creates it if it does not exist.

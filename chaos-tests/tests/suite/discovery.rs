@@ -5,11 +5,12 @@ use barque_proto::control::v1::{CreateServiceRequest, RegisterTaskDefinitionRequ
 use barque_proto::types::v1::{ClientAlias, Routing, ServiceConnect, ServiceConnectService, ServiceRegistry};
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
-use chaos_tests::command_line::text;
+use chaos_tests::command_line::{self, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{Installation, Options, Runtime, processes, workload};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -130,6 +131,57 @@ impl World {
         self.api.services().update_service(request).await.unwrap();
         self.assert_served(client, count).await;
     }
+
+    /// Freezes, kills and stops the agent of `client`, which must resolve `name` in the meantime.
+    async fn interrupt_agent(&self, client: &str, name: &str, count: u32) {
+        require(&[Need::Programs(&["dig", "nsenter"])]);
+
+        let agent = self.api.task(client).await.unwrap().instance_name;
+        let containers = processes::oci_containers(&self.installation.agent(&agent).data_dir);
+        let pid = containers.iter().find(|(name, _)| name.contains(client)).unwrap().1.pid.to_string();
+        let assert_resolves = |when: &str| {
+            for transport in ["+notcp", "+tcp"] {
+                let found = dig(&[
+                    "nsenter",
+                    "-n",
+                    "-t",
+                    &pid,
+                    "dig",
+                    "@169.254.170.2",
+                    "+short",
+                    "+timeout=30",
+                    transport,
+                    name,
+                ]);
+                let first = found.lines().next().unwrap_or_default();
+                assert!(first.parse::<std::net::Ipv4Addr>().is_ok(), "{when}, {transport}: {found}");
+            }
+        };
+
+        // The agents of `barque dev` stop their tasks when they exit.
+        let file = self.installation.data_dir().join(format!("agents/{agent}.toml"));
+        let settings = std::fs::read_to_string(&file).unwrap().replace("stop_tasks_on_exit = true", "");
+        std::fs::write(file, settings).unwrap();
+
+        let mut agent_pid = self.installation.agent(&agent).pid;
+        let mut restarted = Vec::new();
+        for signal in [Signal::SIGKILL, Signal::SIGTERM] {
+            let process = processes::Process::find(agent_pid.cast_signed()).unwrap();
+            process.signal(Signal::SIGSTOP);
+            assert_resolves("while the agent hangs");
+            process.signal(Signal::SIGCONT);
+
+            process.signal(signal);
+            assert!(wait::blocking(TIMEOUT, || !process.is_running()));
+            assert_resolves(&format!("after {signal}"));
+
+            restarted.push(Agent::restart(&self.installation, &agent));
+            agent_pid = restarted.last().unwrap().pid();
+            let reads_log = || command_line::run(&self.installation, &["logs", client]).status.success();
+            assert!(wait::blocking(TIMEOUT, reads_log));
+            self.assert_served(client, count).await;
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -138,6 +190,14 @@ async fn built_in_name_survives_deployment() {
     let world = World::start("awsvpc").await;
     let client = world.connect("api.default.barque.internal", "", [None, None]).await;
     world.deploy(&client, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root and dig"]
+async fn built_in_name_resolves_while_the_agent_is_down() {
+    let world = World::start("awsvpc").await;
+    let client = world.connect("api.default.barque.internal", "", [None, None]).await;
+    world.interrupt_agent(&client, "api.default.barque.internal", 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -268,6 +328,7 @@ async fn check_service_connect(network_mode: &'static str, protocol: &str) {
     let client = world.connect("api", protocol, routings).await;
     world.deploy(&client, 2).await;
     world.scale_out_and_in(&client).await;
+    world.interrupt_agent(&client, "api", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -12,6 +12,7 @@ mod network;
 mod postgresql;
 mod routine;
 mod site;
+mod stable_address;
 mod stacks;
 mod upkeep;
 mod volume_move;
@@ -19,12 +20,13 @@ mod volume_move;
 use chaos_tests::machines::guide::{Guide, docs_dir};
 
 /// The pages that are tested in addition to all runbooks.
-const GUIDES: [&str; 6] = [
+const GUIDES: [&str; 7] = [
     "how-to/install.md",
     "how-to/migrate-from-aws.md",
     "how-to/back-up.md",
     "how-to/manage-masters.md",
     "how-to/run-postgresql.md",
+    "how-to/stable-address.md",
     "how-to/upgrade.md",
 ];
 
@@ -38,6 +40,7 @@ fn every_documented_command_block_has_a_scenario() {
         include_str!("separate_machines/postgresql.rs"),
         include_str!("separate_machines/routine.rs"),
         include_str!("separate_machines/site.rs"),
+        include_str!("separate_machines/stable_address.rs"),
         include_str!("separate_machines/stacks.rs"),
     );
     let sources: String = sources.split_whitespace().collect();
@@ -53,10 +56,16 @@ fn every_documented_command_block_has_a_scenario() {
     assert!(untested.len() > pages.len(), "{untested:?}");
     untested.retain(|(page, heading, number)| {
         let call: String = format!("step({heading:?},{number})").split_whitespace().collect();
-        let has_scenario =
-            [&incidents::PAGES[..], &maintenance::PAGES, &postgresql::PAGES, &routine::PAGES, &stacks::PAGES]
-                .concat()
-                .contains(page);
+        let has_scenario = [
+            &incidents::PAGES[..],
+            &maintenance::PAGES,
+            &postgresql::PAGES,
+            &routine::PAGES,
+            &stable_address::PAGES,
+            &stacks::PAGES,
+        ]
+        .concat()
+        .contains(page);
         !(has_scenario && sources.contains(&call))
     });
     assert_eq!(untested, []);

@@ -25,6 +25,30 @@ async fn every_listener_protocol_serves_real_clients() {
     assert!(wait::blocking(TIMEOUT, || fs::read_to_string(&log).unwrap().contains("https ")));
 }
 
+/// Prints a table of what each client observes through each proxy.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root, nginx, HAProxy and h2load"]
+async fn awkward_clients_and_targets_fare_as_through_nginx_and_haproxy() {
+    require(&[
+        Need::Root,
+        Need::Programs(&["nginx", "haproxy", "h2load"]),
+        Need::AwsClients,
+        Need::Python("cryptography"),
+    ]);
+
+    let installation =
+        Installation::start(Options { masters: 1, agents: 1, ..Options::new(Runtime::Oci) }).await;
+    let scratch = installation.scratch_dir().display().to_string();
+    python::script(
+        &installation.file(),
+        "proxy_differential.py",
+        &[&scratch, &installation.ports().extra(0).to_string()],
+    );
+
+    let log = fs::read_to_string(installation.agent("agent-1").data_dir.join("proxy/proxy.log")).unwrap();
+    assert_eq!(log, "", "no client may cause a line in the log");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "full/load: slow"]
 async fn confined_proxy_serves_docker_tasks_under_masters_with_tls() {

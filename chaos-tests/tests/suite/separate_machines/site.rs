@@ -116,6 +116,11 @@ impl Site {
         self.network.shared_dir()
     }
 
+    /// Returns a command that runs one of the host's programs outside all machines.
+    pub(super) fn outside(&self, program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
+        self.network.command(program)
+    }
+
     /// Runs a script of `chaos-tests/python` from the switch, as the administrator of `master-1`.
     pub(super) fn run_python(&self, script: &str, arguments: &[&str]) {
         let variables =

@@ -186,6 +186,9 @@ impl Transfer {
         let mut response = Response::new(Source::Http1(self));
         *response.status_mut() = head.status;
         *response.headers_mut() = head.headers;
+        if let Some(reason) = head.reason {
+            response.extensions_mut().insert(reason);
+        }
         Ok(response)
     }
 

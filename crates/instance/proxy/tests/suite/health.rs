@@ -1,7 +1,7 @@
 //! Health checks.
 
 use crate::fixture::{Fixture, Plan, WEB, connect_and_ping, named_target, read_head, target};
-use barque_proxy_api::{HealthCheck, Protocol, ProtocolVersion};
+use barque_proxy_api::{Forward, HealthCheck, Protocol, ProtocolVersion, WeightedGroup, rule::Action};
 use barque_test_support::wait;
 use bytes::Bytes;
 use http_body_util::Empty;
@@ -116,4 +116,32 @@ async fn unhealthy_targets_get_traffic_only_if_all_are() {
     plan.settings().health_check.as_mut().unwrap().port = 0;
     fixture.apply(&mut plan);
     reaches(&fixture, "a", ("", "")).await;
+}
+
+#[tokio::test]
+async fn silent_targets_leave_health_checks_to_another_load_balancer() {
+    let silent = target(|stream| async move {
+        let _open = stream;
+        std::future::pending().await
+    });
+    let silent = silent.await;
+    let check = HealthCheck { interval_ms: 100, timeout_ms: 600_000, ..HealthCheck::default() };
+
+    let mut plan = Plan::forwarding(Protocol::Tcp);
+    plan.settings().health_check =
+        Some(HealthCheck { protocol: Protocol::Http.into(), path: "/".into(), ..check.clone() });
+    (0..300).for_each(|number| plan.register(&number.to_string(), silent));
+    let mut fixture = Fixture::start(&mut plan);
+    tokio::task::yield_now().await;
+
+    let mut other = Plan::forwarding(Protocol::Tcp);
+    other.settings().health_check = Some(HealthCheck { protocol: Protocol::Tcp.into(), ..check });
+    other.register("a", named_target(b'a').await);
+    plan.config.target_groups.insert("other".into(), other.group().clone());
+    let groups = vec![WeightedGroup { target_group: "other".into(), weight: 1 }];
+    plan.add_node("other", Protocol::Tcp, Action::Forward(Forward { groups, ..Forward::default() }));
+    fixture.apply(&mut plan);
+
+    let is_checked = async || fixture.proxy.status().nodes["other"].target_groups.contains_key("other");
+    wait::until_true("the other load balancer's target has a result", is_checked).await;
 }

@@ -8,6 +8,7 @@ use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use http_body::Frame;
 use httparse::{Header, ParserConfig, Status};
+use hyper::ext::ReasonPhrase;
 use std::mem::MaybeUninit;
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ const HEADERS_MAX: usize = 256;
 /// The head of a final response, without hop-by-hop headers.
 pub(super) struct Head {
     pub(super) status: StatusCode,
+    /// The reason phrase, if it is not the standard one.
+    pub(super) reason: Option<ReasonPhrase>,
     pub(super) headers: HeaderMap,
     pub(super) decoder: Decoder,
     /// How long the target keeps the idle connection open, or `None` if it cannot be reused.
@@ -111,7 +114,9 @@ fn interpret(
         None => Decoder::UntilClose,
     };
     closes |= status == StatusCode::SWITCHING_PROTOCOLS || (is_chunked && length.is_some());
-    Ok(Head { status, headers, decoder, keep_alive: (!closes).then_some(keep_alive), is_websocket })
+    let reason = response.reason.filter(|reason| Some(*reason) != status.canonical_reason());
+    let reason = reason.and_then(|reason| ReasonPhrase::try_from(reason.as_bytes()).ok());
+    Ok(Head { reason, status, headers, decoder, keep_alive: (!closes).then_some(keep_alive), is_websocket })
 }
 
 /// Parses digits without a sign. The limit is what hyper can send.

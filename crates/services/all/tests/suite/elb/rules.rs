@@ -59,8 +59,11 @@ async fn refuses_invalid_actions() {
     let listener = elb.listener(&elb.balancer("web", "application").await, json!({})).await;
     let group = elb.group("web", json!({})).await;
     let taken = elb.group("taken", json!({})).await;
-    elb.listener(&elb.balancer("other", "application").await, json!({"DefaultActions": forward(&taken)}))
-        .await;
+    elb.listener(
+        &elb.balancer("other", "application").await,
+        json!({"Port": 81, "DefaultActions": forward(&taken)}),
+    )
+    .await;
     let missing = json!(group.as_str().unwrap().replace("/web/", "/gone/"));
     for (actions, code) in [
         (json!([]), "InvalidLoadBalancerAction"),
@@ -160,7 +163,7 @@ async fn listeners_match_their_load_balancer() {
             json!({"LoadBalancerArn": balancer, "Protocol": protocol, "Port": 80, "DefaultActions": actions});
         assert_eq!(elb.code("CreateListener", input).await, code, "{protocol}");
     }
-    let tcp = elb.listener(&network, json!({"Protocol": "TCP", "DefaultActions": tcp})).await;
+    let tcp = elb.listener(&network, json!({"Protocol": "TCP", "Port": 81, "DefaultActions": tcp})).await;
     assert_eq!(elb.code("CreateRule", rule(&tcp, json!({}))).await, "InvalidConfigurationRequest");
     // On port 8080, this rule would redirect to itself.
     elb.call("CreateRule", rule(&listener, json!({"Actions": redirect(json!({"Port": "8080"}))}))).await;

@@ -1,5 +1,6 @@
 //! The control loops, with the test in the place of the agents.
 
+mod addresses;
 mod isolation;
 mod routes;
 
