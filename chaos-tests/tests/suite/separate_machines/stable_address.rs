@@ -182,9 +182,16 @@ fn site_stays_at_one_address() {
     site["master-1"].run("barque service update web --force --wait");
     assert_eq!(client.end_phase(site, "deployment"), 0);
 
-    site[holder(site, AGENTS, SITE_ADDRESS)]
-        .run("systemctl restart barque-agent; systemctl kill -s KILL --kill-whom main barque-agent");
-    site["master-1"].wait_until("barque status");
+    let restarted = &site[holder(site, AGENTS, SITE_ADDRESS)];
+    for command in ["restart", "kill --signal KILL --kill-whom main"] {
+        let process = "systemctl show --property MainPID barque-agent";
+        let before = restarted.run(process);
+        restarted.run(&format!("systemctl {command} barque-agent"));
+        restarted.wait_until(&format!(
+            "[ $({process}) != {} ]; curl -sSf http://localhost:7050/readyz",
+            before.trim()
+        ));
+    }
     assert_eq!(client.end_phase(site, "restart and crash of the holder's agent"), 0);
 
     let hung = holder(site, AGENTS, SITE_ADDRESS);
@@ -192,11 +199,17 @@ fn site_stays_at_one_address() {
     client.end_phase(site, "hang of the holder's proxy");
     assert_ne!(holder(site, AGENTS, SITE_ADDRESS), hung);
     wait_for_records(site, &web, "A", &published(hung));
-    site[hung].run("pkill -CONT -x barque-proxy || true");
+
+    // An agent that finds its proxy hanging must replace it.
+    site[hung].run("systemctl restart barque-agent");
+    site["client"].wait_until(&format!("curl -sSf -m 1 http://{}/", site[hung].address()));
+    assert_eq!(client.end_phase(site, "return of that host"), 0);
 
     let rebooted = holder(site, AGENTS, SITE_ADDRESS);
     site.machine_mut(rebooted).reboot();
-    site["master-1"].wait_until("barque lb show web; barque lb show both; barque status; barque service show web | grep '3 desired, 3 running'");
+    site["master-1"].wait_until(
+        "barque lb show web; barque status; barque service show web | grep '3 desired, 3 running'",
+    );
     wait_for_records(site, &web, "A", &published(""));
     client.end_phase(site, "reboot of the holder");
 

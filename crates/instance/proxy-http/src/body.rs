@@ -110,9 +110,17 @@ impl Source {
 
 /// The body of a response. The request is in flight until hyper drops it.
 pub(crate) struct ResponseBody {
-    pub(crate) source: Source,
+    source: Source,
     /// `None` if the request had no listener, or continues as a WebSocket.
-    pub(crate) exchange: Option<Exchange>,
+    exchange: Option<Exchange>,
+    /// The failure that the next poll reports.
+    failure: Option<Box<Failure>>,
+}
+
+impl ResponseBody {
+    pub(crate) const fn new(source: Source, exchange: Option<Exchange>) -> Self {
+        Self { source, exchange, failure: None }
+    }
 }
 
 impl Body for ResponseBody {
@@ -120,12 +128,24 @@ impl Body for ResponseBody {
     type Error = Failure;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> NextFrame {
-        let Self { source, exchange } = &mut *self;
+        let Self { source, exchange, failure } = &mut *self;
+        if let Some(failure) = failure.take() {
+            return Poll::Ready(Some(Err(*failure)));
+        }
+
         let frame = match source {
             Source::Fixed(bytes) => {
                 Poll::Ready((!bytes.is_empty()).then(|| Ok(Frame::data(std::mem::take(bytes)))))
             }
-            Source::Http1(transfer) => transfer.poll_frame(context),
+            Source::Http1(transfer) => match transfer.poll_frame(context) {
+                // At a failure, hyper discards what it has not flushed, which can include the head.
+                Poll::Ready(Some(Err(cause))) => {
+                    *failure = Some(Box::new(cause));
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                frame => frame,
+            },
             Source::Http2(transfer) => {
                 Pin::new(&mut transfer.body).poll_frame(context).map_err(Failure::Http2)
             }

@@ -7,6 +7,7 @@ use barque_proxy_api::local_request::Request;
 use barque_proxy_api::{LocalRequest, LocalStatus};
 use parking_lot::Mutex;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +44,7 @@ pub async fn serve(listener: std::os::unix::net::UnixListener, path: &Path) -> i
     listener.set_nonblocking(true)?;
     let listener = UnixListener::from_std(listener)?;
     let dir = path.parent().unwrap_or(Path::new("."));
+    let own_inode = inode(path)?;
     let proxy = Proxy::new(dir);
     let tasks = proxy.context.tasks.clone();
     let draining = CancellationToken::new();
@@ -64,7 +66,8 @@ pub async fn serve(listener: std::os::unix::net::UnixListener, path: &Path) -> i
                 tracing::debug!(?error, "control connection ended");
             }
             _ = maintenance.tick() => {
-                if matches!(path.try_exists(), Ok(false)) {
+                // A later process can have got the same name.
+                if inode(path).is_ok_and(|current| current.is_none() || current != own_inode) {
                     break "its control socket was deleted";
                 }
                 process.proxy.lock().maintain();
@@ -75,6 +78,14 @@ pub async fn serve(listener: std::os::unix::net::UnixListener, path: &Path) -> i
     };
     tracing::info!("the proxy exits because {reason}");
     Ok(())
+}
+
+/// Returns the inode number of a file, or `None` if it does not exist.
+fn inode(path: &Path) -> io::Result<Option<u64>> {
+    match path.metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(|file| Some(file.ino())),
+    }
 }
 
 impl Process {

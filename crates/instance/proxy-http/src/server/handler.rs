@@ -38,7 +38,7 @@ pub(super) async fn handle(
     let Some(listener) = listener.filter(|_| is_within_limit) else {
         let mut response = Source::status_page(StatusCode::SERVICE_UNAVAILABLE);
         request_close(head.version, &mut response);
-        return Ok(response.map(|source| ResponseBody { source, exchange: None }));
+        return Ok(response.map(|source| ResponseBody::new(source, None)));
     };
     connection.activity.use_timeouts_of(&listener);
     let host =
@@ -121,13 +121,13 @@ fn finish(
         *connection.tunnel.lock() = Some(Box::new(Tunnel { client, target, exchange }));
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("upgrade"));
         response.headers_mut().insert(UPGRADE, HeaderValue::from_static("websocket"));
-        return response.map(|source| ResponseBody { source, exchange: None });
+        return response.map(|source| ResponseBody::new(source, None));
     }
     if is_bad_request || request.ambiguity.is_some() || exchange.connection.activity.is_closing.load(Relaxed)
     {
         request_close(request.head.version, &mut response);
     }
-    response.map(|source| ResponseBody { source, exchange: Some(exchange) })
+    response.map(|source| ResponseBody::new(source, Some(exchange)))
 }
 
 /// Makes hyper close an HTTP/1 connection after the response.

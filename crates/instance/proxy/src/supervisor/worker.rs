@@ -78,7 +78,12 @@ impl Worker {
             };
             match found.await {
                 Ok(worker) => workers.push(worker),
-                Err(_) => drop(fs::remove_file(path)),
+                Err(error) => {
+                    if error.kind() == io::ErrorKind::TimedOut {
+                        kill_by_socket(&path);
+                    }
+                    let _ = fs::remove_file(path);
+                }
             }
         }
         workers
@@ -197,6 +202,20 @@ impl Worker {
         };
         if !matches!(sent, Ok(Ok(()))) {
             let _ = self.writer.shutdown().await;
+        }
+    }
+}
+
+/// Kills a process that hangs with its ports bound. It has not reported its ID, but its command line names its socket.
+fn kill_by_socket(socket: &Path) {
+    for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
+        let pid = process.file_name().to_str().and_then(|name| Pid::from_raw(name.parse().ok()?));
+        let command_line = fs::read(process.path().join("cmdline")).unwrap_or_default();
+        let mut arguments = command_line.split(|byte| *byte == 0);
+
+        if let Some(pid) = pid.filter(|_| arguments.any(|it| it == socket.as_os_str().as_encoded_bytes())) {
+            // The process may have just exited.
+            let _ = kill_process(pid, Signal::KILL);
         }
     }
 }

@@ -237,3 +237,14 @@ async fn an_upgrade_under_load_fails_no_request_and_keeps_a_websocket_open() {
     wait::until_true("the target is idle", async || busy_targets(&machine.link.status.borrow()).is_empty())
         .await;
 }
+
+#[tokio::test]
+async fn proxy_exits_when_another_socket_takes_the_name_of_its_own() {
+    let mut machine = Machine::start(&mut tcp_plan().await).await;
+    machine.stop_agent().await;
+
+    let other = machine.dir.path().join("other");
+    std::fs::write(&other, "").unwrap();
+    std::fs::rename(other, machine.dir.path().join("0-1.sock")).unwrap();
+    wait::until_true("the proxy has exited", async || machine.running() == [false]).await;
+}
