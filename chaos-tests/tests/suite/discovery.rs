@@ -181,6 +181,21 @@ impl World {
             assert!(wait::blocking(TIMEOUT, reads_log));
             self.assert_served(client, count).await;
         }
+
+        let is_standby = |it: &processes::Process| {
+            processes::command_line(it.pid).iter().any(|word| word == "dns-standby")
+        };
+        let standbys =
+            processes::mentioning(&self.installation.agent(&agent).data_dir).into_iter().filter(is_standby);
+        let standbys = Vec::from_iter(standbys);
+        standbys.iter().for_each(|standby| standby.signal(Signal::SIGSTOP));
+        processes::kill_now(agent_pid);
+
+        let _agent = Agent::restart(&self.installation, &agent);
+        assert!(wait::blocking(TIMEOUT, || standbys.iter().all(|standby| !standby.is_running())));
+        let resolves =
+            || dig(&["nsenter", "-n", "-t", &pid, "dig", "@169.254.170.2", name]).contains("NOERROR");
+        assert!(wait::blocking(TIMEOUT, resolves), "the agent has not replaced a standby that hangs");
     }
 }
 

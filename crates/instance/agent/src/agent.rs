@@ -85,6 +85,7 @@ impl Agent {
             checkpoint.read()?;
         let restored =
             (naming::scope(&identity), LastContact::resume(last_contact), LogDeliveries::new(log_positions));
+        let dns = names::Sockets::inherit(&config).await;
         let sockets = runtime.metadata_listeners();
         let endpoint = EndpointSetup::prepare(&config, &checkpoint, &metadata_endpoint, sockets).await?;
         let view = Arc::new(Mutex::new(SessionView { identity: identity.clone(), master: None }));
@@ -132,7 +133,7 @@ impl Agent {
         components.start("task supervisor", supervisor.run(commands_rx, config.timing.list_interval));
         components.start("session", session.run());
         components.start_background_components(&config, &shared, &view, &connected, cleaner, commands);
-        components.start_container_services(&config, &shared, &view, connected.clone(), endpoint).await;
+        components.start_container_services(&config, &shared, &view, connected.clone(), endpoint, dns).await;
         if let Some(listener) = listener {
             let pages = Introspection::new(&config, shared.views.clone(), view);
             components.start("introspection", introspection::serve(listener, pages, connected, stop.clone()));
@@ -252,13 +253,14 @@ impl Components {
         }
     }
 
-    /// Starts the DNS server and its subscriptions, and returns its sockets.
+    /// Starts the DNS server and its subscriptions.
     async fn start_dns(
         &mut self,
         config: &AgentConfig,
         shared: &Shared,
         connections: &watch::Receiver<Option<Connections>>,
-    ) -> names::Sockets {
+        sockets: names::Sockets,
+    ) {
         let proxy = config.proxy.as_ref().map(|link| link.status.subscribe());
         let mut names = Names::new(shared.views.clone(), Arc::clone(&shared.scope), proxy);
         if let Some(data_dir) = config.state.mountable_dir() {
@@ -274,9 +276,7 @@ impl Components {
         let watch = names::Watch { names: Arc::clone(&names), connections: connections.clone() };
         self.start("service name watcher", watch.run(shared.stop.clone()));
 
-        let (sockets, server) = names.start(config, shared.stop.clone()).await;
-        self.start("DNS server", server);
-        sockets
+        self.start("DNS server", names.serve(config, sockets, shared.stop.clone()));
     }
 
     /// Starts DNS and, if the runtime supports it, the metadata endpoint.
@@ -287,11 +287,12 @@ impl Components {
         session: &Arc<Mutex<SessionView>>,
         connections: watch::Receiver<Option<Connections>>,
         endpoint_setup: Option<EndpointSetup>,
+        dns_sockets: names::Sockets,
     ) {
         if endpoint_setup.is_none() && config.ingress_dns.is_none() {
             return;
         }
-        let dns_sockets = self.start_dns(config, shared, &connections).await;
+        self.start_dns(config, shared, &connections, dns_sockets.clone()).await;
         let Some(endpoint_setup) = endpoint_setup else { return };
         let endpoint = Endpoint {
             dns_sockets,

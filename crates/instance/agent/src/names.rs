@@ -89,22 +89,18 @@ impl Names {
         Self { views, scope: Some(scope), proxy, ..Self::default() }
     }
 
-    /// Takes over the sockets of an earlier agent. Returns the set of sockets, and a future that serves it until `stop`.
-    pub(crate) async fn start(
+    /// Returns a future that serves `sockets` until `stop`.
+    pub(crate) fn serve(
         self: Arc<Self>,
         config: &AgentConfig,
+        sockets: Sockets,
         stop: CancellationToken,
-    ) -> (Sockets, impl Future<Output = Result<(), AgentError>> + use<>) {
+    ) -> impl Future<Output = Result<(), AgentError>> + use<> {
         let data_dir = config.state.mountable_dir();
-        let launcher = config.dns_standby.clone();
-        let standby =
-            data_dir.clone().zip(launcher).map(|(data_dir, launcher)| Standby { data_dir, launcher });
-
-        let inherited = OptionFuture::from(standby.as_ref().map(Standby::inherit)).await;
-        let sockets = Sockets(signal::Sender::new(inherited.unwrap_or_default()));
+        let standby = Standby::of(config);
         let address = config.ingress_dns;
 
-        (sockets.clone(), async move {
+        async move {
             let supervising = OptionFuture::from(standby.as_ref().map(|standby| standby.supervise(&sockets)));
             let serving = async {
                 tokio::join!(biased; sockets.listen_for_resolvers(address), sockets.serve(Arc::clone(&self)), supervising)
@@ -117,7 +113,7 @@ impl Names {
                 _ = async { tokio::join!(saving, stop.cancelled()) } => Ok(()),
                 (_, never, _) = serving => match never {},
             }
-        })
+        }
     }
 
     fn client(&self, task: TaskId) -> Option<Client> {

@@ -18,6 +18,7 @@ pub mod netns;
 pub mod network;
 pub mod port;
 pub mod privileges;
+pub mod process;
 pub mod staging;
 pub mod stats;
 pub mod unix_socket;

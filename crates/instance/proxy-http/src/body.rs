@@ -144,7 +144,7 @@ impl Body for ResponseBody {
                     context.waker().wake_by_ref();
                     return Poll::Pending;
                 }
-                frame => frame,
+                frame @ (Poll::Ready(_) | Poll::Pending) => frame,
             },
             Source::Http2(transfer) => {
                 Pin::new(&mut transfer.body).poll_frame(context).map_err(Failure::Http2)

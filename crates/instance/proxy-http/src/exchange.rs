@@ -30,7 +30,7 @@ pub(crate) struct Exchange {
     pub(crate) received_bytes: u64,
     pub(crate) sent_bytes: u64,
     pub(crate) log_entry: Option<Box<Entry>>,
-    pub(crate) stream_permit: Option<Permit>,
+    pub(crate) permit: Option<Permit>,
 }
 
 impl Exchange {
@@ -53,7 +53,7 @@ impl Exchange {
             received_bytes: 0,
             sent_bytes: 0,
             log_entry: None,
-            stream_permit: None,
+            permit: None,
         }
     }
 

@@ -74,7 +74,8 @@ async fn send(
     let mut tried: Vec<SocketAddr> = Vec::new();
     loop {
         let lease = &*exchange.lease.insert(next);
-        let may_move = lease.has_alternative && request.is_replayable() && tried.len() < RETRIES_MAX;
+        let is_read_only = request.is_replayable() && request.head.method.is_safe();
+        let may_move = lease.has_alternative && is_read_only && tried.len() < RETRIES_MAX;
         let result = tokio::select! {
             biased;
             result = send_once(lease, request, rewriter) => result,

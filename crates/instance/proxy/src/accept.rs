@@ -18,8 +18,8 @@ use tokio_rustls::server::TlsStream;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after `accept` fails, which it keeps doing while the process has no free descriptor.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-/// The limit for one client's HTTP/2 streams on a listener, which is half of what one target can have in flight.
-const CLIENT_STREAMS_MAX: usize = 4096;
+/// The limit for one client's requests in flight on a listener, which is half of what one target can have.
+const CLIENT_REQUESTS_MAX: usize = 4096;
 
 /// What a client has negotiated.
 #[derive(Default)]
@@ -51,9 +51,9 @@ fn admit(stream: TcpStream, peer: SocketAddr, port: &Arc<Port>) {
         return stream.reset_on_close();
     };
     let Ok(local) = stream.local_addr() else { return };
-    let streams =
-        Some((Arc::clone(&port.context.streams), service.holder_for(peer.ip(), CLIENT_STREAMS_MAX)));
-    let client = Client { peer, local, tls: None, streams };
+    let requests =
+        Some((Arc::clone(&port.context.requests), service.holder_for(peer.ip(), CLIENT_REQUESTS_MAX)));
+    let client = Client { peer, local, tls: None, requests };
     let shared = Arc::clone(port);
     // Separate tasks, so that a connection without TLS does not pay for its state.
     if service.tls.is_none() {

@@ -19,8 +19,8 @@ use tokio_util::task::TaskTracker;
 const CONNECTIONS: (usize, usize) = (32_768, 3);
 /// HTTP connections to targets.
 const TARGET_CONNECTIONS: (usize, usize) = (65_536, 4);
-/// The streams of HTTP/2 clients, each of which can need a connection to a target.
-const STREAMS: (usize, usize) = (65_536, 6);
+/// HTTP requests in flight, each of which can need a connection to a target.
+const REQUESTS: (usize, usize) = (65_536, 6);
 /// Concurrent health checks.
 const PROBES: (usize, usize) = (2048, 16);
 
@@ -30,7 +30,7 @@ pub(crate) struct Context {
     pub(crate) dir: PathBuf,
     pub(crate) connections: Arc<Budget>,
     pub(crate) target_connections: Arc<Budget>,
-    pub(crate) streams: Arc<Budget>,
+    pub(crate) requests: Arc<Budget>,
     pub(crate) probes: Arc<Budget>,
     pub(crate) reserved_ports: ReservedPorts,
     pub(crate) health_changed: Notify,
@@ -73,7 +73,7 @@ impl Proxy {
             dir: dir.to_owned(),
             connections: budget(CONNECTIONS),
             target_connections: budget(TARGET_CONNECTIONS),
-            streams: budget(STREAMS),
+            requests: budget(REQUESTS),
             probes: budget(PROBES),
             reserved_ports: ReservedPorts::default(),
             health_changed: Notify::new(),

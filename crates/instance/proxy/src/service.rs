@@ -131,7 +131,7 @@ impl Service {
         })
     }
 
-    /// Returns the holder of a client's connections or streams.
+    /// Returns the holder of a client's connections or requests.
     pub(crate) fn holder_for(&self, client: IpAddr, max: usize) -> Holder {
         match client {
             IpAddr::V4(address) => self.holder.peer(address, max),

@@ -12,7 +12,7 @@ use rustix::net::{RecvFlags, SendFlags};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::Interest;
@@ -160,12 +160,16 @@ impl Relay {
     }
 }
 
+/// Evicts the idlest flows of the addresses that have the most, so that a client displaces its own flows first.
 fn evict_idlest(flows: &mut HashMap<SocketAddr, Arc<Flow>>) {
-    let mut by_idle_time: Vec<_> =
-        flows.iter().map(|(peer, flow)| (flow.activity.idle_time(), *peer)).collect();
-    by_idle_time.sort_unstable();
+    let mut counts = HashMap::<IpAddr, usize>::new();
+    flows.keys().for_each(|peer| *counts.entry(peer.ip()).or_default() += 1);
 
-    for (_, peer) in by_idle_time.iter().rev().take(flows.len().div_ceil(EVICTION_DIVISOR)) {
+    let mut ranked: Vec<_> =
+        flows.iter().map(|(peer, flow)| (counts[&peer.ip()], flow.activity.idle_time(), *peer)).collect();
+    ranked.sort_unstable();
+
+    for (.., peer) in ranked.iter().rev().take(flows.len().div_ceil(EVICTION_DIVISOR)) {
         if let Some(flow) = flows.remove(peer) {
             flow.permit.lock().take();
             flow.evicted.notify_one();

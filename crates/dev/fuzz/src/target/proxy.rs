@@ -42,7 +42,7 @@ async fn exchange(data: &[u8], separator: &[u8]) {
     let client = async {
         let route = move |_: Option<&str>| Some(listener.clone());
         let serving =
-            serve(far, Client { peer, local, tls: None, streams: None }, route, CancellationToken::new());
+            serve(far, Client { peer, local, tls: None, requests: None }, route, CancellationToken::new());
         let mut sink = tokio::io::sink();
         let _ = tokio::join!(serving, writer.write_all(requests), tokio::io::copy(&mut reader, &mut sink));
         assert_eq!(group.in_flight(), 0);

@@ -1,7 +1,9 @@
 //! The DNS sockets of a host, and the servers that follow that set.
 
 use super::resolver::Origin;
+use super::standby::Standby;
 use super::{Names, server};
+use crate::config::AgentConfig;
 use barque_runtime::{ContainerId, DnsSockets, TaskKey};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,12 @@ pub(super) type SocketSet = BTreeMap<Owner, Arc<DnsSockets>>;
 pub(crate) struct Sockets(pub(super) watch::Sender<SocketSet>);
 
 impl Sockets {
+    /// Takes over the sockets of an earlier agent. It must precede the runtime's attempts to bind them.
+    pub(crate) async fn inherit(config: &AgentConfig) -> Self {
+        let Some(standby) = Standby::of(config) else { return Self::default() };
+        Self(watch::Sender::new(standby.inherit().await))
+    }
+
     /// Adds the sockets of a container, in place of those that it had before a restart.
     pub(crate) fn insert(&self, container: &ContainerId, is_shared: bool, sockets: DnsSockets) {
         let owner =

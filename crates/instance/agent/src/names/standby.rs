@@ -13,6 +13,7 @@ mod message;
 
 use super::Names;
 use super::sockets::{SocketSet, Sockets};
+use crate::config::AgentConfig;
 use barque_host::unix_socket;
 use message::Channel;
 use std::convert::Infallible;
@@ -42,7 +43,8 @@ const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts standby processes.
 pub trait DnsStandbyLauncher: fmt::Debug + Send + Sync {
-    /// Starts a process that calls [`serve_dns_standby`] with these arguments and outlives this one.
+    /// Starts a process that calls [`serve_dns_standby`] with these arguments and outlives this one. Its command
+    /// line must contain `dns-standby` and `data_dir`.
     ///
     /// # Errors
     ///
@@ -52,20 +54,29 @@ pub trait DnsStandbyLauncher: fmt::Debug + Send + Sync {
 
 /// The agent's side.
 pub(super) struct Standby {
-    pub(super) data_dir: PathBuf,
-    pub(super) launcher: Arc<dyn DnsStandbyLauncher>,
+    data_dir: PathBuf,
+    launcher: Arc<dyn DnsStandbyLauncher>,
 }
 
 impl Standby {
-    /// Fetches the sockets of an earlier agent.
+    pub(super) fn of(config: &AgentConfig) -> Option<Self> {
+        Some(Self { launcher: config.dns_standby.clone()?, data_dir: config.state.mountable_dir()? })
+    }
+
+    /// Fetches the sockets of an earlier agent. If its standby does not respond, it is killed, so that the sockets can be
+    /// bound again.
     pub(super) async fn inherit(&self) -> SocketSet {
+        let mut set = SocketSet::new();
         let Ok(stream) = unix_socket::connect(&self.data_dir.join(DIR_NAME), SOCKET_NAME).await else {
-            return SocketSet::new();
+            return set;
         };
 
-        let mut set = SocketSet::new();
         if !matches!(timeout(RESPONSE_TIMEOUT, Channel::new(stream).receive(&mut set)).await, Ok(Ok(()))) {
-            tracing::warn!("failed to fetch the DNS sockets from the standby of the previous agent");
+            tracing::warn!(
+                "failed to fetch the DNS sockets from the standby of the previous agent; killing it"
+            );
+            barque_host::process::kill_by_arguments(&["dns-standby".as_ref(), self.data_dir.as_os_str()])
+                .await;
         }
         set
     }

@@ -14,8 +14,8 @@ pub struct Client {
     pub local: SocketAddr,
     /// `None` for plain HTTP.
     pub tls: Option<TlsInfo>,
-    /// What limits the client's HTTP/2 streams across its connections. A stream beyond the limit gets 503.
-    pub streams: Option<(Arc<Budget>, Holder)>,
+    /// What limits the client's requests in flight across its connections. A request beyond the limit gets 503.
+    pub requests: Option<(Arc<Budget>, Holder)>,
 }
 
 impl Client {

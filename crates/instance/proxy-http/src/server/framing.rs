@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 /// The number of pipelined requests that hyper's buffer can hold.
 const PENDING_HEADS_MAX: usize = 8192;
+/// The length of a line that ends the connection. hyper bounds heads below this, but not the digits of a chunk size.
+const LINE_BYTES_MAX: usize = 256 << 10;
 /// What hyper sees in place of a byte that it refuses in a request target.
 const PLACEHOLDER: u8 = b'_';
 
@@ -47,7 +49,7 @@ enum State {
 #[derive(Default)]
 pub(super) struct Scanner {
     state: State,
-    /// The current line, whose length hyper's limits bound.
+    /// The current line.
     line: Vec<u8>,
     head: RawHead,
     content_length: Option<u64>,
@@ -58,6 +60,10 @@ impl Scanner {
     /// Returns whether the input so far consists of complete requests.
     pub(super) fn is_between_requests(&self) -> bool {
         self.state == State::RequestLine && self.line.is_empty()
+    }
+
+    pub(super) const fn has_overlong_line(&self) -> bool {
+        self.line.len() > LINE_BYTES_MAX
     }
 
     /// Consumes input, in which it replaces the bytes that hyper refuses in a request target.

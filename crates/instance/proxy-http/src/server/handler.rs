@@ -28,9 +28,8 @@ pub(super) async fn handle(
     let is_intact =
         raw.as_ref().is_some_and(|raw| raw.as_ref().is_none_or(|raw| restore_uri(&mut head, raw)));
 
-    let streams = connection.client.streams.as_ref().filter(|_| is_http2);
-    let stream_permit = streams.map(|(budget, holder)| budget.acquire(holder));
-    let is_within_limit = !matches!(stream_permit, Some(None));
+    let permit = connection.client.requests.as_ref().map(|(budget, holder)| budget.acquire(holder));
+    let is_within_limit = !matches!(permit, Some(None));
 
     let host = Host::of(&head).filter(|_| is_intact);
     let name = host.as_ref().map(Host::canonical_name);
@@ -49,7 +48,7 @@ pub(super) async fn handle(
     let mut request = Request::new(head, host.unwrap_or_default(), RequestBody::new(body, &connection));
     request.raw = raw.flatten();
     let mut exchange = Exchange::new(connection, listener.clone(), request.body.progress());
-    exchange.stream_permit = stream_permit.flatten();
+    exchange.permit = permit.flatten();
 
     let result = match admit(&mut request, &mut exchange, has_valid_host) {
         Err(status) => Err(status),

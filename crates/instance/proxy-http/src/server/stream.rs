@@ -27,7 +27,8 @@ pub(super) struct ClientStream<S> {
     peeked: Vec<u8>,
     /// `None` for HTTP/2, where only requests and their bodies count as activity.
     scanner: Option<Scanner>,
-    last_input_at: Instant,
+    /// When hyper first asked for more than the last input.
+    waiting_since: Option<Instant>,
     is_half_closed: bool,
     /// Once the sending side is closed: the idle timer, and the time beyond which it is not postponed.
     linger: Option<(Pin<Box<Sleep>>, Instant)>,
@@ -40,7 +41,7 @@ impl<S: Stream> ClientStream<S> {
             connection,
             peeked: Vec::new(),
             scanner: Some(Scanner::default()),
-            last_input_at: Instant::now(),
+            waiting_since: None,
             is_half_closed: false,
             linger: None,
         }
@@ -87,8 +88,9 @@ impl<S: Stream> AsyncRead for ClientStream<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { inner, connection, peeked, scanner, last_input_at, is_half_closed, .. } = self.get_mut();
+        let Self { inner, connection, peeked, scanner, waiting_since, is_half_closed, .. } = self.get_mut();
         let start = buffer.filled().len();
+        let since = *waiting_since.get_or_insert_with(Instant::now);
         if peeked.is_empty() {
             ready!(Pin::new(inner).poll_read(context, buffer))?;
         } else {
@@ -101,15 +103,18 @@ impl<S: Stream> AsyncRead for ClientStream<S> {
             let mut heads = connection.heads.lock();
 
             if buffer.filled().len() > start {
-                *last_input_at = Instant::now();
+                *waiting_since = None;
                 activity.record_input();
                 scanner.scan(&mut buffer.filled_mut()[start..], &mut heads);
-                return Poll::Ready(Ok(()));
+                return Poll::Ready(if scanner.has_overlong_line() {
+                    Err(io::ErrorKind::InvalidData.into())
+                } else {
+                    Ok(())
+                });
             }
 
             // The end of the input makes hyper abandon a request. It reads again after each response.
-            *is_half_closed |=
-                scanner.is_between_requests() && last_input_at.elapsed() < HALF_CLOSE_DELAY_MAX;
+            *is_half_closed |= scanner.is_between_requests() && since.elapsed() < HALF_CLOSE_DELAY_MAX;
             if *is_half_closed && (!heads.is_empty() || activity.has_requests()) {
                 return Poll::Pending;
             }

@@ -157,3 +157,34 @@ async fn a_target_at_its_request_limit_is_skipped() {
     let _second = fill(addresses[0]);
     assert_eq!(client.call("GET /", "").await.status(), 503);
 }
+
+#[tokio::test]
+async fn endless_chunk_size_ends_the_connection() {
+    let (balancer, _target) = Balancer::manual().await;
+    let mut client = balancer.client().await;
+    client.start("POST /", "Transfer-Encoding: chunked\r\n").await;
+
+    let mut sent_mib = 0;
+    while sent_mib < 64 && client.0.write_all(&vec![b'0'; 1 << 20]).await.is_ok() {
+        sent_mib += 1;
+    }
+    assert!(sent_mib < 64);
+}
+
+#[tokio::test]
+async fn client_with_too_many_requests_in_flight_gets_503() {
+    let (balancer, target) = Balancer::manual().await;
+    let start = async || {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind((crate::fixture::LIMITED_CLIENT, 0).into()).unwrap();
+
+        let mut client =
+            crate::wire::Wire(tokio::io::BufReader::new(socket.connect(balancer.http).await.unwrap()));
+        client.start("GET /", "").await;
+        client
+    };
+
+    let _first = start().await;
+    let _upstream = target.accept().await;
+    assert_eq!(start().await.receive().await.status(), 503);
+}

@@ -3,7 +3,8 @@
 use crate::wire::{Manual, Wire, listen, tls_acceptor};
 use barque_proxy_api as api;
 use barque_proxy_http::{
-    Client, Connected, Connector, Listener, NodeResources, Peer, Stream, TargetGroup, TlsInfo, serve,
+    Budget, Client, Connected, Connector, Holder, Listener, NodeResources, Peer, Stream, TargetGroup,
+    TlsInfo, serve,
 };
 use parking_lot::Mutex;
 use std::net::SocketAddr;
@@ -17,6 +18,9 @@ pub(crate) const REFUSING: SocketAddr =
 
 /// An address whose machine is dead, so that a connection is neither accepted nor refused.
 pub(crate) const SILENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 2);
+
+/// A client that may have only one request in flight.
+pub(crate) const LIMITED_CLIENT: std::net::Ipv4Addr = std::net::Ipv4Addr::new(127, 0, 0, 8);
 
 /// The targets whose machines count as dead on the connections that are open.
 pub(crate) static DEAD: Mutex<Vec<SocketAddr>> = Mutex::new(Vec::new());
@@ -61,11 +65,14 @@ impl Balancer {
         let port = |acceptor: Option<tokio_rustls::TlsAcceptor>| {
             let current = current.clone();
             let shutdown = shutdown.clone();
+            let budget = Budget::new(1 << 20);
             listen(move |stream| {
                 let acceptor = acceptor.clone();
                 let current = current.clone();
                 let shutdown = shutdown.clone();
                 let peer = stream.peer_addr().unwrap();
+                let max = if peer.ip() == LIMITED_CLIENT { 1 } else { usize::MAX };
+                let requests = Some((budget.clone(), Holder::new("", "", usize::MAX).peer(peer.ip(), max)));
                 let local = stream.local_addr().unwrap();
                 async move {
                     let (tls, stream): (_, Box<dyn Stream>) = match acceptor {
@@ -77,7 +84,7 @@ impl Balancer {
                     };
                     serve(
                         stream,
-                        Client { peer, local, tls, streams: None },
+                        Client { peer, local, tls, requests },
                         move |_| current.lock().clone(),
                         shutdown,
                     )

@@ -217,10 +217,18 @@ async fn target_receives_the_request_target_and_header_names_as_sent() {
 
 #[tokio::test]
 async fn half_closing_client_receives_its_responses() {
-    let balancer = Balancer::new(&crate::fixture::group(&[crate::wire::named("a").await])).await;
+    let (balancer, target) = Balancer::manual().await;
     let mut client = balancer.client().await;
     client.send(&"GET / HTTP/1.1\r\nHost: web\r\n\r\n".repeat(2)).await;
     client.0.shutdown().await.unwrap();
 
+    let mut upstream = target.accept().await;
+    for _ in 0..2 {
+        upstream.receive().await;
+        tokio::time::pause();
+        tokio::time::advance(std::time::Duration::from_secs(1)).await;
+        tokio::time::resume();
+        upstream.reply("", "ok").await;
+    }
     assert_eq!(client.rest().await.matches("200 OK").count(), 2);
 }

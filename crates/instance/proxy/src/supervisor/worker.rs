@@ -80,7 +80,8 @@ impl Worker {
                 Ok(worker) => workers.push(worker),
                 Err(error) => {
                     if error.kind() == io::ErrorKind::TimedOut {
-                        kill_by_socket(&path);
+                        // The process still has its ports, and has not reported its ID.
+                        barque_host::process::kill_by_arguments(&[path.as_os_str()]).await;
                     }
                     let _ = fs::remove_file(path);
                 }
@@ -202,20 +203,6 @@ impl Worker {
         };
         if !matches!(sent, Ok(Ok(()))) {
             let _ = self.writer.shutdown().await;
-        }
-    }
-}
-
-/// Kills a process that hangs with its ports bound. It has not reported its ID, but its command line names its socket.
-fn kill_by_socket(socket: &Path) {
-    for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let pid = process.file_name().to_str().and_then(|name| Pid::from_raw(name.parse().ok()?));
-        let command_line = fs::read(process.path().join("cmdline")).unwrap_or_default();
-        let mut arguments = command_line.split(|byte| *byte == 0);
-
-        if let Some(pid) = pid.filter(|_| arguments.any(|it| it == socket.as_os_str().as_encoded_bytes())) {
-            // The process may have just exited.
-            let _ = kill_process(pid, Signal::KILL);
         }
     }
 }

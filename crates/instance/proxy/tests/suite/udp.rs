@@ -96,3 +96,21 @@ async fn new_clients_displace_the_idlest_flows() {
         assert_eq!(exchange(&busy, b"3").await, b"3");
     }
 }
+
+#[tokio::test]
+async fn client_with_many_flows_displaces_only_its_own() {
+    let mut plan = Plan::forwarding(Protocol::Udp);
+    plan.register("a", echo(b"").await);
+    plan.settings().set_proxy_protocol(ProxyProtocol::V2);
+    let _fixture = Fixture::start(&mut plan);
+
+    let idle = client(&plan).await;
+    exchange(&idle, b"1").await;
+
+    for port in 10_000..19_000 {
+        let Ok(once) = UdpSocket::bind((plan.address.ip(), port)).await else { continue };
+        once.connect(plan.address).await.unwrap();
+        exchange(&once, b"2").await;
+    }
+    assert_eq!(exchange(&idle, b"3").await, b"3");
+}

@@ -422,9 +422,7 @@ impl AgentFile {
         // Docker runtime is used.
         let socket = self.docker_config().ok().map(|engine| engine.socket);
         config.tasks.denied_paths.extend(socket);
-        (config.address, config.ingress_address) = (self.address, self.ingress_address()?);
-        config.further_addresses = self.further_addresses()?;
-        (config.ingress_dns, config.introspection) = (self.ingress_dns_addr, self.introspection()?);
+        self.apply_addresses(&mut config)?;
         config.metadata_files = self.metadata_files;
         if let Some([steady, burst]) = self.metadata_rate {
             if steady == 0 || burst == 0 {
@@ -468,6 +466,15 @@ impl AgentFile {
             config.attributes.push(attribute);
         }
         Ok(config)
+    }
+
+    fn apply_addresses(&self, config: &mut AgentConfig) -> Result<(), ConfigError> {
+        config.address = self.address;
+        config.ingress_address = self.ingress_address()?;
+        config.further_addresses = self.further_addresses()?;
+        config.ingress_dns = self.ingress_dns_addr;
+        config.introspection = self.introspection()?;
+        Ok(())
     }
 
     fn ingress_address(&self) -> Result<Option<IngressAddress>, ConfigError> {
