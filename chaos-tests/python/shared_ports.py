@@ -79,6 +79,16 @@ classic.create_load_balancer(LoadBalancerName="old", Listeners=listeners, **PLAC
 ecs.create_service(**service("old", 81, {"loadBalancerName": "old"}))
 wait_for("old", SHARED, 81)
 
+# The check names port 81, but must reach the task, and not the listener that has taken that port.
+check = {"Target": "TCP:81", "Interval": 5, "Timeout": 2, "UnhealthyThreshold": 2, "HealthyThreshold": 2}
+classic.configure_health_check(LoadBalancerName="old", HealthCheck=check)
+deaf = {"name": "main", "image": IMAGE, "memory": 32, "command": ["web", "9", "deaf"], "portMappings": [{"containerPort": 81, "hostPort": 81}]}
+ecs.register_task_definition(family="deaf", containerDefinitions=[deaf])
+ecs.update_service(service="old", taskDefinition="deaf")
+events = lambda: ecs.describe_services(services=["old"])["services"][0]["events"]
+until("a task that does not listen is unhealthy", lambda: any("unhealthy" in event["message"] for event in events()), 90)
+wait_for("old", SHARED, 81)
+
 both = create_balancer("both", 82, IpAddressType="dualstack")
 elb.create_listener(**both)
 ecs.create_service(**service("both", 82, group_of(both)))

@@ -105,3 +105,35 @@ async fn unhealthy_task_is_replaced() {
     check("/").await;
     assert_ne!(workload::id(&site.steady().await[0]), task);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/load: slow"]
+async fn request_does_not_hold_up_a_replacement_that_needs_the_same_host_port() {
+    require(&[Need::Root, site::CLIENTS]);
+
+    let site = Site::start(one_machine(), "bridge", &["--min-healthy", "0"]).await;
+    let groups = workload::invoke(&site.api, &elb("DescribeTargetGroups"), json!({})).await;
+    let attributes = json!([{"Key": "deregistration_delay.timeout_seconds", "Value": "3600"}]);
+    let input =
+        json!({"TargetGroupArn": groups["TargetGroups"][0]["TargetGroupArn"], "Attributes": attributes});
+    workload::invoke(&site.api, &elb("ModifyTargetGroupAttributes"), input).await;
+
+    let balancers = workload::invoke(&site.api, &elb("DescribeLoadBalancers"), json!({})).await;
+    let attributes = json!([{"Key": "idle_timeout.timeout_seconds", "Value": "3600"}]);
+    let input = json!({"LoadBalancerArn": balancers["LoadBalancers"][0]["LoadBalancerArn"], "Attributes": attributes});
+    workload::invoke(&site.api, &elb("ModifyLoadBalancerAttributes"), input).await;
+
+    let mut fixed = site.definition("web", "1");
+    fixed.containers[0].port_mappings[0].host_port = site.installation.ports().extra(1).into();
+    site.register(fixed).await;
+    site.run(&["service", "update", "web", "--taskdef", "web"]);
+    let task = workload::id(&site.steady().await[0]);
+
+    let mut request =
+        std::net::TcpStream::connect(("127.0.0.1", site.installation.ports().extra(0))).unwrap();
+    std::io::Write::write_all(&mut request, b"GET /sleep/3600 HTTP/1.1\r\nHost: web\r\n\r\n").unwrap();
+    assert!(wait::blocking(TIMEOUT, || site.run(&["logs", &task]).contains("sleeping")));
+
+    site.run(&["service", "update", "web", "--force"]);
+    assert_ne!(workload::id(&site.steady().await[0]), task);
+}

@@ -3,7 +3,7 @@
 use barque_aws_protocol::protocol::shorten;
 use barque_model::managed::{NAME_PREFIX, PRINCIPAL};
 use barque_model::{SecurityGroupId, VpcId};
-use barque_routing::elb::{LoadBalancer, LoadBalancerType, Zone};
+use barque_routing::elb::{ListenerChange, LoadBalancer, LoadBalancerType, Zone};
 use barque_service_kit::tags::{self, Tag};
 use barque_service_kit::{Caller, Error, Resource, Stored, Transaction, View};
 
@@ -117,6 +117,16 @@ pub(crate) fn set_security_groups(
 
 fn vpc_of(balancer: &LoadBalancer) -> Result<VpcId, Error> {
     balancer.vpc.parse().map_err(|_| Error::invalid(format!("The VPC ID '{}' is not valid", balancer.vpc)))
+}
+
+/// Completes a change of a listener, unless it would receive the traffic of another load balancer or of a task.
+pub(crate) fn settle(
+    tx: &mut Transaction<'_>,
+    change: &ListenerChange,
+    listener_id: &str,
+) -> Result<(), Error> {
+    let conflict = change.settle(tx, listener_id)?;
+    conflict.map_or(Ok(()), |conflict| Err(Error::new(code::INVALID_CONFIGURATION_REQUEST, conflict.0)))
 }
 
 /// Returns whether a resource has all of `tags`. A repeated create succeeds only then, because it changes nothing.

@@ -14,7 +14,6 @@ mod access;
 mod attributes;
 mod balancer;
 mod classic;
-mod exposure;
 mod targets;
 mod tls;
 mod v2;

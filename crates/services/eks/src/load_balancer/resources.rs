@@ -8,8 +8,8 @@ use crate::rows::child_id;
 use crate::stored::{Cluster, LoadBalancerPort, LoadBalancerSettings, ServiceLoadBalancer};
 use barque_model::Tag;
 use barque_routing::elb::{
-    Action, Forward, HealthCheck, Listener, LoadBalancer, LoadBalancerType, Protocol, Rule, Target,
-    TargetGroup, TargetType, WeightedGroup, attribute,
+    Action, Exposure, Forward, HealthCheck, Listener, ListenerChange, LoadBalancer, LoadBalancerType,
+    Protocol, Rule, Target, TargetGroup, TargetType, WeightedGroup, attribute,
 };
 use barque_service_kit::{Reference, Resource, StoreError, StoreRejection, Stored, Transaction};
 use std::collections::{BTreeMap, BTreeSet};
@@ -236,12 +236,18 @@ fn put_listener(
         ..Listener::default()
     };
     if let Some(old) = tx.get::<Listener>(&listener.id())? {
+        listener.exposure = old.exposure;
         (listener.attributes, listener.claimed_at_ms) = (old.value.attributes, old.value.claimed_at_ms);
     }
     tx.put(&listener)?;
     let groups = vec![WeightedGroup { target_group: group.id(), weight: 1 }];
     let action = Some(Action::Forward(Forward { groups, ..Forward::default() }));
     tx.put(&Rule { listener: listener.id(), suffix: balancer.suffix.clone(), action, ..Rule::default() })?;
+
+    // After a conflict, the nodes report the port, and each pass looks for a spare address again.
+    if listener.exposure() == Exposure::Unspecified {
+        ListenerChange::default().settle(tx, &listener.id())?;
+    }
     Ok(listener.id())
 }
 

@@ -2,8 +2,8 @@
 
 use barque_aws_protocol::protocol::shorten;
 use barque_routing::elb::{
-    Action, Arn, Certificate, Forward, Listener, LoadBalancer, Protocol, ProtocolVersion, Rule, TargetGroup,
-    TargetType, WeightedGroup,
+    Action, Arn, Certificate, Forward, Listener, ListenerChange, LoadBalancer, Protocol, ProtocolVersion,
+    Rule, TargetGroup, TargetType, WeightedGroup,
 };
 use barque_service_kit::{Access, Caller, Error, Mutation, Resource, Transaction, View};
 
@@ -14,7 +14,6 @@ use super::shapes::{
 };
 use super::{access_to, find, misconfigured, save, settings};
 use crate::balancer::LISTENERS_MAX;
-use crate::exposure::Before;
 use crate::{access, non_empty, tls};
 
 const PROTOCOLS: [(Protocol, &str); 4] =
@@ -152,7 +151,7 @@ pub(super) fn add(
     save(tx, balancer)?;
 
     for (listener, _) in &existing[before..] {
-        Before::default().settle(tx, &listener.id())?;
+        crate::balancer::settle(tx, &ListenerChange::default(), &listener.id())?;
     }
     Ok(existing.len() - before)
 }

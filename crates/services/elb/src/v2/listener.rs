@@ -2,7 +2,7 @@
 
 use barque_aws_protocol::protocol::shorten;
 use barque_routing::elb::{
-    Arn, Attributes, Certificate, Listener, LoadBalancer, LoadBalancerType, Protocol, Rule,
+    Arn, Attributes, Certificate, Listener, ListenerChange, LoadBalancer, LoadBalancerType, Protocol, Rule,
 };
 use barque_service_kit::{Access, Caller, Code, Error, Mutation, Query, Resource, Transaction, View};
 
@@ -13,7 +13,6 @@ use super::shapes::{
 };
 use super::{Addressed, action, list, non_empty, paginate, protocol_of, tags};
 use crate::balancer::{self, LISTENERS_MAX};
-use crate::exposure::Before;
 use crate::{access, tls};
 
 const ALPN_POLICIES: &[&str] = &["HTTP1Only", "HTTP2Only", "HTTP2Optional", "HTTP2Preferred", "None"];
@@ -213,7 +212,7 @@ impl Mutation for op::CreateListener {
         tx.put(&listener)?;
         barque_service_kit::tags::add::<Listener>(tx, &listener.id(), tags)?;
         tx.put(&rule)?;
-        Before::default().settle(tx, &listener.id())?;
+        balancer::settle(tx, &ListenerChange::default(), &listener.id())?;
         Ok(CreateListenerOutput { listeners: Some(vec![describe(tx, &listener)?]) })
     }
 }
@@ -235,7 +234,7 @@ impl Mutation for op::ModifyListener {
         input: &ModifyListenerInput,
     ) -> Result<ModifyListenerOutput, Error> {
         let mut listener = Listener::find(tx, &input.listener_arn)?.value;
-        let before = Before::of(tx, &listener)?;
+        let change = ListenerChange::begin(tx, &listener)?;
         let ssl_policy = input.ssl_policy.as_deref();
         let alpn_policy = list(&input.alpn_policy);
         let certificates = list(&input.certificates);
@@ -254,7 +253,7 @@ impl Mutation for op::ModifyListener {
             tx.put(&rule)?;
         }
         tx.put(&listener)?;
-        before.settle(tx, &listener.id())?;
+        balancer::settle(tx, &change, &listener.id())?;
         Ok(ModifyListenerOutput { listeners: Some(vec![describe(tx, &listener)?]) })
     }
 }

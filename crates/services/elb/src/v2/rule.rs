@@ -1,6 +1,6 @@
 //! Listener rules.
 
-use barque_routing::elb::{Arn, Listener, Rule};
+use barque_routing::elb::{Arn, Listener, ListenerChange, Rule};
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Transaction, View};
 
 use super::shapes::{
@@ -9,7 +9,6 @@ use super::shapes::{
     code, op,
 };
 use super::{Addressed, action, condition, list, paginate, tags};
-use crate::exposure::Before;
 use crate::{access, balancer};
 
 /// The maximum number of rules of a load balancer, besides the default rules.
@@ -66,9 +65,9 @@ fn find_changeable(view: &View<'_>, arn: &str, verb: &str) -> Result<Rule, Error
 
 /// Stores a rule, unless it would serve the requests of another load balancer.
 fn put(tx: &mut Transaction<'_>, listener: &Listener, rule: &Rule) -> Result<(), Error> {
-    let before = Before::of(tx, listener)?;
+    let change = ListenerChange::begin(tx, listener)?;
     tx.put(rule)?;
-    before.settle(tx, &listener.id())
+    balancer::settle(tx, &change, &listener.id())
 }
 
 fn check_priorities(view: &View<'_>, listener: &Listener) -> Result<(), Error> {

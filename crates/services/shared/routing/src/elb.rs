@@ -6,6 +6,7 @@
 pub mod attribute;
 
 mod arn;
+mod exposure;
 mod host;
 mod queries;
 mod resources;
@@ -19,6 +20,7 @@ mod stored {
 pub use arn::Arn;
 pub use attribute::Attributes;
 pub use barque_reconcile::listeners::NODES_BY_PORT;
+pub use exposure::{ListenerChange, PortConflict};
 pub use host::HostAddresses;
 pub use queries::{Status, users_of_security_group, users_of_subnet};
 pub use resources::{BY_NAME, NODES_BY_INSTANCE};

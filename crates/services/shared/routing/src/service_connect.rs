@@ -200,6 +200,7 @@ pub(crate) fn check_conflicts(
 }
 
 /// Rejects a change of an endpoint's protocol while it has tasks, because a proxy speaks one protocol to all of them.
+/// An alias cannot move to another endpoint either, which would have no tasks yet.
 fn check_protocols(request: &RoutingRequest<'_>, connect: &ServiceConnect) -> Result<(), OperationError> {
     let state = request.state;
     let protocol = |spec: Option<&TaskDefinitionSpec>, offer: &ServiceConnectService| {
@@ -212,6 +213,18 @@ fn check_protocols(request: &RoutingRequest<'_>, connect: &ServiceConnect) -> Re
 
         for old in offered.iter().flat_map(|it| &it.services) {
             let name = old.effective_discovery_name();
+            let has_alias = |new: &&ServiceConnectService| {
+                new.client_aliases
+                    .iter()
+                    .any(|alias| !alias.dns_name.is_empty() && old.client_aliases.contains(alias))
+            };
+            if connect.services.iter().filter(has_alias).any(|new| new.effective_discovery_name() != name) {
+                return Err(OperationError::invalid(format!(
+                    "A client alias cannot leave the discoveryName {name} while the service has tasks. Use a new \
+                     client alias, or scale the service to zero first."
+                )));
+            }
+
             let new = connect.services.iter().find(|new| new.effective_discovery_name() == name);
             let protocols = protocol(spec, old).zip(new.and_then(|new| protocol(request.definition, new)));
 

@@ -37,6 +37,16 @@ pub(super) fn compile(
     let health = view.referrers::<elb::TargetHealth>(&TargetGroup::key(&row.id()), None);
     let mut health: BTreeMap<_, _> =
         health.map(|it| it.map(|it| (it.key.clone(), it.value))).collect::<Result<_, _>>()?;
+
+    // A check of a relocated host port would reach the listener that has taken its number.
+    let mut settings = settings(view, &row);
+    let mut relocated = members.iter().map(|it| &it.member).filter(|it| it.port != it.declared_port);
+    if let Some(check) = &mut settings.health_check
+        && relocated.any(|it| check.port == u32::from(it.declared_port))
+    {
+        check.port = 0;
+    }
+
     let members = members.into_iter().map(|it| GroupMember {
         health: balancer.as_ref().and_then(|_| health.remove(&it.member.key)),
         exclusion: balancer.as_ref().and_then(|balancer| exclusion(view, balancer, &row, &it.member)),
@@ -50,7 +60,7 @@ pub(super) fn compile(
         is_cross_zone: balancer.as_ref().is_none_or(|balancer| row.is_cross_zone(balancer)),
         balancer: balancer.map(|balancer| balancer.id()),
         deregistration_delay_ms: duration_ms(&row, attribute::DEREGISTRATION_DELAY),
-        settings: settings(view, &row),
+        settings,
         row,
     })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use barque_model::id::ServiceKey;
-use barque_model::{InstanceId, Task, TaskId};
+use barque_model::{InstanceId, Resources, Task, TaskId};
 use barque_proxy_api::{Node, TargetGroup};
 use barque_routing::cloud_map;
 use barque_service_kit::StoreError;
@@ -87,7 +87,20 @@ fn prolongs_outage(state: &State, task: &Task) -> Option<bool> {
     let definition = state.task_definition(&task.definition)?;
     let holds_volume =
         state.persistent_volumes(&task.cluster, &definition.spec).any(|(key, _)| key.cluster().is_some());
-    Some(is_at_maximum && !has_replacement || holds_volume)
+    let is_in_the_way =
+        has_replacement && live().filter(|it| !it.is_terminating()).all(|it| waits_for(state, it, task));
+    Some(is_at_maximum && !has_replacement || holds_volume || is_in_the_way)
+}
+
+/// Returns whether `replacement` was placed beside `task`, and needs its host ports or its resources to start.
+fn waits_for(state: &State, replacement: &Task, task: &Task) -> bool {
+    let Some(host) = state.instance_of(task).filter(|_| replacement.instance == task.instance) else {
+        return false;
+    };
+    let running = state.tasks_on(host.id).filter(|other| !other.is_stopped());
+    let reserved = running.fold(Resources::default(), |sum, other| sum.saturating_add(other.reserved));
+
+    replacement.ports.iter().any(|port| task.ports.contains(port)) || !host.registered.covers(reserved)
 }
 
 fn nodes_of<'a>(pass: &'a Pass, group: &'a Group) -> impl Iterator<Item = Sender> {

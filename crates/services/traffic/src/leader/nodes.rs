@@ -18,6 +18,8 @@ const STARTUP_GRACE: Duration = Duration::from_secs(20);
 const ERRORS_MAX: usize = 10;
 /// Maximum number of characters that are stored of a proxy's message.
 pub(super) const MESSAGE_LENGTH_MAX: usize = 500;
+const NO_ADDRESS: &str =
+    "no instance has an address for this load balancer: add one to ingress_spare_addresses";
 
 /// When each node that fails as a whole was first seen failing, by ID.
 pub(super) type FailingSince = BTreeMap<String, Instant>;
@@ -85,9 +87,17 @@ fn observe(
     node.substituted_ports = status.map(|status| status.substituted_ports.clone()).unwrap_or_default();
     if !is_failing || is_past_grace() {
         let refusal = Some(&proxy.config_error).filter(|error| !error.is_empty());
-        let messages = balancer.errors.iter().chain(refusal).chain(errors.map(|error| &error.message));
+        let homeless = lacks_address(pass, balancer).then(|| NO_ADDRESS.to_owned());
+        let messages =
+            balancer.errors.iter().chain(refusal).chain(&homeless).chain(errors.map(|error| &error.message));
         node.errors =
             messages.take(ERRORS_MAX).map(|it| it.chars().take(MESSAGE_LENGTH_MAX).collect()).collect();
     }
     Some(node)
+}
+
+/// Returns whether a load balancer needs addresses of its own, and no instance offers them any more.
+fn lacks_address(pass: &Pass, balancer: &Balancer) -> bool {
+    let mut offered = pass.model.ingress.values().flat_map(|host| host.addresses.own_for(&balancer.row));
+    !balancer.row.own_addresses.is_empty() && offered.next().is_none()
 }

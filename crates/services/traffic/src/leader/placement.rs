@@ -18,9 +18,16 @@ use crate::model::{Balancer, INTERFACE_OWNER_PREFIX, Ingress, Model};
 const NODES_MIN: usize = 2;
 
 enum Change<'a> {
-    AddNode { balancer: &'a str, instance: InstanceId, ingress: &'a Ingress, zone: &'a str },
+    AddNode {
+        balancer: &'a str,
+        instance: InstanceId,
+        ingress: &'a Ingress,
+        zone: &'a str,
+    },
     RemoveNode(&'a Node),
     Network(NetworkChange),
+    /// Updates the own addresses of the load balancer with this ID.
+    RefreshAddresses(&'a str),
 }
 
 /// Commits each change by itself, so that a full subnet does not block other load balancers.
@@ -43,7 +50,15 @@ fn plan(model: &Model) -> Vec<Change<'_>> {
     let mut changes: Vec<_> =
         unused.map(|(_, it)| Change::Network(NetworkChange::DeleteInterface(it.id))).collect();
     let available = Available::of(model);
+    let addresses = Vec::from_iter(model.ingress.values().map(|ingress| &ingress.addresses));
     for (id, balancer) in &model.balancers {
+        let own = &balancer.row.own_addresses;
+        if !own.is_empty()
+            && balancer.row.wanted_addresses(&addresses, model.balancers.values().map(|it| &it.row)) != *own
+        {
+            changes.push(Change::RefreshAddresses(id));
+        }
+
         let mut hosts = BTreeMap::new();
         for (instance, node) in &balancer.nodes {
             if is_valid(model, balancer, *instance, node) {
@@ -186,6 +201,10 @@ fn apply(tx: &mut Transaction<'_>, change: &Change<'_>) -> Result<(), StoreError
         // The next pass deletes the interface, as it does after the deletion of a load balancer.
         Change::RemoveNode(node) => tx.delete::<Node>(&node.id()).map(drop),
         Change::Network(change) => tx.change_network(change.clone()),
+        Change::RefreshAddresses(id) => {
+            let Some(mut row) = tx.get::<LoadBalancer>(id)?.map(|row| row.value) else { return Ok(()) };
+            if row.refresh_own_addresses(tx)? { tx.put(&row) } else { Ok(()) }
+        }
     }
 }
 

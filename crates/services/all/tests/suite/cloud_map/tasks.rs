@@ -318,6 +318,14 @@ async fn protocol_of_an_endpoint_cannot_change_while_it_has_tasks() {
     deploy("idle").await.unwrap();
     let status = deploy("api").await.unwrap_err();
     assert!(status.message().contains("appProtocol of the discoveryName api"), "{status}");
+
+    world.create("named", connect("shop", &[("old", "named")])).await.unwrap();
+    world.run(2, "named").await;
+    let service_connect = connect("shop", &[("new", "named")]).service_connect;
+    let routing = Some(wire::RoutingChange { service_connect, ..Default::default() });
+    let update = UpdateServiceRequest { service: "named".into(), routing, ..Default::default() };
+    let status = ServicesClient::new(world.routes.clone()).update_service(request(update)).await.unwrap_err();
+    assert!(status.message().contains("cannot leave the discoveryName old"), "{status}");
 }
 
 #[tokio::test]

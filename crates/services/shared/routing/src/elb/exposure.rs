@@ -5,24 +5,35 @@
 //! of each request selects one of them.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use barque_model::{Port, Task};
-use barque_routing::elb::{Action, Exposure, Field, HostAddresses, Listener, LoadBalancer, Rule};
-use barque_service_kit::{Error, Resource, Transaction, View};
+use barque_service_kit::{Resource, StoreError, Transaction, View};
 
-use crate::code;
+use super::{Action, Exposure, Field, HostAddresses, Listener, LoadBalancer, Rule};
 
-/// What a listener had before a change, so that only new conflicts are refused.
-#[derive(Default)]
-pub(crate) struct Before {
+/// A listener moves to its load balancer's own addresses only within this time after its creation. Tools create the
+/// listeners of a load balancer together, but later, clients may depend on the shared addresses.
+const MOVABLE_AGE_MS_MAX: u64 = 5 * 60 * 1000;
+
+/// A listener cannot have its port. The message names the other user of the port, and the remedy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortConflict(pub String);
+
+/// What a listener had before a change, so that only new conflicts are refused. The default is for a new listener.
+#[derive(Debug, Default)]
+pub struct ListenerChange {
     ports: BTreeSet<Port>,
     /// The IDs of the listeners with which it was in conflict.
     conflicts: BTreeSet<String>,
 }
 
-impl Before {
-    pub(crate) fn of(view: &View<'_>, listener: &Listener) -> Result<Self, Error> {
+impl ListenerChange {
+    /// Records the state of an existing listener.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a row cannot be decoded.
+    pub fn begin(view: &View<'_>, listener: &Listener) -> Result<Self, StoreError> {
         let conflicts = conflicts(view, listener, &neighbors(view, listener)?)?;
         Ok(Self {
             ports: listener.host_ports().collect(),
@@ -30,61 +41,90 @@ impl Before {
         })
     }
 
-    /// Sets the exposure of a listener, once it and its rules have been stored. It may change the load balancer's row.
-    pub(crate) fn settle(&self, tx: &mut Transaction<'_>, listener_id: &str) -> Result<(), Error> {
-        let missing =
-            || Error::new(code::LISTENER_NOT_FOUND, format!("The listener {listener_id} does not exist"));
+    /// Sets the exposure of a listener, once it and its rules have been stored. It may change the load balancer and its
+    /// other listeners. After a conflict, it has changed nothing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a row cannot be read or written.
+    pub fn settle(
+        &self,
+        tx: &mut Transaction<'_>,
+        listener_id: &str,
+    ) -> Result<Option<PortConflict>, StoreError> {
+        let missing = || StoreError::NotFound(Listener::key(listener_id));
         let stored = tx.get::<Listener>(listener_id)?.ok_or_else(missing)?.value;
         let balancer = tx.get::<LoadBalancer>(&stored.load_balancer)?.map(|row| row.value);
-        let Some(mut balancer) = balancer.filter(|balancer| !balancer.is_internal) else { return Ok(()) };
-
-        let new_ports = Vec::from_iter(stored.host_ports().filter(|port| !self.ports.contains(port)));
-        new_ports.iter().try_for_each(|port| check_tasks(tx, &balancer, *port))?;
+        let Some(mut balancer) = balancer.filter(|balancer| !balancer.is_internal) else { return Ok(None) };
 
         let neighbors = neighbors(tx, &stored)?;
-        let mut conflicts = conflicts(tx, &stored, &neighbors)?;
-        conflicts.retain(|other| !new_ports.is_empty() || !self.conflicts.contains(&other.id()));
+        let conflicts = conflicts(tx, &stored, &neighbors)?;
+        let new_ports = Vec::from_iter(stored.host_ports().filter(|port| !self.ports.contains(port)));
+        if new_ports.is_empty() {
+            let other = conflicts.iter().find(|other| !self.conflicts.contains(&other.id()));
+            return Ok(other.map(|other| refusal(other, CHANGE_REMEDY)));
+        }
 
+        if let Some(conflict) = find_task(tx, &balancer, &new_ports)? {
+            return Ok(Some(conflict));
+        }
         // Such a name leads to the shared address, where only an HTTP request reveals its load balancer.
-        let is_local = balancer.is_on_localhost();
-        if let Some(other) = neighbors.iter().find(|other| is_local && !has_same_http(&stored, other)) {
-            return Err(refusal(
+        if let Some(other) =
+            neighbors.iter().find(|other| balancer.is_on_localhost() && !has_same_http(&stored, other))
+        {
+            return Ok(Some(refusal(
                 other,
                 "Use another port, because all names below localhost have the same address.",
-            ));
+            )));
         }
 
-        let has_new_neighbor = !new_ports.is_empty() && neighbors.iter().any(is_shared);
-        if balancer.own_addresses.is_empty() && (has_new_neighbor || !conflicts.is_empty()) {
-            balancer.own_addresses = free_addresses(tx)?;
-            tx.put(&balancer)?;
+        if balancer.own_addresses.is_empty() && neighbors.iter().any(is_shared) {
+            take_own_addresses(tx, &mut balancer)?;
         }
         if let Some(other) = conflicts.first().filter(|_| balancer.own_addresses.is_empty()) {
-            return Err(refusal(other, if has_same_http(&stored, other) { HTTP_REMEDY } else { REMEDY }));
+            return Ok(Some(refusal(
+                other,
+                if has_same_http(&stored, other) { HTTP_REMEDY } else { REMEDY },
+            )));
         }
 
-        // A listener that clients already reach at the shared addresses stays there.
-        let stays = new_ports.is_empty() && conflicts.is_empty() && is_shared(&stored);
-        let exposure =
-            if stays || balancer.own_addresses.is_empty() { Exposure::Shared } else { Exposure::Exclusive };
-        if stored.exposure() != exposure {
-            tx.put(&Listener { exposure: exposure.into(), ..stored })?;
-        }
-        Ok(())
+        let exposure = if balancer.own_addresses.is_empty() { Exposure::Shared } else { Exposure::Exclusive };
+        tx.put(&Listener { exposure: exposure.into(), ..stored }).map(|()| None)
     }
 }
 
+/// Gives a load balancer spare addresses if there are any, and moves its recent listeners there.
+fn take_own_addresses(tx: &mut Transaction<'_>, balancer: &mut LoadBalancer) -> Result<(), StoreError> {
+    if !balancer.refresh_own_addresses(tx)? {
+        return Ok(());
+    }
+    tx.put(balancer)?;
+
+    for listener in balancer.listeners(tx)? {
+        if listener
+            .claimed_at_ms
+            .values()
+            .all(|since_ms| tx.now().0.saturating_sub(*since_ms) < MOVABLE_AGE_MS_MAX)
+        {
+            tx.put(&Listener { exposure: Exposure::Exclusive.into(), ..listener.value })?;
+        }
+    }
+    Ok(())
+}
+
+const CHANGE_REMEDY: &str = "While two listeners share a port, each can serve only its own host-header values. To serve more, add \
+                             an address to `ingress_spare_addresses` in the agent settings, and create this listener again.";
 const REMEDY: &str = "The hosts have no spare address for this load balancer. Add one to `ingress_spare_addresses` in their \
                       agent settings, or use another port.";
 const HTTP_REMEDY: &str = "The hosts have no spare address for this load balancer. Add one to `ingress_spare_addresses` in \
                            their agent settings, or use another port, or give both listeners only rules with distinct \
                            host-header conditions and a fixed error response as their default action.";
 
-fn refusal(other: &Listener, remedy: &str) -> Error {
+fn refusal(other: &Listener, remedy: &str) -> PortConflict {
     let Listener { load_balancer, port, .. } = other;
     let message =
         format!("The load balancer {load_balancer} would receive the same traffic on port {port}. {remedy}");
-    Error::new(code::INVALID_CONFIGURATION_REQUEST, message)
+    PortConflict(message)
 }
 
 fn is_shared(listener: &Listener) -> bool {
@@ -96,7 +136,7 @@ fn has_same_http(listener: &Listener, other: &Listener) -> bool {
 }
 
 /// Returns the listeners of other internet-facing load balancers that have a port of `listener`.
-fn neighbors(view: &View<'_>, listener: &Listener) -> Result<Vec<Listener>, Error> {
+fn neighbors(view: &View<'_>, listener: &Listener) -> Result<Vec<Listener>, StoreError> {
     let mut neighbors = Vec::new();
 
     for other in view.list::<Listener>("", None) {
@@ -112,7 +152,11 @@ fn neighbors(view: &View<'_>, listener: &Listener) -> Result<Vec<Listener>, Erro
 }
 
 /// Returns the neighbors whose traffic cannot be told from that of `listener` at the shared addresses.
-fn conflicts(view: &View<'_>, listener: &Listener, neighbors: &[Listener]) -> Result<Vec<Listener>, Error> {
+fn conflicts(
+    view: &View<'_>,
+    listener: &Listener,
+    neighbors: &[Listener],
+) -> Result<Vec<Listener>, StoreError> {
     let rules =
         |it: &Listener| it.rules(view).map(|rules| Vec::from_iter(rules.into_iter().map(|rule| rule.value)));
     let own_rules = rules(listener)?;
@@ -166,32 +210,12 @@ fn overlap(pattern: &str, other: &str) -> bool {
     pattern == other || covers(pattern, other) || covers(other, pattern)
 }
 
-/// Returns an unused spare address of each family for each host that has one, or none if there is no IPv4 address.
-fn free_addresses(view: &View<'_>) -> Result<Vec<String>, Error> {
-    let hosts = Vec::from_iter(view.instances().iter().filter_map(|instance| HostAddresses::of(instance)));
-    let shared =
-        hosts.iter().flat_map(|host| host.further.extra.iter().copied().chain([host.ingress.into()]));
-
-    let mut taken: BTreeSet<IpAddr> = shared.collect();
-    for balancer in view.list::<LoadBalancer>("", None) {
-        taken.extend(balancer?.own_addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok()));
-    }
-
-    let mut chosen = BTreeSet::new();
-    for (host, is_ipv4) in hosts.iter().flat_map(|host| [(host, true), (host, false)]) {
-        let free = || host.spare().filter(|address| address.is_ipv4() == is_ipv4 && !taken.contains(address));
-        // A floating address serves all hosts that list it.
-        if !free().any(|address| chosen.contains(&address)) {
-            chosen.extend(free().next());
-        }
-    }
-
-    let has_ipv4 = chosen.iter().any(IpAddr::is_ipv4);
-    Ok(chosen.iter().filter(|_| has_ipv4).map(IpAddr::to_string).collect())
-}
-
-/// Refuses a port that a task has bound on a host of the load balancer, because tasks bind all addresses.
-fn check_tasks(view: &View<'_>, balancer: &LoadBalancer, port: Port) -> Result<(), Error> {
+/// Finds a task that has one of `ports` on a host of the load balancer. Tasks bind all addresses.
+fn find_task(
+    view: &View<'_>,
+    balancer: &LoadBalancer,
+    ports: &[Port],
+) -> Result<Option<PortConflict>, StoreError> {
     let nodes = balancer.nodes(view)?;
     let hosts = view.instances().iter().filter(|instance| {
         let has_node = nodes.iter().any(|node| node.instance == instance.id.to_string());
@@ -199,7 +223,7 @@ fn check_tasks(view: &View<'_>, balancer: &LoadBalancer, port: Port) -> Result<(
     });
     let hosts = Vec::from_iter(hosts);
 
-    let holds_port = |task: &Task| {
+    let holds_port = |task: &Task, port: Port| {
         let is_relocated = task.has_targets() && task.dynamic_ports().next().is_some() && {
             let mut bindings = task.containers.iter().flat_map(|container| &container.network_bindings);
             bindings.all(|binding| binding.host_port != port.number)
@@ -207,16 +231,17 @@ fn check_tasks(view: &View<'_>, balancer: &LoadBalancer, port: Port) -> Result<(
         task.ports.contains(&port) && !task.is_terminating() && !is_relocated
     };
     let holder = view.with_state(|state| {
-        hosts
-            .iter()
-            .find_map(|host| Some((state.tasks_on(host.id).find(|task| holds_port(task))?.id, &host.name)))
+        let mut tasks = hosts.iter().flat_map(|host| state.tasks_on(host.id).map(|task| (task, &host.name)));
+        tasks.find_map(|(task, host)| {
+            Some((task.id, host, ports.iter().find(|port| holds_port(task, **port))?))
+        })
     });
 
-    let Some((task, host)) = holder.flatten() else { return Ok(()) };
+    let Some((task, host, port)) = holder.flatten() else { return Ok(None) };
     let message = format!(
         "The task {task} has the host port {port} on the container instance {host}, where the listener would accept \
          clients. Use another port, or stop the task first. Once the listener exists, a task in the bridge network mode \
          that a load balancer targets on this port is published on another one."
     );
-    Err(Error::new(code::INVALID_CONFIGURATION_REQUEST, message))
+    Ok(Some(PortConflict(message)))
 }

@@ -1,9 +1,11 @@
 //! The addresses and ports of hosts at which load balancers accept clients.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use barque_model::{ContainerInstance, Port, attribute};
 use barque_proxy_api::FurtherAddresses;
+use barque_service_kit::{StoreError, View};
 
 use super::{Listener, LoadBalancer, Node, Protocol};
 
@@ -82,6 +84,58 @@ impl HostAddresses {
 impl LoadBalancer {
     const fn listens_on(&self, address: IpAddr) -> bool {
         !self.is_internal && (address.is_ipv4() || self.is_dualstack)
+    }
+
+    /// Returns the own addresses that the load balancer should have: those that a host still offers, and for each family
+    /// that fewer than two hosts serve, a spare one on every other host. Without an IPv4 address, it keeps what it has.
+    #[must_use]
+    pub fn wanted_addresses<'a>(
+        &self,
+        hosts: &[&HostAddresses],
+        all: impl Iterator<Item = &'a Self>,
+    ) -> Vec<String> {
+        let others =
+            all.filter(|other| other.dns_name != self.dns_name).flat_map(|other| &other.own_addresses);
+        let shared =
+            hosts.iter().flat_map(|host| host.further.extra.iter().copied().chain([host.ingress.into()]));
+        let taken: BTreeSet<IpAddr> =
+            others.filter_map(|address| address.parse().ok()).chain(shared).collect();
+
+        let mut chosen: BTreeSet<IpAddr> = hosts.iter().flat_map(|host| host.own_for(self)).collect();
+        for is_ipv4 in [true, false] {
+            let has_family = |address: &IpAddr| address.is_ipv4() == is_ipv4 && self.listens_on(*address);
+            if hosts.iter().filter(|host| host.own_for(self).any(|it| has_family(&it))).count() >= 2 {
+                continue;
+            }
+
+            for host in hosts {
+                let free = || host.spare().filter(|address| has_family(address) && !taken.contains(address));
+                // A floating address serves all hosts that list it.
+                if !free().any(|address| chosen.contains(&address)) {
+                    chosen.extend(free().next());
+                }
+            }
+        }
+
+        if chosen.iter().any(IpAddr::is_ipv4) {
+            chosen.iter().map(IpAddr::to_string).collect()
+        } else {
+            self.own_addresses.clone()
+        }
+    }
+
+    /// Sets the own addresses to the [wanted](Self::wanted_addresses) ones, and returns whether they have changed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a row cannot be decoded.
+    pub fn refresh_own_addresses(&mut self, view: &View<'_>) -> Result<bool, StoreError> {
+        let hosts =
+            Vec::from_iter(view.instances().iter().filter_map(|instance| HostAddresses::of(instance)));
+        let all: Vec<_> = view.list::<Self>("", None).collect::<Result<_, _>>()?;
+        let wanted = self.wanted_addresses(&Vec::from_iter(&hosts), all.iter().map(|row| &row.value));
+
+        Ok(std::mem::replace(&mut self.own_addresses, wanted) != self.own_addresses)
     }
 
     /// Returns whether clients resolve the DNS name to 127.0.0.1, whatever the nodes' addresses are.

@@ -2,6 +2,7 @@
 
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, attribute, capability};
 use barque_proxy_api::{FurtherAddresses, ProxyConfig};
+use barque_routing::elb::{Listener, Protocol};
 use barque_state::Command;
 use barque_state::command::RegisterInstance;
 use serde_json::{Value, json};
@@ -111,6 +112,10 @@ async fn listeners_share_a_port_only_with_distinct_host_names() {
     elb.call("CreateRule", rule(&first, 1, "host-header", "*.first.example")).await;
     let own = elb.call("CreateRule", rule(&second, 1, "host-header", "second.example")).await;
 
+    // A rule must not move a listener that serves, even if there is now a spare address.
+    let _traffic = elb.start_traffic().await;
+    elb.add_holder().await;
+
     for (field, value) in [
         ("host-header", "A.first.example"),
         ("host-header", "*.example"),
@@ -135,7 +140,14 @@ async fn later_load_balancer_takes_the_spare_addresses_until_it_is_deleted() {
 
     elb.listener(&elb.balancer("first", "application").await, serving.clone()).await;
     let second = elb.balancer("second", "application").await;
-    elb.listener(&second, json!({"Port": 81})).await;
+    let old = elb.listener(&second, json!({"Port": 81})).await;
+    let id = elb.id::<Listener>(&old);
+    elb.write(|tx| {
+        let claimed_at_ms = [(format!("{}/81/", Protocol::Http as i32), 1)].into();
+        Ok(tx.put(&Listener { claimed_at_ms, ..tx.get::<Listener>(&id)?.unwrap().value })?)
+    })
+    .await;
+    elb.listener(&second, json!({"Port": 82})).await;
     elb.listener(&second, serving.clone()).await;
     elb.call("SetIpAddressType", json!({"LoadBalancerArn": second, "IpAddressType": "dualstack"})).await;
 
@@ -143,6 +155,7 @@ async fn later_load_balancer_takes_the_spare_addresses_until_it_is_deleted() {
         "first:80 true 192.0.2.100",
         "second:80 false 192.0.2.101 2001:db8::101",
         "second:81 true 192.0.2.100 2001:db8::100 192.0.2.101 2001:db8::101",
+        "second:82 false 192.0.2.101 2001:db8::101",
     ];
     Agent::connect(&traffic, HOLDER, HOLDER)
         .await
