@@ -26,7 +26,7 @@ LISTENERS = ["http", "early", "h2", "tcp"]
 DIFFERENCES = {
     "103 Early Hints": ("200", "hyper's server cannot send interim responses, and hints are optional."),
     "Case of a response header": ("299 Etag", "hyper has no interface for the spelling, and names are case-insensitive."),
-    "TCP: target that resets": ("reset", "As on AWS, a client can tell an aborted stream from a complete one."),
+    "TCP: target that resets": ("reset", "As on AWS, a client can distinguish an aborted stream from a complete one."),
 }
 # The cases in which Barque behaves as nginx does. In all others, it behaves as HAProxy does.
 AS_NGINX = {

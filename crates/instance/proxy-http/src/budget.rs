@@ -68,7 +68,7 @@ impl Budget {
         Arc::new(Self(Mutex::new(State { free: total, held: HashMap::new() })))
     }
 
-    /// Returns the number of units that nobody holds.
+    /// Returns the number of units that are not in use.
     #[must_use]
     pub fn free(&self) -> usize {
         self.0.lock().free

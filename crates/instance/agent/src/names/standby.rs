@@ -147,7 +147,8 @@ pub async fn serve_dns_standby(listener: UnixListener, data_dir: &Path) -> io::R
 async fn follow_agents(listener: tokio::net::UnixListener, data_dir: &Path) -> io::Result<()> {
     let sockets = Sockets::default();
     let take_over = || {
-        let (sockets, data_dir) = (sockets.clone(), data_dir.to_owned());
+        let sockets = sockets.clone();
+        let data_dir = data_dir.to_owned();
         let serving = async move { sockets.serve(Arc::new(Names::default().restore(&data_dir).await)).await };
         AbortOnDropHandle::new(tokio::spawn(serving))
     };

@@ -159,16 +159,13 @@ async fn a_target_at_its_request_limit_is_skipped() {
 }
 
 #[tokio::test]
-async fn endless_chunk_size_ends_the_connection() {
+async fn endless_chunk_size_is_refused() {
     let (balancer, _target) = Balancer::manual().await;
     let mut client = balancer.client().await;
     client.start("POST /", "Transfer-Encoding: chunked\r\n").await;
 
-    let mut sent_mib = 0;
-    while sent_mib < 64 && client.0.write_all(&vec![b'0'; 1 << 20]).await.is_ok() {
-        sent_mib += 1;
-    }
-    assert!(sent_mib < 64);
+    client.send(&"0".repeat(1 << 20)).await;
+    assert_eq!(client.receive().await.status(), 400);
 }
 
 #[tokio::test]

@@ -160,7 +160,7 @@ async fn requests_are_logged_and_counted() {
     client.receive().await;
     client.start("GET /abandoned", "").await;
     upstream.receive().await;
-    // So soon after the request, only a reset tells a departure from a half-close.
+    // So soon after the request, only a reset distinguishes a departure from a half-close.
     client.0.get_ref().set_zero_linger().unwrap();
     drop(client);
     assert_eq!(upstream.rest().await, "", "the request to the target is canceled");

@@ -493,7 +493,8 @@ impl AgentFile {
     }
 
     fn further_addresses(&self) -> Result<FurtherAddresses, ConfigError> {
-        let (extra, spare) = (&self.ingress_extra_addresses, &self.ingress_spare_addresses);
+        let extra = &self.ingress_extra_addresses;
+        let spare = &self.ingress_spare_addresses;
         let published = &self.ingress_published_addresses;
         let out_of_range = |key, requirement| Err(ConfigError::OutOfRange { key, requirement });
 

@@ -151,7 +151,7 @@ fn neighbors(view: &View<'_>, listener: &Listener) -> Result<Vec<Listener>, Stor
     Ok(neighbors)
 }
 
-/// Returns the neighbors whose traffic cannot be told from that of `listener` at the shared addresses.
+/// Returns the neighbors whose traffic cannot be distinguished from that of `listener` at the shared addresses.
 fn conflicts(
     view: &View<'_>,
     listener: &Listener,

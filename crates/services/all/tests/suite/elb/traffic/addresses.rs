@@ -1,6 +1,7 @@
 //! The addresses and ports that load balancers get on their hosts.
 
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, attribute, capability};
+use barque_operations::access::Principal;
 use barque_proxy_api::{FurtherAddresses, ProxyConfig};
 use barque_routing::elb::{Listener, Protocol};
 use barque_state::Command;
@@ -15,7 +16,8 @@ const HOLDER: InstanceId = InstanceId(4);
 impl Elb {
     /// Returns the message with which a call is refused.
     async fn refusal(&self, operation: &str, input: Value) -> String {
-        self.rejected(&format!("elasticloadbalancing:{operation}"), input).await.message
+        let action = format!("elasticloadbalancing:{operation}");
+        self.call_as(&Principal::Root, &action, input).await.unwrap_err().message
     }
 
     /// Registers a host with further addresses, in a zone that no load balancer has.
