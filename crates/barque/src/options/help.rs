@@ -75,7 +75,6 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque join-token --master",
     "barque uninstall --purge",
     "barque keepalived config --ingress 192.0.2.100",
-    "barque keepalived check",
     "barque dev --demo",
     "barque dev --masters 1 --agents 2 --runtime sim",
     "barque doctor --config /etc/barque/agent.toml",
