@@ -40,7 +40,7 @@ pub const DROPPED_PATTERNS: &[(&str, &str)] = &[
     // These patterns need lookaround. Alarms are refused, and only responses contain times as strings.
     ("run-command", "AlarmName"),
     ("run-command", "StringDateTime"),
-    // This pattern needs lookaround, and only responses contain domain names.
+    // This pattern needs lookaround, so the service checks the names itself.
     ("acm", "DomainNameString"),
     // These patterns need lookaround, so the service checks the names itself.
     ("cloud-map", "NamespaceNameHttp"),
@@ -118,6 +118,7 @@ pub const SERVICES: &[Service] = &[
     eks::SERVICE,
     events::SERVICE,
     events::SCHEDULER,
+    events::SNS,
     lambda::SERVICE,
     logs::SERVICE,
     Service {
@@ -282,6 +283,7 @@ pub const SERVICES: &[Service] = &[
             "ListCertificates",
             "ListTagsForCertificate",
             "RemoveTagsFromCertificate",
+            "RequestCertificate",
         ],
     },
     Service {

@@ -68,6 +68,13 @@ pub mod op {
         type Input = super::RemoveTagsFromCertificateRequest;
         type Output = Empty;
     }
+
+    pub struct RequestCertificate;
+    impl Operation for RequestCertificate {
+        const NAME: &'static str = "RequestCertificate";
+        type Input = super::RequestCertificateRequest;
+        type Output = super::RequestCertificateResponse;
+    }
 }
 
 #[derive(Deserialize)]
@@ -163,7 +170,7 @@ string_enum!(CertificateManagedBy {
     Cloudfront = "CLOUDFRONT",
 });
 
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct CertificateOptions {
     #[serde(rename = "CertificateTransparencyLoggingPreference", skip_serializing_if = "Option::is_none")]
     pub certificate_transparency_logging_preference: Option<CertificateTransparencyLoggingPreference>,
@@ -297,6 +304,14 @@ pub struct DomainValidationMethodUpdateSummary {
     pub from: Option<ValidationMethod>,
     #[serde(rename = "To", skip_serializing_if = "Option::is_none")]
     pub to: Option<ValidationMethod>,
+}
+
+#[derive(Deserialize)]
+pub struct DomainValidationOption {
+    #[serde(rename = "DomainName")]
+    pub domain_name: String,
+    #[serde(rename = "ValidationDomain")]
+    pub validation_domain: String,
 }
 
 #[derive(Default, Serialize)]
@@ -504,6 +519,40 @@ pub struct RenewalSummary {
     pub updated_at: shape::Timestamp,
 }
 
+#[derive(Deserialize)]
+pub struct RequestCertificateRequest {
+    #[serde(rename = "CertificateAuthorityArn")]
+    pub certificate_authority_arn: Option<String>,
+    #[serde(rename = "CertificateUsage")]
+    pub certificate_usage: Option<CertificateUsage>,
+    #[serde(rename = "DomainName")]
+    pub domain_name: String,
+    #[serde(rename = "DomainValidationOptions")]
+    pub domain_validation_options: Option<Vec<DomainValidationOption>>,
+    #[serde(rename = "IdempotencyToken")]
+    pub idempotency_token: Option<String>,
+    #[serde(rename = "KeyAlgorithm")]
+    pub key_algorithm: Option<KeyAlgorithm>,
+    #[serde(rename = "ManagedBy")]
+    pub managed_by: Option<CertificateManagedBy>,
+    #[serde(rename = "Options")]
+    pub options: Option<CertificateOptions>,
+    #[serde(rename = "RootHierarchyType")]
+    pub root_hierarchy_type: Option<RootHierarchyType>,
+    #[serde(rename = "SubjectAlternativeNames")]
+    pub subject_alternative_names: Option<Vec<String>>,
+    #[serde(rename = "Tags")]
+    pub tags: Option<Vec<Tag>>,
+    #[serde(rename = "ValidationMethod")]
+    pub validation_method: Option<ValidationMethod>,
+}
+
+#[derive(Default, Serialize)]
+pub struct RequestCertificateResponse {
+    #[serde(rename = "CertificateArn", skip_serializing_if = "Option::is_none")]
+    pub certificate_arn: Option<String>,
+}
+
 #[derive(Serialize)]
 pub struct ResourceRecord {
     #[serde(rename = "Name")]
@@ -588,6 +637,7 @@ pub mod code {
     pub const CONFLICT: Code = Code::Declared { name: "ConflictException", status: 400 };
     pub const INVALID_ARGS: Code = Code::Declared { name: "InvalidArgsException", status: 400 };
     pub const INVALID_ARN: Code = Code::Declared { name: "InvalidArnException", status: 400 };
+    pub const INVALID_DOMAIN_VALIDATION_OPTIONS: Code = Code::Declared { name: "InvalidDomainValidationOptionsException", status: 400 };
     pub const INVALID_PARAMETER: Code = Code::Declared { name: "InvalidParameterException", status: 400 };
     pub const INVALID_TAG: Code = Code::Declared { name: "InvalidTagException", status: 400 };
     pub const LIMIT_EXCEEDED: Code = Code::Declared { name: "LimitExceededException", status: 400 };

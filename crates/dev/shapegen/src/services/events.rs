@@ -1,4 +1,4 @@
-//! The served operations of EventBridge and EventBridge Scheduler.
+//! The served operations of EventBridge, EventBridge Scheduler and SNS.
 
 use super::{Service, Style};
 
@@ -59,5 +59,30 @@ pub(super) const SCHEDULER: Service = Service {
         "TagResource",
         "UntagResource",
         "UpdateSchedule",
+    ],
+};
+
+pub(super) const SNS: Service = Service {
+    name: "sns",
+    table_path: "crates/services/events/model/sns.json",
+    rust_path: "crates/services/events/src/sns/shapes.rs",
+    style: Style::Typed,
+    served: &[
+        "ConfirmSubscription",
+        "CreateTopic",
+        "DeleteTopic",
+        "GetSubscriptionAttributes",
+        "GetTopicAttributes",
+        "ListSubscriptions",
+        "ListSubscriptionsByTopic",
+        "ListTagsForResource",
+        "ListTopics",
+        "Publish",
+        "SetSubscriptionAttributes",
+        "SetTopicAttributes",
+        "Subscribe",
+        "TagResource",
+        "Unsubscribe",
+        "UntagResource",
     ],
 };
