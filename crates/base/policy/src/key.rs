@@ -141,6 +141,8 @@ const KEYS: &[(&str, Kind, bool)] = &[
     ("secretsmanager:secretid", Kind::Any, false),
     ("secretsmanager:versionid", Kind::Text, false),
     ("secretsmanager:versionstage", Kind::Text, false),
+    ("sns:endpoint", Kind::Text, false),
+    ("sns:protocol", Kind::Text, false),
     ("ssm:overwrite", Kind::Flag, false),
     ("ssm:recursive", Kind::Flag, false),
     ("ssm:resourcetag/", Kind::Text, false),

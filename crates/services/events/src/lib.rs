@@ -33,6 +33,7 @@ mod rule;
 mod scheduler;
 #[rustfmt::skip]
 mod shapes;
+mod sns;
 mod tagging;
 mod target;
 mod timer;
@@ -48,6 +49,7 @@ pub use call::allow_networks;
 pub use ipnet::IpNet;
 pub use pattern::{Pattern, PatternError};
 pub use scheduler::service as scheduler_service;
+pub use sns::service as sns_service;
 pub use transformer::{TransformError, Transformer};
 
 use barque_service_kit::{Code, Kind, Service, code as generic};

@@ -32,12 +32,15 @@ pub(crate) fn parse_key(text: &str) -> Key {
     Key::new(kind, id)
 }
 
-/// Returns whether the target or schedule that owns a queue exists, or `None` for the queue of another service.
+/// Returns whether the target, schedule or subscription that owns a queue exists, or `None` for the queue of another service.
 pub(crate) fn owner_exists(view: &View<'_>, queue: &str) -> Result<Option<bool>, StoreError> {
     let key = parse_key(queue);
     Ok(match key.kind.as_str() {
         Target::KIND => Some(view.get::<Target>(&key.id)?.is_some()),
         Schedule::KIND => Some(view.get::<Schedule>(&key.id)?.is_some()),
+        crate::stored::Subscription::KIND => {
+            Some(view.get::<crate::stored::Subscription>(&key.id)?.is_some())
+        }
         _ => None,
     })
 }

@@ -103,6 +103,7 @@ pub(crate) fn global_facts(scope: &Scope, requester: &Requester, now: Timestamp)
     }
     if let super::Principal::Service { source_arn, .. } = &requester.principal {
         insert("aws:SourceAccount", scope.account.clone());
+        insert("aws:SourceOwner", scope.account.clone());
         insert("aws:SourceArn", source_arn.to_string());
     }
     if let Some(session) = requester.principal.session() {

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// For each service, the action that stands for using one of its resources, and an operation and its member from
 /// whose permission the resource's tags are taken.
-const USES: [(&str, &str, &str); 14] = [
+const USES: [(&str, &str, &str); 15] = [
     ("acm:DescribeCertificate", "acm:ListTagsForCertificate", "CertificateArn"),
     ("autoscaling:SetDesiredCapacity", "", ""),
     ("cloudwatch:DescribeAlarms", "cloudwatch:ListTagsForResource", "ResourceARN"),
@@ -25,6 +25,7 @@ const USES: [(&str, &str, &str); 14] = [
     ("logs:PutLogEvents", "logs:ListTagsForResource", "resourceArn"),
     ("secretsmanager:GetSecretValue", "secretsmanager:GetSecretValue", "SecretId"),
     ("servicediscovery:RegisterInstance", "servicediscovery:ListTagsForResource", "ResourceARN"),
+    ("sns:Publish", "sns:ListTagsForResource", "ResourceArn"),
     ("ssm:GetParameters", "ssm:GetParameter", "Name"),
 ];
 
