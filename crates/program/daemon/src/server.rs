@@ -18,6 +18,7 @@ pub mod kubernetes;
 mod leader_tasks;
 pub(crate) mod logs;
 mod machines;
+mod mail;
 pub(crate) mod metrics;
 mod monitoring;
 mod ports;

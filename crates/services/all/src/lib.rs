@@ -12,7 +12,9 @@ pub use barque_cloud_map::ZoneServer;
 pub use barque_efs::{Settings as EfsSettings, configure as configure_efs};
 pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};
 pub use barque_elb::first_impaired_load_balancer;
-pub use barque_events::{IpNet, allow_networks as allow_api_destination_networks};
+pub use barque_events::{
+    IpNet, MailRelay, MailTls, allow_networks as allow_api_destination_networks, configure_mail,
+};
 pub use barque_logs::LogServer;
 
 use barque_context::MasterContext;
@@ -44,6 +46,7 @@ pub fn all() -> Vec<Service> {
         barque_eks::snapshot_service(),
         barque_events::service(),
         barque_events::scheduler_service(),
+        barque_events::sns_service(),
         barque_volumes::register(barque_service_kit::recorded::service())
             .recorded_settings(barque_ecs::recorded_settings),
     ]
@@ -66,6 +69,7 @@ pub fn gateway(config: &Config, services: &Services) -> Gateway {
 /// Returns the routes of the protocols that services speak besides their AWS API.
 pub fn routes(master: &MasterContext, services: &Services) -> axum::Router {
     barque_ecr::registry::router(master.clone(), services.clone())
+        .merge(barque_events::sns_routes(master.clone()))
 }
 
 /// Connects `master` to the services that it depends on: IAM provides its users, roles and policies, all

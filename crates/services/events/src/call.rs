@@ -1,8 +1,11 @@
 //! One attempt to call a target, as the identity that its delivery names.
 
 mod http;
+mod mail;
 mod network;
+mod notification;
 
+pub use mail::{MailRelay, MailTls, configure_mail};
 pub use network::allow_networks;
 pub(crate) use network::parse_url;
 
@@ -16,6 +19,9 @@ use serde_json::{Value, json};
 
 use crate::scheduler;
 use crate::target::definition::TargetKind;
+
+/// The parameter of a task's delivery whose payload is not its overrides, but the event, for a dead letter.
+pub(crate) const PAYLOAD_IS_EVENT: &str = "payloadIsEvent";
 
 /// Why an attempt failed.
 #[derive(Debug, Clone)]
@@ -42,7 +48,7 @@ impl Failure {
         Self { cause: cause.into(), retry: Retry::Never }
     }
 
-    fn transient(cause: impl Into<String>) -> Self {
+    pub(crate) fn transient(cause: impl Into<String>) -> Self {
         Self { cause: cause.into(), retry: Retry::After { delay_ms_min: 0 } }
     }
 }
@@ -103,10 +109,12 @@ pub(crate) async fn call(
     let call = Call { master, services, requester, delivery, parameters, payload };
     match TargetKind::of(master.scope(), &delivery.target_arn) {
         Some(TargetKind::Cluster) => call.run_task().await,
-        Some(TargetKind::Function) => call.invoke_function().await,
+        Some(TargetKind::Function) => call.invoke_function(&delivery.target_arn, call.payload.clone()).await,
         Some(TargetKind::LogGroup(group)) => call.put_log_event(group).await,
         Some(TargetKind::ApiDestination(name)) => http::invoke(&call, name).await,
         Some(TargetKind::EventBus) => call.put_event().await,
+        Some(TargetKind::Topic) => call.publish().await,
+        Some(TargetKind::Subscription(id)) => notification::deliver(&call, id).await,
         None => Err(Failure::permanent(format!(
             "The target {} is not in this account and region.",
             delivery.target_arn
@@ -125,7 +133,8 @@ impl Call<'_> {
         let replica = self.master.replica();
         let mut request = self.parameters.clone();
         let count = std::mem::replace(&mut request["count"], 1.into()).as_u64().unwrap_or(1);
-        if !self.payload.is_empty() {
+        let is_event = request.as_object_mut().and_then(|members| members.remove(PAYLOAD_IS_EVENT)).is_some();
+        if !self.payload.is_empty() && !is_event {
             request["overrides"] = serde_json::from_slice(&self.payload)
                 .map_err(|error| Failure::permanent(format!("The input is not valid JSON: {error}.")))?;
         }
@@ -162,8 +171,8 @@ impl Call<'_> {
         Err(Failure::transient(cause.trim_end()))
     }
 
-    async fn invoke_function(&self) -> Result<(), Failure> {
-        let input = json!({"FunctionName": self.delivery.target_arn, "Payload": Blob(self.payload.clone())});
+    async fn invoke_function(&self, arn: &str, payload: Vec<u8>) -> Result<(), Failure> {
+        let input = json!({"FunctionName": arn, "Payload": Blob(payload)});
         let output = match self.invoke("lambda:Invoke", input).await {
             Err(error) if error.code.json_name() == "TooManyRequestsException" => {
                 return Err(Failure { retry: Retry::FunctionThrottled, ..Failure::from(error) });
@@ -205,6 +214,15 @@ impl Call<'_> {
             Some(_) => Err(Failure::permanent("The log group does not accept events with this timestamp.")),
             None => Ok(()),
         }
+    }
+
+    async fn publish(&self) -> Result<(), Failure> {
+        let mut input = self.parameters.clone();
+        input["TopicArn"] = self.delivery.target_arn.as_str().into();
+        input["Message"] = String::from_utf8_lossy(&self.payload).into();
+
+        self.invoke("sns:Publish", input).await?;
+        Ok(())
     }
 
     async fn put_event(&self) -> Result<(), Failure> {

@@ -1,9 +1,10 @@
-//! Amazon EventBridge, API version 2015-10-07, and EventBridge Scheduler, API version 2021-06-30.
+//! Amazon EventBridge, API version 2015-10-07, EventBridge Scheduler, API version 2021-06-30, and Amazon SNS.
 //!
 //! ```text
 //! ECS's changes, the outbox's events --router--.
 //! PutEvents -----------------------------------+--> rules --> one queue per target --dispatcher--> calls
-//! rules and schedules ----------------timers---'
+//! rules and schedules ----------------timers---'                                                      ^
+//! Publish, health alarms --> topics --> one queue per subscription -----------------------dispatcher---'
 //! ```
 //!
 //! # Invariants
@@ -14,6 +15,7 @@
 //! - Every call is authorized when it is made. Storing a role requires `iam:PassRole`.
 //! - Queues, retries and the rate of calls are bounded for each target, and no target waits for another.
 //! - Only AWS services publish events with the source `aws.*`.
+//! - A subscription receives no notification before its endpoint, or an administrator, has confirmed it.
 //! - The credentials of a connection are stored only encrypted, and are never sent to where a redirect points.
 //!
 //! # Not here
@@ -22,6 +24,7 @@
 mod bus;
 mod call;
 mod connection;
+mod dead_letter;
 mod destination;
 mod ecs_events;
 mod pattern;
@@ -45,11 +48,12 @@ mod stored {
     include!(concat!(env!("OUT_DIR"), "/barque.events.v1.rs"));
 }
 
-pub use call::allow_networks;
+pub use call::{MailRelay, MailTls, allow_networks, configure_mail};
 pub use ipnet::IpNet;
 pub use pattern::{Pattern, PatternError};
 pub use scheduler::service as scheduler_service;
 pub use sns::service as sns_service;
+pub use sns::signing::routes as sns_routes;
 pub use transformer::{TransformError, Transformer};
 
 use barque_service_kit::{Code, Kind, Service, code as generic};

@@ -16,7 +16,7 @@ use crate::resource::{LISTENS_INDEX, activation};
 use crate::stored::{Rule, Target};
 use crate::target::definition::{Definition, TargetKind};
 use crate::transformer::Path;
-use crate::{rule, target};
+use crate::{call, dead_letter, rule, target};
 
 /// A batch takes no further event beyond this size. With [`EVENT_BYTES_MAX`], it fits in a log entry.
 const BATCH_BYTES: usize = 256 << 10;
@@ -29,6 +29,7 @@ const DELIVERY_OVERHEAD_BYTES: usize = 1024;
 const CACHED_PATTERNS_MAX: usize = 2048;
 
 const QUEUE_FULL: &str = "The event was dropped, because the target's queue is full.";
+const NO_ROOM: &str = "The target's queue had no room for the event.";
 
 /// Parsed patterns by their text.
 #[derive(Default)]
@@ -151,11 +152,18 @@ impl<'a> Batch<'a> {
         let (parameters, input) = match TargetKind::of(scope, arn) {
             Some(TargetKind::Cluster) => {
                 let started_by = format!("events-rule/{}", rule_id.rsplit('/').next().unwrap_or_default());
-                (target::ecs::request(&definition, &started_by), input.unwrap_or_default())
+                let mut request = target::ecs::request(&definition, &started_by);
+                if input.is_none() && definition.dead_letter_arn().is_some() {
+                    request[call::PAYLOAD_IS_EVENT] = true.into();
+                    (request, whole_event())
+                } else {
+                    (request, input.unwrap_or_default())
+                }
             }
             Some(TargetKind::LogGroup(_)) => log_event(input, event, now_ms),
             _ => (fill_paths(&definition.0["HttpParameters"], event), input.unwrap_or_else(whole_event)),
         };
+        let dead_letters = dead_letter::target(&definition, &source_arn, NO_ROOM, 0);
         let authority = match definition.text("RoleArn") {
             "" => Authority::Service { name: rule::SERVICE, source_arn },
             role => Authority::Role { service: rule::SERVICE, role_arn: role.to_owned(), source_arn },
@@ -163,7 +171,14 @@ impl<'a> Batch<'a> {
         let arn = arn.to_owned();
         let retry = definition.retry();
         let parameters = parameters.to_string();
-        self.add(barque_outbox::Target { arn, queue, authority, retry, parameters, delay_ms: 0 }, input).await
+        let count = self.deliveries.len();
+        self.add(barque_outbox::Target { arn, queue, authority, retry, parameters, delay_ms: 0 }, input)
+            .await?;
+
+        match dead_letters.filter(|_| self.deliveries.len() == count) {
+            Some(topic) => self.add(topic, whole_event()).await,
+            None => Ok(()),
+        }
     }
 
     /// Adds one delivery, or reports why it is dropped.

@@ -5,6 +5,7 @@ pub(crate) mod message;
 mod publish;
 #[rustfmt::skip]
 mod shapes;
+pub(crate) mod signing;
 pub(crate) mod subscription;
 mod topic;
 

@@ -34,6 +34,7 @@ impl Action<op::PutTargets> for PutTargets {
         "Targets.EcsParameters",
         "Targets.HttpParameters",
         "Targets.RetryPolicy",
+        "Targets.DeadLetterConfig",
     ];
 
     fn access(view: &View<'_>, input: &shapes::PutTargetsRequest) -> Result<Vec<Access>, Error> {

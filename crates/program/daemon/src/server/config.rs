@@ -21,6 +21,7 @@ use super::functions::FunctionsConfig;
 use super::kubernetes::KubernetesConfig;
 use super::logs::{LogsConfig, MetricsConfig};
 use super::machines::MachinesConfig;
+use super::mail::MailConfig;
 use barque_consensus::Timing;
 use barque_controller::Retention;
 use barque_operations::rate::RateLimits;
@@ -55,8 +56,9 @@ pub struct ServerConfig {
     /// `barque.internal`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "domain")]
     pub load_balancer_domain: Option<String>,
-    /// CIDR blocks that EventBridge's API destinations may call without TLS, and even if they contain loopback,
-    /// link-local or metadata addresses. Everyone who may create a destination can reach them from this master.
+    /// CIDR blocks that EventBridge's API destinations may call without TLS. They and SNS subscriptions may call these
+    /// even if they contain loopback, link-local or metadata addresses. Everyone who may create either can reach them
+    /// from this master.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "networks")]
     pub api_destination_networks: Vec<String>,
     /// CIDR blocks that pull-through cache rules and OpenID Connect providers may use even if they contain loopback,
@@ -169,6 +171,9 @@ pub struct ServerConfig {
     /// Where and how Kubernetes clusters run.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub kubernetes: KubernetesConfig,
+    /// The relay through which notifications are mailed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mail: Option<MailConfig>,
     /// Backup destination and schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupConfig>,

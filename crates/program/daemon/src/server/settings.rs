@@ -22,8 +22,9 @@ use toml::{Table, Value};
 
 /// A file in the data directory, with which `barque restore --rehearsal` asks the master to drop `EXTERNAL_KEYS`.
 pub const REHEARSAL_MARKER: &str = "rehearsal";
-/// The settings with which a copy of the installation would delete the original's data or terminate its machines.
-const EXTERNAL_KEYS: [&str; 3] = ["backup", "blobs", "machines"];
+/// The settings with which a copy of the installation would delete the original's data, terminate its machines or
+/// mail its operators.
+const EXTERNAL_KEYS: [&str; 4] = ["backup", "blobs", "machines", "mail"];
 
 /// The keys for which [`check_change`] can fail.
 const GUARDED_KEYS: [&str; 3] = ["account", "lost_after_ms", "region"];
@@ -111,6 +112,7 @@ pub(super) fn read_file(path: &Path) -> Result<Table, Error> {
 fn validate(config: &ServerConfig) -> Result<(), Error> {
     config.blobs.open_bucket()?;
     config.logs.export_endpoint()?;
+    config.mail.as_ref().map(|mail| mail.relay()).transpose()?;
     config.machines.as_ref().map(|machines| machines.driver(config.authority.clone())).transpose()?;
     config.backup.iter().try_for_each(|backup| backup.secret().map(drop))
 }
@@ -300,6 +302,7 @@ impl Settings {
         barque_services::allow_outbound_networks(operations, networks.collect());
         barque_services::configure_efs(operations, config.efs.settings());
         barque_services::configure_kubernetes(operations, config.kubernetes.settings());
+        barque_services::configure_mail(operations, config.mail.as_ref().and_then(|mail| mail.relay().ok()));
         operations.set_rate_limits(config.rate_limits());
         operations.update_settings(|settings| {
             config.load_balancer_domain().clone_into(&mut settings.load_balancer_domain);

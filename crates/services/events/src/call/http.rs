@@ -197,7 +197,7 @@ async fn send(request: RequestBuilder) -> Result<Response, Failure> {
     request.send().await.map_err(to_failure)
 }
 
-fn check_status(subject: &str, response: &Response) -> Result<(), Failure> {
+pub(super) fn check_status(subject: &str, response: &Response) -> Result<(), Failure> {
     let status = response.status();
     if status.is_success() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The addresses that API destinations may connect to.
+//! The addresses that API destinations and subscriptions may connect to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,16 +15,16 @@ use super::Failure;
 /// AWS's timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Explains a refused address to the owner of the API destination.
-const FORBIDDEN: &str = "loopback, link-local and metadata addresses, and plain HTTP, are allowed only within the masters' setting api_destination_networks";
+const FORBIDDEN: &str = "loopback, link-local and metadata addresses, and plain HTTP for API destinations, are allowed only within the masters' setting api_destination_networks";
 
 #[derive(Default)]
 struct Network {
     allowed: Vec<IpNet>,
-    /// The clients for HTTP and for HTTPS.
+    /// The client for `allowed` only, and the one for all routable addresses.
     clients: [OnceCell<Client>; 2],
 }
 
-/// Lets API destinations call any address in `networks`, also without TLS.
+/// Lets API destinations and subscriptions call any address in `networks`, also without TLS.
 pub fn allow_networks(master: &MasterContext, networks: Vec<IpNet>) {
     master.set_local(Network { allowed: networks, ..Network::default() });
 }
@@ -60,28 +60,48 @@ pub(super) fn to_failure(error: impl Into<barque_outbound::Error>) -> Failure {
     if is_invalid { Failure::permanent(message) } else { Failure::transient(message) }
 }
 
-/// Starts a request that uses no proxy and follows no redirect.
+/// Starts the request of an API destination. It uses no proxy and follows no redirect.
 pub(super) async fn request(
     master: &MasterContext,
     method: Method,
     url: Url,
 ) -> Result<RequestBuilder, Failure> {
-    let network = master.local::<Network>();
-    let is_tls = url.scheme() == "https";
-    let allowed = network.allowed.clone();
-    let policy = if is_tls { AddressPolicy::RoutableOr(allowed) } else { AddressPolicy::Only(allowed) };
+    let is_routable = url.scheme() == "https";
+    start(master, method, url, is_routable).await
+}
 
-    let cell = &network.clients[usize::from(is_tls)];
+/// Like [`request`], but also allows plain HTTP to every routable address, as SNS does.
+pub(super) async fn routable_request(
+    master: &MasterContext,
+    method: Method,
+    url: Url,
+) -> Result<RequestBuilder, Failure> {
+    start(master, method, url, true).await
+}
+
+async fn start(
+    master: &MasterContext,
+    method: Method,
+    url: Url,
+    is_routable: bool,
+) -> Result<RequestBuilder, Failure> {
+    let network = master.local::<Network>();
+    let allowed = network.allowed.clone();
+    let policy = if is_routable { AddressPolicy::RoutableOr(allowed) } else { AddressPolicy::Only(allowed) };
+
+    let cell = &network.clients[usize::from(is_routable)];
     let built = cell
-        .get_or_try_init(|| async move { tokio::task::spawn_blocking(move || build(policy, is_tls)).await? })
+        .get_or_try_init(
+            || async move { tokio::task::spawn_blocking(move || build(policy, is_routable)).await? },
+        )
         .await;
     let client =
         built.map_err(|error| Failure::transient(format!("Failed to create an HTTP client: {error}.")))?;
     client.request(method, url).await.map_err(to_failure)
 }
 
-fn build(policy: AddressPolicy, is_tls: bool) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
-    let roots = if is_tls { system_roots() } else { rustls::RootCertStore::empty() };
+fn build(policy: AddressPolicy, uses_tls: bool) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
+    let roots = if uses_tls { system_roots() } else { rustls::RootCertStore::empty() };
     let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
     Ok(Client::new(policy, &Proxies::default(), |builder| {

@@ -98,7 +98,7 @@ impl Message {
             "Message": self.text(&subscription.protocol),
             "Timestamp": format_time(self.published_at_ms),
             "SignatureVersion": "2",
-            "SigningCertURL": format!("{api_url}{}", "/sns/signing-certificate.pem"),
+            "SigningCertURL": format!("{api_url}{}", super::signing::CERTIFICATE_PATH),
         });
 
         if self.is_confirmation {

@@ -31,6 +31,8 @@ pub(crate) enum TargetKind<'a> {
     LogGroup(&'a str),
     ApiDestination(&'a str),
     EventBus,
+    Topic,
+    Subscription(&'a str),
 }
 
 impl<'a> TargetKind<'a> {
@@ -45,6 +47,9 @@ impl<'a> TargetKind<'a> {
             .or_else(|| name("logs", "log-group:").map(log_group))
             .or_else(|| name("events", "api-destination/").map(destination))
             .or_else(|| name("events", "event-bus/").map(|_| Self::EventBus))
+            .or_else(|| {
+                name("sns", "").map(|id| if id.contains(':') { Self::Subscription(id) } else { Self::Topic })
+            })
     }
 }
 
@@ -65,6 +70,10 @@ impl Definition {
     pub(crate) fn has(&self, member: &str) -> bool {
         let value = &self.0[member];
         !value.is_null() && value != "" && value.as_object().is_none_or(|members| !members.is_empty())
+    }
+
+    pub(crate) fn dead_letter_arn(&self) -> Option<&str> {
+        self.0["DeadLetterConfig"]["Arn"].as_str()
     }
 
     pub(crate) fn retry(&self) -> Retry {
@@ -117,21 +126,30 @@ impl Definition {
         if (kind == TargetKind::Cluster || is_destination) && !self.has("RoleArn") {
             return Err(Error::invalid(format!("RoleArn is required for the target {}.", self.text("Arn"))));
         }
+        if self
+            .dead_letter_arn()
+            .is_some_and(|arn| TargetKind::of(master.scope(), arn) != Some(TargetKind::Topic))
+        {
+            return Err(Error::invalid(
+                "There is no SQS, so the DeadLetterConfig must name an SNS topic of this account and region.",
+            ));
+        }
         self.validate_input(kind)?;
         if kind == TargetKind::Cluster { ecs::validate(master, self) } else { Ok(()) }
     }
 
     fn supported_kind(&self, scope: &Scope, owner: Owner) -> Result<TargetKind<'_>, Error> {
         let kind = TargetKind::of(scope, self.text("Arn")).filter(|kind| match kind {
-            TargetKind::Cluster | TargetKind::Function => true,
+            TargetKind::Cluster | TargetKind::Function | TargetKind::Topic => true,
+            TargetKind::Subscription(_) => false,
             TargetKind::LogGroup(_) | TargetKind::ApiDestination(_) => owner == Owner::Rule,
             TargetKind::EventBus => owner == Owner::Schedule,
         });
         let others = if owner == Owner::Rule { ", log group or API destination" } else { " or event bus" };
         kind.ok_or_else(|| {
             Error::invalid(format!(
-                "The target {} is not supported by this server. Specify an ECS cluster, Lambda function{others} of \
-                 this account and region.",
+                "The target {} is not supported by this server. Specify an ECS cluster, Lambda function, SNS \
+                 topic{others} of this account and region.",
                 self.text("Arn")
             ))
         })
@@ -147,7 +165,8 @@ impl Definition {
         }
         // The attempt number of a schedule may stand for a JSON number.
         let constant = self.text("Input").replace(crate::scheduler::ATTEMPT_NUMBER, "1");
-        if self.has("Input") && serde_json::from_str::<Value>(&constant).is_err() {
+        if self.has("Input") && kind != TargetKind::Topic && serde_json::from_str::<Value>(&constant).is_err()
+        {
             return Err(Error::invalid("The Input of the target is not valid JSON."));
         }
         let sample = self.input(&Value::Null, "", 0).map_err(|error| Error::invalid(error.to_string()))?;

@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 
 use super::{commit, sweeper};
 use crate::call::{self, Failure};
+use crate::dead_letter;
 use crate::report::{Outcome, Reporter};
 use crate::resource::{is_withdrawn, owner_exists};
 use crate::stored::{Rule, Schedule, Target};
@@ -150,7 +151,11 @@ async fn attempt(master: &MasterContext, services: &Services, id: &str) -> Resul
         if tx.get::<Delivery>(id)?.is_none_or(|stored| stored.value != delivery) {
             return Ok(false);
         }
-        retry.as_ref().map_or(Ok(()), |retry| tx.put(retry))?;
+        match (&retry, failure) {
+            (Some(retry), _) => tx.put(retry)?,
+            (None, Some(failure)) => dead_letter::forward(tx, &delivery, &failure.cause)?,
+            (None, None) => {}
+        }
         Ok(retry.is_some() || tx.delete::<Delivery>(id)?)
     })
     .await?;

@@ -86,6 +86,12 @@ impl<'a> Target<'a> {
         };
         Self { arn, queue, authority, retry: Retry::default(), parameters: String::new(), delay_ms: 0 }
     }
+
+    /// Describes an SNS topic. `parameters` are members of `Publish`, and the payload is its `Message`.
+    #[must_use]
+    pub fn topic(arn: impl Into<String>, authority: Authority<'a>, parameters: &serde_json::Value) -> Self {
+        Self { parameters: parameters.to_string(), ..Self::function(arn, authority) }
+    }
 }
 
 /// Returns whether a queue accepts no more deliveries.

@@ -29,6 +29,15 @@ impl Payload {
         (bytes.len() <= INLINE_BYTES_MAX).then_some(Self(Content::Inline(bytes)))
     }
 
+    /// Returns the payload of a delivery, for another one that the same transaction queues.
+    #[must_use]
+    pub fn of(delivery: &Delivery) -> Self {
+        if delivery.blob.is_empty() {
+            return Self(Content::Inline(delivery.payload.clone()));
+        }
+        Self(Content::Blob { name: delivery.blob.clone(), size_bytes: delivery.blob_bytes })
+    }
+
     /// Prepares a payload of any size for one transaction that follows at once. The leader deletes a blob that no
     /// delivery refers to.
     ///

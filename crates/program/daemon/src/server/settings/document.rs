@@ -14,7 +14,7 @@ use toml::{Table, Value};
 pub const KIND: &str = "settings:installation";
 
 /// The top-level keys that running masters take from the document.
-pub(crate) const LIVE_KEYS: [&str; 18] = [
+pub(crate) const LIVE_KEYS: [&str; 19] = [
     "api_destination_networks",
     "api_rate_administrators",
     "api_rate_users",
@@ -28,6 +28,7 @@ pub(crate) const LIVE_KEYS: [&str; 18] = [
     "load_balancer_domain",
     "logs",
     "machines",
+    "mail",
     "metrics",
     "outbound_networks",
     "replace_masters_after_s",
