@@ -47,7 +47,7 @@ use access::Access;
 use audit::Trail;
 use barque_identity::Sealer;
 use barque_model::Scope;
-use barque_replica::Replica;
+use barque_replica::{AlarmKind, Health, HealthAlarm, Replica};
 use barque_state::State;
 use barque_state::store::Commit;
 use barque_streams::Streams;
@@ -144,6 +144,15 @@ impl MasterContext {
     #[must_use]
     pub fn streams(&self) -> &Arc<dyn Streams> {
         &self.streams
+    }
+
+    /// Returns the health of the installation with every active alarm, without waiting.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        let mut health = self.replica.health();
+        let alarm = |message| HealthAlarm { kind: AlarmKind::DuplicateAgent, master: String::new(), message };
+        health.alarms.extend(self.streams.alarms().into_iter().map(alarm));
+        health
     }
 
     /// Returns the sealer that encrypts secrets.

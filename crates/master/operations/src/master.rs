@@ -5,7 +5,7 @@ use crate::{Consistency, Operations};
 use barque_consensus::Status;
 use barque_context::access::{Permission, ResourceType};
 use barque_model::{ServiceStatus, limits};
-use barque_replica::{AlarmKind, Health, HealthAlarm};
+use barque_replica::Health;
 use barque_storage::Node;
 use std::collections::BTreeMap;
 
@@ -111,15 +111,6 @@ impl Operations {
         let (counts, feature_level) = counts.await?;
         let status = self.replica().consensus().status();
         Ok(overview(&status, self.health(), counts, feature_level))
-    }
-
-    /// Returns the health of the installation with every active alarm, without waiting.
-    #[must_use]
-    pub fn health(&self) -> Health {
-        let mut health = self.replica().health();
-        let alarm = |message| HealthAlarm { kind: AlarmKind::DuplicateAgent, master: String::new(), message };
-        health.alarms.extend(self.streams().alarms().into_iter().map(alarm));
-        health
     }
 
     /// Returns the address of this master's AWS endpoint, or `None` if none is configured.

@@ -2,9 +2,9 @@
 
 use barque_aws_protocol::protocol::shorten;
 use barque_compute::{Instance, LifecycleAction};
-use barque_outbox::Event;
+use barque_outbox::{Authority, Event, Payload, Target};
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Transaction, View};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::request::{check_room, non_empty, one_of, selects, signed, unsigned};
 use crate::shapes::{LifecycleHook, LifecycleHookSpecification, op};
@@ -13,6 +13,8 @@ use crate::{group, instance};
 
 const LAUNCHING: &str = "autoscaling:EC2_INSTANCE_LAUNCHING";
 const TERMINATING: &str = "autoscaling:EC2_INSTANCE_TERMINATING";
+/// The service principal that a hook's role must trust.
+const SERVICE: &str = "autoscaling.amazonaws.com";
 const HOOKS_MAX: usize = 50;
 const HEARTBEAT_TIMEOUT_DEFAULT_S: u32 = 3600;
 const GLOBAL_TIMEOUT_MAX_S: u32 = 172_800;
@@ -34,6 +36,8 @@ pub(crate) struct Request<'a> {
     metadata: Option<&'a String>,
     heartbeat_timeout_s: Option<i32>,
     default_result: Option<&'a str>,
+    topic_arn: Option<&'a String>,
+    role_arn: Option<&'a String>,
 }
 
 impl<'a> Request<'a> {
@@ -44,6 +48,8 @@ impl<'a> Request<'a> {
             metadata: input.notification_metadata.as_ref(),
             heartbeat_timeout_s: input.heartbeat_timeout,
             default_result: input.default_result.as_deref(),
+            topic_arn: input.notification_target_arn.as_ref(),
+            role_arn: input.role_arn.as_ref(),
         }
     }
 }
@@ -73,11 +79,42 @@ pub(crate) fn put(tx: &mut Transaction<'_>, group: &str, request: &Request<'_>) 
         abandons: request
             .default_result
             .map_or(Ok(old.abandons), |result| abandons("DefaultResult", result))?,
+        topic_arn: request.topic_arn.cloned().unwrap_or(old.topic_arn),
+        role_arn: request.role_arn.cloned().unwrap_or(old.role_arn),
     };
+    let topic = hook.topic_arn.strip_prefix(&tx.scope().arn("sns", ""));
+    let is_topic = topic.is_some_and(|name| !name.is_empty() && !name.contains(':'));
+    if !hook.topic_arn.is_empty() && (!is_topic || hook.role_arn.is_empty()) {
+        return Err(Error::invalid(
+            "NotificationTargetARN must be an SNS topic of this account and region, and requires a RoleARN.",
+        ));
+    }
     if !(30..=7200).contains(&hook.heartbeat_timeout_s) {
         return Err(Error::invalid("HeartbeatTimeout must be between 30 and 7200 seconds."));
     }
     Ok(tx.put(&hook)?)
+}
+
+/// Returns the permission to give a hook its role.
+pub(crate) fn pass_role(view: &View<'_>, role_arn: Option<&String>) -> Option<Access> {
+    role_arn.filter(|arn| !arn.is_empty()).map(|arn| Access::pass_role(view, arn, SERVICE))
+}
+
+/// Queues the message about a lifecycle action for the hook's topic. It has the members of the action's event.
+fn notify(tx: &mut Transaction<'_>, group: &Group, hook: &Hook, mut message: Value) -> Result<(), Error> {
+    message["AccountId"] = tx.scope().account.as_str().into();
+    message["RequestId"] = tx.uuid().into();
+    message["Service"] = "AWS Auto Scaling".into();
+    message["Time"] = barque_outbox::format_time(tx.now().0).into();
+
+    let authority =
+        Authority::Role { service: SERVICE, role_arn: hook.role_arn.clone(), source_arn: group.arn(tx) };
+    let target =
+        Target::topic(&hook.topic_arn, authority, &json!({"Subject": "Auto Scaling: lifecycle action"}));
+    if let Some(payload) = Payload::inline(message.to_string()) {
+        barque_outbox::deliver(tx, &target, &payload)?;
+    }
+    Ok(())
 }
 
 /// Returns an action for each launch or termination hook of the group, and publishes their events.
@@ -108,6 +145,9 @@ pub(crate) fn start(
         });
         if !hook.metadata.is_empty() {
             detail["NotificationMetadata"] = json!(hook.metadata);
+        }
+        if !hook.topic_arn.is_empty() {
+            notify(tx, group, &hook, detail.clone())?;
         }
         let resources = vec![group.arn(tx)];
         barque_outbox::publish(tx, Event { source: crate::EVENT_SOURCE, detail_type, resources, detail })?;
@@ -161,10 +201,19 @@ impl Mutation for op::PutLifecycleHook {
         "LifecycleHookName",
         "LifecycleTransition",
         "NotificationMetadata",
+        "NotificationTargetARN",
+        "RoleARN",
     ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
-        group::access(view, &input.auto_scaling_group_name)
+        // A new topic would otherwise be published to with a role that another caller has passed.
+        let old =
+            stored::get::<Hook>(view, &child_id(&input.auto_scaling_group_name, &input.lifecycle_hook_name))?;
+        let kept_role = old.map(|old| old.role_arn).filter(|_| input.notification_target_arn.is_some());
+
+        let mut required = group::access(view, &input.auto_scaling_group_name)?;
+        required.extend(pass_role(view, input.role_arn.as_ref().or(kept_role.as_ref())));
+        Ok(required)
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
@@ -174,6 +223,8 @@ impl Mutation for op::PutLifecycleHook {
             metadata: input.notification_metadata.as_ref(),
             heartbeat_timeout_s: input.heartbeat_timeout,
             default_result: input.default_result.as_deref(),
+            topic_arn: input.notification_target_arn.as_ref(),
+            role_arn: input.role_arn.as_ref(),
         };
         let group = group::find_active(tx, &input.auto_scaling_group_name)?;
         put(tx, &group.name, &request).map(|()| Self::Output {})
@@ -222,9 +273,10 @@ impl Query for op::DescribeLifecycleHooks {
             heartbeat_timeout: Some(signed(hook.heartbeat_timeout_s)),
             lifecycle_transition: Some(hook.transition().to_owned()),
             notification_metadata: non_empty(&hook.metadata),
+            notification_target_arn: non_empty(&hook.topic_arn),
+            role_arn: non_empty(&hook.role_arn),
             auto_scaling_group_name: Some(hook.group),
             lifecycle_hook_name: Some(hook.name),
-            ..Default::default()
         });
         Ok(Self::Output { lifecycle_hooks: Some(described.collect()) })
     }

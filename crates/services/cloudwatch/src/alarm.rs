@@ -3,6 +3,7 @@
 pub(crate) mod composite;
 mod describe;
 mod history;
+mod notification;
 mod put;
 mod tag;
 pub(crate) mod transition;

@@ -1,6 +1,7 @@
 //! Amazon SNS, API version 2010-03-31: standard topics. Each subscription is a queue of the outbox.
 
 mod attributes;
+mod health;
 pub(crate) mod message;
 mod publish;
 #[rustfmt::skip]
@@ -52,6 +53,7 @@ pub fn service() -> Service {
         .action::<op::ConfirmSubscription>(subscription::Confirm)
         .action::<op::Publish>(publish::Publish)
         .recorded_settings(attributes::recorded_settings)
+        .periodic(health::Announcer)
 }
 
 /// Returns the ARN of the topic or the subscription with this ID.

@@ -192,12 +192,19 @@ impl Mutation for op::CreateAutoScalingGroup {
         "LifecycleHookSpecificationList.LifecycleHookName",
         "LifecycleHookSpecificationList.LifecycleTransition",
         "LifecycleHookSpecificationList.NotificationMetadata",
+        "LifecycleHookSpecificationList.NotificationTargetARN",
+        "LifecycleHookSpecificationList.RoleARN",
         "Tags"
     );
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         let tags = Vec::from_iter(input.tags.iter().flatten().map(tag::parse));
-        settings!(input).access(view, permission(view, &input.auto_scaling_group_name)?.request_tags(&tags))
+        let own = permission(view, &input.auto_scaling_group_name)?.request_tags(&tags);
+        let hooks = input.lifecycle_hook_specification_list.iter().flatten();
+
+        let mut required = settings!(input).access(view, own)?;
+        required.extend(hooks.filter_map(|each| hook::pass_role(view, each.role_arn.as_ref())));
+        Ok(required)
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Empty, Error> {

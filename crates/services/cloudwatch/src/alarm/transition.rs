@@ -50,7 +50,13 @@ pub(crate) fn apply(tx: &mut Transaction<'_>, mut alarm: Alarm, cause: Cause) ->
         "configuration": configuration(&alarm),
     });
     for action in alarm.current_actions() {
-        let (outcome, summary) = match invoke(tx, &alarm, action, &detail)? {
+        let is_queued = match action_kind(action) {
+            Some(ActionKind::Function) => invoke(tx, &alarm, action, &detail)?,
+            Some(ActionKind::Topic) => super::notification::publish(tx, &alarm, action, &previous.value)?,
+            // A policy needs only the trigger.
+            Some(ActionKind::ScalingPolicy) | None => true,
+        };
+        let (outcome, summary) = match is_queued {
             true => ("Succeeded", format!("Successfully executed action {action}")),
             false => ("Failed", format!("Failed to execute action {action}: its queue is full")),
         };
@@ -64,11 +70,8 @@ pub(crate) fn apply(tx: &mut Transaction<'_>, mut alarm: Alarm, cause: Cause) ->
     Ok(barque_outbox::publish(tx, event)?)
 }
 
-/// Queues the invocation of a function, and returns whether its queue had room. A policy needs only the trigger.
+/// Queues the invocation of a function, and returns whether its queue had room.
 fn invoke(tx: &mut Transaction<'_>, alarm: &Alarm, action: &str, detail: &Value) -> Result<bool, Error> {
-    if action_kind(action) != Some(ActionKind::Function) {
-        return Ok(true);
-    }
     let scope = tx.scope();
     let source_arn = alarm::arn(tx.scope(), &alarm.name);
     let mut document = json!({

@@ -9,7 +9,7 @@ use barque_service_kit::{Access, Caller, Error, Mutation, Page, Query, Transacti
 use serde_json::json;
 
 use super::shapes::{self, code, op};
-use super::{PAGE_SIZE, arn, attributes, id_in, subscription};
+use super::{PAGE_SIZE, arn, attributes, health, id_in, subscription};
 use crate::stored::Topic;
 
 const NAME_BYTES_MAX: usize = 256;
@@ -69,7 +69,7 @@ fn from_shapes(shapes: &[shapes::Tag]) -> Vec<Tag> {
 
 /// Returns `access` with the request's tags, and the permission that the tag for health alarms requires.
 fn with_tags(access: Access, tags: &[Tag]) -> Vec<Access> {
-    let reads_health = tags.iter().any(|tag| tag.key == "barque:health-alarms");
+    let reads_health = tags.iter().any(|tag| tag.key == health::TAG);
     let status = reads_health.then(|| Access::default().action("barque:GetStatus"));
     [access.request_tags(tags)].into_iter().chain(status).collect()
 }

@@ -109,15 +109,18 @@ pub enum ActionKind {
     ScalingPolicy,
     /// A Lambda function.
     Function,
+    /// An SNS topic.
+    Topic,
 }
 
 /// Returns the kind of the action with this ARN, or `None` if it is not supported.
 #[must_use]
 pub fn action_kind(arn: &str) -> Option<ActionKind> {
     let arn = Arn::parse(arn).filter(|arn| arn.partition == "aws")?;
-    match (arn.service, arn.resource.split_once(':')?) {
-        ("autoscaling", ("scalingPolicy", _)) => Some(ActionKind::ScalingPolicy),
-        ("lambda", ("function", name)) if !name.is_empty() => Some(ActionKind::Function),
+    match (arn.service, arn.resource.split_once(':')) {
+        ("autoscaling", Some(("scalingPolicy", _))) => Some(ActionKind::ScalingPolicy),
+        ("lambda", Some(("function", name))) if !name.is_empty() => Some(ActionKind::Function),
+        ("sns", None) if !arn.resource.is_empty() => Some(ActionKind::Topic),
         _ => None,
     }
 }
@@ -135,12 +138,12 @@ pub(super) fn validate(alarm: &Alarm) -> Result<(), Error> {
     for arn in alarm.all_actions() {
         let kind = action_kind(arn).ok_or_else(|| {
             Error::invalid(format!(
-                "The action '{arn}' is not supported. Use a scaling policy or a Lambda function, or match the alarm's \
-                 events with an EventBridge rule."
+                "The action '{arn}' is not supported. Use an SNS topic, a scaling policy or a Lambda function, or \
+                 match the alarm's events with an EventBridge rule."
             ))
         })?;
         require(
-            !is_composite || kind == ActionKind::Function,
+            !is_composite || kind != ActionKind::ScalingPolicy,
             "Composite alarms cannot invoke scaling policies.",
         )?;
     }
