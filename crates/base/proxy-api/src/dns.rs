@@ -63,6 +63,7 @@ impl RecordSet {
         Self {
             endpoints: changed.map(|(id, endpoint)| (id.clone(), endpoint.clone())).collect(),
             removed_endpoints: removed(&self.endpoints, &new.endpoints),
+            texts: new.texts.clone(),
             ..*new
         }
     }

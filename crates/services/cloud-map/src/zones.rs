@@ -16,7 +16,7 @@ use barque_proxy_api::dns::zone_service_server::{ZoneService, ZoneServiceServer}
 use barque_proxy_api::dns::{WatchZonesRequest, Zone, Zones};
 use barque_routing::Workloads;
 use barque_routing::cloud_map::{Instance, Namespace, Service};
-use barque_routing::elb::{LoadBalancer, Node};
+use barque_routing::elb::{CertificateRequest, LoadBalancer, Node};
 use barque_service_kit::{Resource, View};
 use barque_state::{Event, State};
 use futures::StreamExt;
@@ -127,10 +127,15 @@ fn replace(zones: &mut Compiled, compiled: BTreeMap<String, Zone>) -> bool {
 #[expect(clippy::wildcard_enum_match_arm, reason = "records derive only from the listed resources")]
 fn affects(state: &State, event: &Event) -> bool {
     match event {
-        Event::ResourceChanged(key) => {
-            [Namespace::KIND, Service::KIND, Instance::KIND, LoadBalancer::KIND, Node::KIND]
-                .contains(&key.kind.as_str())
-        }
+        Event::ResourceChanged(key) => [
+            Namespace::KIND,
+            Service::KIND,
+            Instance::KIND,
+            LoadBalancer::KIND,
+            Node::KIND,
+            CertificateRequest::KIND,
+        ]
+        .contains(&key.kind.as_str()),
         Event::TaskStarted(task)
         | Event::TaskStopRequested(task)
         | Event::TaskReachedRunning(task)

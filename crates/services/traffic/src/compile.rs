@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use self::invalidation::{Instances, Invalidated};
 use crate::Traffic;
+use crate::challenges::{self, Challenges};
 use crate::model::{INTERFACE_OWNER_PREFIX, Ingress, Model};
 
 /// After a compilation, changes accumulate for this multiple of its duration, so that a stream of them does not occupy
@@ -66,10 +67,9 @@ impl Traffic {
                 let model = self.compile(&view, index, &invalidated);
                 let is_used = !model.is_empty() || replica.with_state(has_routed_tasks);
                 // Without nodes, instance events must not wake the stream of every agent.
-                let has_nodes = |it: &Model| !it.balancers.is_empty() || !it.service_connect.nodes.is_empty();
                 self.model.send_if_modified(|current| {
                     let previous = std::mem::replace(current, Arc::new(model));
-                    has_nodes(&previous) || has_nodes(current)
+                    previous.has_nodes() || current.has_nodes()
                 });
                 self.hosts.update(&self.model.borrow());
                 self.is_used.send_if_modified(|was_used| is_used && !std::mem::replace(was_used, true));
@@ -136,11 +136,13 @@ impl Traffic {
             model.attempt(&format!("load balancer {}", row.id()), || balancer::compile(view, row))
         });
         model.balancers = compiled.map(|balancer| (balancer.row.id(), Arc::new(balancer))).collect();
-        model.ingress = Arc::new(if model.balancers.is_empty() {
+        let rules = challenges::rules(view);
+        model.ingress = Arc::new(if model.balancers.is_empty() && rules.is_empty() {
             BTreeMap::new()
         } else {
             self.master.replica().with_state(|state| state.instances().filter_map(|it| ingress(it)).collect())
         });
+        model.challenges = Arc::new(Challenges::new(rules, model));
         let owned = view.network().interfaces().filter(|it| it.owner.starts_with(INTERFACE_OWNER_PREFIX));
         model.interfaces =
             Arc::new(owned.map(|interface| (interface.id.to_string(), interface.clone())).collect());

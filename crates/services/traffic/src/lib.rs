@@ -21,6 +21,7 @@
 //! and drains (`barque-reconcile`).
 #![warn(missing_docs)]
 
+mod challenges;
 mod compile;
 mod leader;
 pub mod metrics;

@@ -18,11 +18,12 @@ pub(crate) struct Model {
     pub(crate) index: u64,
     pub(crate) balancers: BTreeMap<String, Arc<Balancer>>,
     pub(crate) groups: BTreeMap<String, Arc<Group>>,
-    /// The instances that can host nodes. Empty while there are no load balancers.
+    /// The instances that can host nodes. Empty while there are no load balancers and no challenges.
     pub(crate) ingress: Arc<BTreeMap<InstanceId, Ingress>>,
     /// The network interfaces of nodes, by ID.
     pub(crate) interfaces: Arc<BTreeMap<String, ManagedInterface>>,
     pub(crate) service_connect: Arc<service_connect::Proxies>,
+    pub(crate) challenges: Arc<crate::challenges::Challenges>,
     pub(crate) failures: Vec<crate::compile::CompileError>,
 }
 
@@ -144,6 +145,13 @@ impl Model {
         self.balancers.is_empty() && self.groups.is_empty() && self.interfaces.is_empty()
     }
 
+    /// Returns whether any machine may have a node.
+    pub(crate) fn has_nodes(&self) -> bool {
+        !self.balancers.is_empty()
+            || !self.service_connect.nodes.is_empty()
+            || !self.challenges.hosts.is_empty()
+    }
+
     /// Returns the configuration of one machine. It contains only the certificates of the machine's own nodes.
     pub(crate) fn config_of(&self, instance: InstanceId) -> api::ProxyConfig {
         let mut config = api::ProxyConfig { index: self.index, ..api::ProxyConfig::default() };
@@ -155,6 +163,10 @@ impl Model {
             }
             config.certificates.extend(balancer.certificates.clone());
             config.nodes.insert(id.clone(), balancer.config_of(node, self.ingress.get(&instance)));
+        }
+        if let Some(host) = self.ingress.get(&instance).filter(|_| self.challenges.hosts.contains(&instance))
+        {
+            self.challenges.add_to(&mut config.nodes, &host.addresses);
         }
         for (id, node) in self.service_connect.nodes.get(&instance).into_iter().flatten() {
             for name in node.target_groups() {

@@ -16,8 +16,11 @@ impl Hosts {
     /// Takes the hosts from the model that was just published.
     pub(crate) fn update(&self, model: &Model) {
         let balancers = model.balancers.values().flat_map(|balancer| balancer.nodes.keys());
-        let hosts: BTreeSet<InstanceId> =
-            balancers.chain(model.service_connect.nodes.keys()).copied().collect();
+        let hosts: BTreeSet<InstanceId> = balancers
+            .chain(model.service_connect.nodes.keys())
+            .chain(&model.challenges.hosts)
+            .copied()
+            .collect();
         self.0.send_if_modified(|current| std::mem::replace(current, hosts) != *current);
     }
 

@@ -5,6 +5,7 @@
 //! | `SERVICE.NAMESPACE` | A, SRV | up to eight healthy instances, or one if the service is `WEIGHTED` |
 //! | `INSTANCE.SERVICE.NAMESPACE` | A | the address of that instance; SRV records use these names as targets |
 //! | a load balancer's name | A, AAAA | its nodes |
+//! | `HASH.acm.elb.DOMAIN` | TXT | the DNS-01 challenges of a certificate's name |
 //! | a Service Connect alias | A | the loopback address at which the proxy listens in the task |
 
 mod sync;
@@ -16,12 +17,14 @@ use super::table::{TASKS_MAX, response_to};
 use barque_proxy_api::dns::{Endpoint, PUBLIC_ZONE, RecordSet, Zones};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use simple_dns::rdata::{A, AAAA, RData, SOA, SRV};
+use simple_dns::rdata::{A, AAAA, RData, SOA, SRV, TXT};
 use simple_dns::{CLASS, Name, Packet, QTYPE, Question, RCODE, ResourceRecord, TYPE};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 const NAME_LENGTH_MAX: usize = 253;
+/// A challenge replaces the masters' own probe within seconds.
+const TXT_TTL_S: u32 = 1;
 
 /// A query and the zones that its sender sees.
 pub(super) struct Query<'a, 'p> {
@@ -141,6 +144,12 @@ impl<'a, 'p> Query<'a, 'p> {
                 let data = RData::SRV(SRV { priority: 1, weight: 1, port, target });
                 response.answers.push(ResourceRecord::new(owner(), CLASS::IN, ttl_s, data));
             }
+        } else if self.asks(TYPE::TXT) {
+            let texts = records.texts.iter().filter_map(|text| TXT::new().with_string(text).ok());
+            let data = texts.map(|text| RData::TXT(text.into_owned()));
+            response
+                .answers
+                .extend(data.map(|data| ResourceRecord::new(owner(), CLASS::IN, TXT_TTL_S, data)));
         } else if records.soa_ttl_s.is_some() && self.asks(TYPE::SOA) {
             response.answers.extend(self.authority());
         }

@@ -7,7 +7,7 @@ use barque_model::InterfaceId;
 use barque_proxy_api::dns::{Endpoint, PUBLIC_ZONE, RecordSet, Zone};
 use barque_routing::Workloads;
 use barque_routing::cloud_map::{Namespace, Registrations, Service};
-use barque_routing::elb::{LoadBalancer, Node};
+use barque_routing::elb::{CertificateRequest, LoadBalancer, Node};
 use barque_routing::service_connect::Directory;
 use barque_service_kit::control::decodable;
 use barque_service_kit::{Resource, View};
@@ -25,6 +25,13 @@ pub(super) fn zones(view: &View<'_>, workloads: &Workloads) -> Zones {
     add_namespaces(&mut zones, view, workloads);
     for balancer in view.list::<LoadBalancer>("", None).filter_map(decodable) {
         add_load_balancer(&mut zones, view, &balancer);
+    }
+    for request in view.list::<CertificateRequest>("", None).filter_map(decodable) {
+        // Resolvers remember for minutes that a server does not have a zone, so it exists before the challenges do.
+        records(&mut zones, PUBLIC_ZONE, &request.dns_zone).soa_ttl_s = Some(LOAD_BALANCER_TTL_S);
+        for challenge in request.challenges.iter().filter(|challenge| !challenge.record_name.is_empty()) {
+            records(&mut zones, PUBLIC_ZONE, &challenge.record_name).texts.push(challenge.value.clone());
+        }
     }
     for (arn, endpoints) in Directory::new(view, workloads).namespaces() {
         for (name, address) in endpoints.addresses() {

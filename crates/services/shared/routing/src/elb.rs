@@ -23,7 +23,7 @@ pub use barque_reconcile::listeners::NODES_BY_PORT;
 pub use exposure::{ListenerChange, PortConflict};
 pub use host::HostAddresses;
 pub use queries::{Status, users_of_security_group, users_of_subnet};
-pub use resources::{BY_NAME, NODES_BY_INSTANCE};
+pub use resources::{BY_NAME, NODES_BY_INSTANCE, WITH_CHALLENGES};
 pub use stored::rule::Action;
 pub use stored::*;
 pub use targets::{Member, TargetState, find_instance};

@@ -75,8 +75,8 @@ impl Invalidated {
         | Event::InstanceDeregistered(id) = event
         {
             // A compilation visits every service, so it is avoided while nothing in the model refers to instances.
-            let has_rows =
-                [LoadBalancer::KIND, TargetGroup::KIND].iter().any(|kind| state.store().count(kind) > 0);
+            let kinds = [LoadBalancer::KIND, TargetGroup::KIND, elb::CertificateRequest::KIND];
+            let has_rows = kinds.iter().any(|kind| state.store().count(kind) > 0);
             self.uses_instances |= has_rows || has_routed_tasks(state);
 
             // A compilation reads the live state, so it may have seen a version between two that are alike.

@@ -1,19 +1,21 @@
 //! The IDs, indexes and references of the rows.
 
 use barque_reconcile::listeners::{NODE_KIND, NODES_BY_PORT};
-use barque_service_kit::{IndexEntry, Reference, Resource};
+use barque_service_kit::{Access, Error, IndexEntry, Reference, Resource, View, tags};
 use barque_state::routes;
 use barque_state::routes::{LISTENER_KIND, LISTENERS_BY_PORT};
 
 use super::{
-    Action, Certificate, Listener, LoadBalancer, LoadBalancerType, Node, Protocol, Route, Rule, Target,
-    TargetGroup, TargetHealth, WeightedGroup,
+    AcmeAccount, Action, Arn, Certificate, CertificateRequest, Challenge, Listener, LoadBalancer,
+    LoadBalancerType, Node, Protocol, Route, Rule, Target, TargetGroup, TargetHealth, WeightedGroup,
 };
 
 /// The unique index of ELBv2 load balancers and target groups by name.
 pub const BY_NAME: &str = "name";
 /// The index of nodes by the ID of their container instance.
 pub const NODES_BY_INSTANCE: &str = "instance";
+/// The index, with itself as its only value, of the certificate requests that have challenges.
+pub const WITH_CHALLENGES: &str = "challenges";
 /// The index of load balancers by subnet.
 pub(super) const BY_SUBNET: &str = "subnet";
 /// The index of load balancers by security group.
@@ -253,5 +255,53 @@ impl Resource for Certificate {
 
     fn id(&self) -> String {
         self.uuid.clone()
+    }
+}
+
+impl Certificate {
+    /// Returns whether this is the placeholder of a certificate that has not been issued yet.
+    #[must_use]
+    pub const fn is_pending(&self) -> bool {
+        self.imported_at_ms == 0
+    }
+}
+
+impl Resource for CertificateRequest {
+    const KIND: &'static str = "acm:certificate-request";
+
+    fn id(&self) -> String {
+        self.certificate.clone()
+    }
+
+    fn indexes(&self) -> Vec<IndexEntry> {
+        Vec::from_iter(
+            (!self.challenges.is_empty()).then(|| IndexEntry::new(WITH_CHALLENGES, WITH_CHALLENGES)),
+        )
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        vec![Reference::cascade(Certificate::key(&self.certificate))]
+    }
+
+    fn read_access(&self, view: &View<'_>) -> Result<Vec<Access>, Error> {
+        let access = Access::on(Certificate::arn_of(view.scope(), &self.certificate));
+        let tags = tags::of::<Certificate>(view, &self.certificate)?;
+        Ok(vec![access.action("acm:DescribeCertificate").resource_tags(tags)])
+    }
+}
+
+impl Challenge {
+    /// Returns the path at which port 80 answers the challenge, or `None` for DNS-01.
+    #[must_use]
+    pub fn path(&self) -> Option<String> {
+        (!self.token.is_empty()).then(|| format!("/.well-known/acme-challenge/{}", self.token))
+    }
+}
+
+impl Resource for AcmeAccount {
+    const KIND: &'static str = "acm:acme-account";
+
+    fn id(&self) -> String {
+        "default".to_owned()
     }
 }
