@@ -307,14 +307,14 @@ groups:
           summary: "A load balancer of {{ $labels.installation }} is impaired"
           runbook: deploy/docs/runbooks/alerts.md#barqueloadbalancerimpaired
 
-      - alert: BarqueImportedCertificateExpiring
-        expr: max by (installation) (barque_alarms{kind="imported_certificate_expiring"}) > 0
+      - alert: BarqueAcmCertificateExpiring
+        expr: max by (installation) (barque_alarms{kind="acm_certificate_expiring"}) > 0
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: "An ACM certificate of {{ $labels.installation }} expires within 14 days"
-          runbook: deploy/docs/runbooks/alerts.md#barqueimportedcertificateexpiring
+          runbook: deploy/docs/runbooks/alerts.md#barqueacmcertificateexpiring
 
       - alert: BarqueOperatorCertificateExpiring
         expr: max by (installation) (barque_alarms{kind="operator_certificate_expiring"}) > 0

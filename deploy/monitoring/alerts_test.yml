@@ -568,21 +568,21 @@ tests:
           - labels: ALERTS{alertname="BarqueLoadBalancerImpaired",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
-  - name: BarqueImportedCertificateExpiring
+  - name: BarqueAcmCertificateExpiring
     interval: 1m
     input_series:
-      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="imported_certificate_expiring"}
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="acm_certificate_expiring"}
         values: 0x29 1x60
       - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
         values: 1x90
     promql_expr_test:
-      - expr: ALERTS{alertname="BarqueImportedCertificateExpiring",alertstate="firing"}
+      - expr: ALERTS{alertname="BarqueAcmCertificateExpiring",alertstate="firing"}
         eval_time: 30m
         exp_samples: []
-      - expr: ALERTS{alertname="BarqueImportedCertificateExpiring",alertstate="firing"}
+      - expr: ALERTS{alertname="BarqueAcmCertificateExpiring",alertstate="firing"}
         eval_time: 31m
         exp_samples:
-          - labels: ALERTS{alertname="BarqueImportedCertificateExpiring",alertstate="firing",severity="warning",installation="a"}
+          - labels: ALERTS{alertname="BarqueAcmCertificateExpiring",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
   - name: BarqueOperatorCertificateExpiring

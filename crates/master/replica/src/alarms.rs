@@ -68,7 +68,7 @@ pub enum AlarmKind {
     /// A node of a load balancer has failed to apply its configuration.
     LoadBalancerImpaired,
     /// A certificate in ACM expires soon or has expired.
-    ImportedCertificateExpiring,
+    AcmCertificateExpiring,
     /// An operator has used a certificate that expires soon.
     OperatorCertificateExpiring,
     /// A control loop keeps failing for a resource, or has panicked on it.
@@ -104,7 +104,7 @@ impl AlarmKind {
         Self::InstanceResourcesLow,
         Self::ServiceLacksTasks,
         Self::LoadBalancerImpaired,
-        Self::ImportedCertificateExpiring,
+        Self::AcmCertificateExpiring,
         Self::OperatorCertificateExpiring,
         Self::ControlLoopFailing,
         Self::Other,
@@ -138,7 +138,7 @@ impl AlarmKind {
             Self::InstanceResourcesLow => "instance_resources_low",
             Self::ServiceLacksTasks => "service_lacks_tasks",
             Self::LoadBalancerImpaired => "load_balancer_impaired",
-            Self::ImportedCertificateExpiring => "imported_certificate_expiring",
+            Self::AcmCertificateExpiring => "acm_certificate_expiring",
             Self::OperatorCertificateExpiring => "operator_certificate_expiring",
             Self::ControlLoopFailing => "control_loop_failing",
             Self::Other => "other",

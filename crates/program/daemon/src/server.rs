@@ -1,5 +1,6 @@
 //! The `barque server` command, which runs a master.
 
+mod acme;
 mod administrator;
 mod background;
 mod backup;

@@ -240,6 +240,7 @@ impl Layout {
                 blobs: BlobsConfig::default(),
                 logs: Default::default(),
                 metrics: Default::default(),
+                acme: Default::default(),
                 mail: None,
                 backup: None,
                 replace_masters_after_s: 300,

@@ -1,7 +1,7 @@
 //! Importing, reading, tagging and deleting certificates.
 
 use barque_aws_protocol::shape::Empty;
-use barque_routing::elb::{Arn, Certificate, Listener, LoadBalancer};
+use barque_routing::elb::{Arn, Certificate, CertificateRequest, Listener, LoadBalancer};
 use barque_service_kit::tags::{self, Tag};
 use barque_service_kit::{Access, Caller, Error, Mutation, Query, Resource, Stored, Transaction, View};
 
@@ -31,7 +31,7 @@ pub(crate) fn users(view: &View<'_>, certificate: &Certificate) -> Result<Vec<St
     Ok(arns)
 }
 
-fn parse_tags(tags: &[shapes::Tag]) -> Vec<Tag> {
+pub(crate) fn parse_tags(tags: &[shapes::Tag]) -> Vec<Tag> {
     tags.iter()
         .map(|tag| Tag { key: tag.key.clone(), value: tag.value.clone().unwrap_or_default() })
         .collect()
@@ -59,6 +59,11 @@ impl Mutation for op::ImportCertificate {
             Some(arn) => find(tx, arn).map(|old| (old.uuid.clone(), old.created_at_ms))?,
             None => (tx.uuid(), now_ms),
         };
+        if tx.get::<CertificateRequest>(&uuid)?.is_some() {
+            let message =
+                "A requested certificate is renewed automatically. Import this one under a new ARN.";
+            return Err(Error::new(code::INVALID_PARAMETER, message));
+        }
         let chain = input.certificate_chain.as_ref().map(|chain| chain.0.as_slice());
         let bundle =
             pem::validate(&input.certificate.0, chain, &input.private_key.0, (now_ms / 1000).cast_signed())?;
@@ -84,7 +89,15 @@ impl Query for op::GetCertificate {
     }
 
     fn run(view: &View<'_>, input: &Self::Input) -> Result<Self::Output, Error> {
-        let Certificate { certificate_pem, chain_pem, .. } = find(view, &input.certificate_arn)?.value;
+        let certificate = find(view, &input.certificate_arn)?.value;
+        if let Some(request) =
+            view.get::<CertificateRequest>(&certificate.uuid)?.filter(|_| certificate.is_pending())
+        {
+            let message = format!("The certificate has not been issued. {}", request.findings.join(" "));
+            return Err(Error::new(code::REQUEST_IN_PROGRESS, message.trim_end()));
+        }
+
+        let Certificate { certificate_pem, chain_pem, .. } = certificate;
         let certificate_chain = Some(chain_pem).filter(|chain| !chain.is_empty());
         Ok(GetCertificateResponse { certificate: Some(certificate_pem), certificate_chain })
     }

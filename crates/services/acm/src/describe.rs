@@ -1,7 +1,7 @@
 //! Descriptions and lists of certificates. Their details are parsed from the stored certificate.
 
 use barque_aws_protocol::shape::Timestamp;
-use barque_routing::elb::{Arn, Certificate};
+use barque_routing::elb::{Arn, Certificate, CertificateRequest};
 use barque_service_kit::{Access, Error, Page, Query, View};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -10,10 +10,12 @@ use x509_parser::time::ASN1Time;
 
 use crate::certificate::{access, find, users};
 use crate::pem;
+use crate::request::validation_record;
 use crate::shapes::{
     CertificateDetail, CertificateOptions, CertificateStatus, CertificateSummary,
-    CertificateTransparencyLoggingPreference, CertificateType, DescribeCertificateResponse,
-    ListCertificatesResponse, RenewalEligibility, op,
+    CertificateTransparencyLoggingPreference, CertificateType, DescribeCertificateResponse, DomainStatus,
+    DomainValidation, KeyAlgorithm, ListCertificatesResponse, RecordType, RenewalEligibility, RenewalStatus,
+    RenewalSummary, ResourceRecord, ValidationMethod, op,
 };
 
 const PAGE_SIZE: i32 = 1000;
@@ -32,6 +34,100 @@ fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
 }
 
 fn detail(view: &View<'_>, stored: &Certificate) -> Result<CertificateDetail, Error> {
+    let imported = imported_detail(view, stored)?;
+    let Some(request) = view.get::<CertificateRequest>(&stored.uuid)? else { return Ok(imported) };
+
+    let options = CertificateOptions {
+        certificate_transparency_logging_preference: Some(CertificateTransparencyLoggingPreference::Enabled),
+        ..Default::default()
+    };
+    let own = if stored.is_pending() {
+        pending_detail(&request, imported)
+    } else {
+        issued_detail(&request, imported)
+    };
+    Ok(CertificateDetail {
+        domain_name: request.names.first().cloned(),
+        subject_alternative_names: Some(request.names.clone()),
+        key_algorithm: Some(if request.is_p384 {
+            KeyAlgorithm::EcSecp384r1
+        } else {
+            KeyAlgorithm::EcPrime256v1
+        }),
+        imported_at: None,
+        r#type: Some(CertificateType::AmazonIssued),
+        options: Some(options),
+        ..own
+    })
+}
+
+/// Describes a requested certificate without the details of its placeholder.
+fn pending_detail(request: &CertificateRequest, placeholder: CertificateDetail) -> CertificateDetail {
+    let (status, of_names) = if request.is_timed_out {
+        (CertificateStatus::ValidationTimedOut, DomainStatus::Failed)
+    } else {
+        (CertificateStatus::PendingValidation, DomainStatus::PendingValidation)
+    };
+
+    CertificateDetail {
+        certificate_arn: placeholder.certificate_arn,
+        created_at: placeholder.created_at,
+        in_use_by: placeholder.in_use_by,
+        renewal_eligibility: placeholder.renewal_eligibility,
+        domain_validation_options: Some(validations(request, of_names)),
+        status: Some(status),
+        ..Default::default()
+    }
+}
+
+fn issued_detail(request: &CertificateRequest, imported: CertificateDetail) -> CertificateDetail {
+    let renewal_summary = (request.failure_count > 0).then(|| {
+        let (renewal_status, of_names) = if request.failed_step == "check" {
+            (RenewalStatus::PendingValidation, DomainStatus::PendingValidation)
+        } else {
+            (RenewalStatus::PendingAutoRenewal, DomainStatus::Success)
+        };
+        RenewalSummary {
+            domain_validation_options: validations(request, of_names),
+            renewal_status,
+            renewal_status_reason: None,
+            updated_at: Timestamp::from_ms(request.attempted_at_ms),
+        }
+    });
+
+    CertificateDetail {
+        issued_at: imported.imported_at,
+        domain_validation_options: Some(validations(request, DomainStatus::Success)),
+        renewal_eligibility: Some(RenewalEligibility::Eligible),
+        renewal_summary,
+        ..imported
+    }
+}
+
+fn validations(request: &CertificateRequest, status: DomainStatus) -> Vec<DomainValidation> {
+    let method =
+        if request.validation_method == "HTTP" { ValidationMethod::Http } else { ValidationMethod::Dns };
+    let validation = |name: &String| {
+        let (owner, target) = validation_record(request, name);
+        let record = ResourceRecord {
+            name: format!("{owner}."),
+            r#type: RecordType::Cname,
+            value: format!("{target}."),
+        };
+
+        DomainValidation {
+            domain_name: name.clone(),
+            resource_record: Some(record),
+            validation_domain: Some(name.clone()),
+            validation_method: Some(method),
+            validation_status: Some(status),
+            ..Default::default()
+        }
+    };
+    request.names.iter().map(validation).collect()
+}
+
+fn imported_detail(view: &View<'_>, stored: &Certificate) -> Result<CertificateDetail, Error> {
     let der = pem::certificates("Certificate", stored.certificate_pem.as_bytes())?.swap_remove(0);
     let certificate = pem::parse(&der)?;
     let names = names(&certificate);
@@ -75,6 +171,7 @@ fn summary(detail: CertificateDetail) -> CertificateSummary {
         created_at: detail.created_at,
         domain_name: detail.domain_name,
         imported_at: detail.imported_at,
+        issued_at: detail.issued_at,
         in_use: detail.in_use_by.map(|users| !users.is_empty()),
         key_algorithm: detail.key_algorithm,
         not_after: detail.not_after,

@@ -1,23 +1,31 @@
-//! AWS Certificate Manager, API version 2015-12-08: imported certificates for load balancers.
+//! AWS Certificate Manager, API version 2015-12-08: certificates for load balancers, imported or from an ACME CA.
 //!
 //! # Invariants
 //! - A private key is stored only encrypted. No response or error contains it.
 //! - A stored certificate matches its key, and the proxy's TLS library accepts both.
 //! - A certificate cannot be deleted while a listener uses it.
+//! - No CA is contacted before the operator has accepted its terms, and no order is placed for a name that does not
+//!   lead to the installation.
+//! - A certificate is replaced only by a valid one, in one transaction with its key, and keeps its ARN.
 //!
 //! # Not here
-//! Issuing and renewing certificates, and the stored message (`barque-routing`).
+//! The stored messages (`barque-routing`), and answering challenges (`barque-traffic` and `barque-cloud-map`).
 
+mod acme;
 mod certificate;
 mod describe;
+mod expiry;
 mod pem;
+mod request;
 #[rustfmt::skip]
 mod shapes;
 
-use barque_routing::elb::{Certificate, DESCRIPTORS};
-use barque_service_kit::{Error, Kind, Service, View, code as generic};
+pub use acme::{Settings, configure};
+pub use expiry::{ExpiringCertificate, first_expiring_certificate};
+
+use barque_routing::elb::{AcmeAccount, Certificate, CertificateRequest, DESCRIPTORS};
+use barque_service_kit::{Kind, Service, code as generic};
 use shapes::{code, op};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Returns the `acm` service.
 #[must_use]
@@ -28,6 +36,9 @@ pub fn service() -> Service {
         .rename(generic::LIMIT_EXCEEDED, code::LIMIT_EXCEEDED)
         .rename(generic::TOO_MANY_TAGS, code::TOO_MANY_TAGS)
         .kind(Kind::of::<Certificate>(DESCRIPTORS))
+        .kind(Kind::of::<CertificateRequest>(DESCRIPTORS))
+        .kind(Kind::of::<AcmeAccount>(DESCRIPTORS))
+        .mutation::<op::RequestCertificate>()
         .mutation::<op::ImportCertificate>()
         .mutation::<op::DeleteCertificate>()
         .mutation::<op::AddTagsToCertificate>()
@@ -36,22 +47,6 @@ pub fn service() -> Service {
         .query::<op::GetCertificate>()
         .query::<op::ListCertificates>()
         .query::<op::ListTagsForCertificate>()
-}
-
-/// Returns the expiry and the ID of the certificate that expires first.
-///
-/// # Errors
-///
-/// Returns an error if a stored certificate cannot be decoded.
-pub fn first_certificate_expiry(view: &View<'_>) -> Result<Option<(SystemTime, String)>, Error> {
-    let mut expiries = Vec::new();
-    for certificate in view.list::<Certificate>("", None) {
-        let certificate = certificate?;
-        for der in pem::certificates("Certificate", certificate.certificate_pem.as_bytes())? {
-            let expiry_s = pem::parse(&der)?.validity().not_after.timestamp().unsigned_abs();
-            expiries.push((UNIX_EPOCH + Duration::from_secs(expiry_s), certificate.uuid.clone()));
-        }
-    }
-
-    Ok(expiries.into_iter().min())
+        .reconciler(acme::Issuer::new)
+        .periodic(expiry::Publisher)
 }

@@ -35,6 +35,16 @@ pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, Error> {
     X509Certificate::from_der(der).map(|(_, certificate)| certificate).map_err(malformed)
 }
 
+/// Returns the validity of the first certificate in `pem`, in milliseconds since the Unix epoch.
+pub(crate) fn validity_ms(pem: &str) -> Result<std::ops::Range<u64>, Error> {
+    let der = certificates("Certificate", pem.as_bytes())?.swap_remove(0);
+    let certificate = parse(&der)?;
+    let validity = certificate.validity();
+
+    let to_ms = |time_s: i64| u64::try_from(time_s).unwrap_or_default() * 1000;
+    Ok(to_ms(validity.not_before.timestamp())..to_ms(validity.not_after.timestamp()))
+}
+
 /// Returns the algorithm of a certificate's key, if the proxy supports it and ACM has a name for it.
 pub(crate) fn key_algorithm(certificate: &X509Certificate<'_>) -> Option<KeyAlgorithm> {
     let key = certificate.public_key().parsed().ok()?;

@@ -7,7 +7,7 @@
 //! # Not here
 //! HTTP and request signatures (`barque-gateway`).
 
-pub use barque_acm::first_certificate_expiry;
+pub use barque_acm::{Settings as AcmeSettings, configure as configure_acme, first_expiring_certificate};
 pub use barque_cloud_map::ZoneServer;
 pub use barque_efs::{Settings as EfsSettings, configure as configure_efs};
 pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};

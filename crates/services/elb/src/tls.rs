@@ -4,7 +4,7 @@
 //! the listed policies. FIPS and post-quantum policies promise more, so they are not listed.
 
 use barque_aws_protocol::protocol::shorten;
-use barque_routing::elb::{Arn, Certificate};
+use barque_routing::elb::{Arn, Certificate, Listener};
 use barque_service_kit::{Error, View};
 
 use crate::code;
@@ -59,12 +59,31 @@ pub(crate) fn check_policy(name: &str) -> Result<(), Error> {
     })
 }
 
-/// Returns the ID of the imported certificate with this ARN.
+/// Returns the ID of the certificate with this ARN.
 pub(crate) fn certificate_id(view: &View<'_>, arn: &str) -> Result<String, Error> {
     let certificate =
         Certificate::id_in(view.scope(), arn).map(|id| view.get::<Certificate>(id)).transpose()?;
     certificate.flatten().map(|certificate| certificate.value.uuid).ok_or_else(|| {
-        let message = format!("Certificate '{arn:.256}' not found. Import it with ACM's ImportCertificate.");
+        let message = format!("Certificate '{arn:.256}' not found. Request or import it with ACM.");
         Error::new(code::CERTIFICATE_NOT_FOUND, message)
     })
+}
+
+/// Sets a listener's default certificate. A pending one cannot replace one that clients accept.
+pub(crate) fn set_default_certificate(
+    view: &View<'_>,
+    listener: &mut Listener,
+    arn: &str,
+) -> Result<(), Error> {
+    let id = certificate_id(view, arn)?;
+    let is_pending =
+        |id: &str| view.get::<Certificate>(id).map(|found| found.is_none_or(|it| it.is_pending()));
+
+    if is_pending(&id)? && !is_pending(&listener.default_certificate)? {
+        let message =
+            format!("Certificate '{arn}' has not been issued yet, so it cannot replace the listener's.");
+        return Err(Error::new(code::CERTIFICATE_NOT_FOUND, message));
+    }
+    listener.default_certificate = id;
+    Ok(())
 }

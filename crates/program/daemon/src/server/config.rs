@@ -13,6 +13,7 @@ fn networks<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Str
 #[cfg(test)]
 mod reference;
 
+use super::acme::AcmeConfig;
 use super::backup::BackupConfig;
 use super::blobs::BlobsConfig;
 use super::efs::EfsConfig;
@@ -171,6 +172,9 @@ pub struct ServerConfig {
     /// Where and how Kubernetes clusters run.
     #[serde(default, skip_serializing_if = "super::logs::is_default")]
     pub kubernetes: KubernetesConfig,
+    /// The certificate authority that issues the certificates of load balancers.
+    #[serde(default, skip_serializing_if = "super::logs::is_default")]
+    pub acme: AcmeConfig,
     /// The relay through which notifications are mailed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mail: Option<MailConfig>,

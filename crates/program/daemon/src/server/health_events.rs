@@ -136,7 +136,7 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         | AlarmKind::InstanceResourcesLow
         | AlarmKind::ServiceLacksTasks
         | AlarmKind::LoadBalancerImpaired
-        | AlarmKind::ImportedCertificateExpiring
+        | AlarmKind::AcmCertificateExpiring
         | AlarmKind::OperatorCertificateExpiring
         | AlarmKind::Other => {
             return None;

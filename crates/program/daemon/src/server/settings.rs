@@ -22,9 +22,9 @@ use toml::{Table, Value};
 
 /// A file in the data directory, with which `barque restore --rehearsal` asks the master to drop `EXTERNAL_KEYS`.
 pub const REHEARSAL_MARKER: &str = "rehearsal";
-/// The settings with which a copy of the installation would delete the original's data, terminate its machines or
-/// mail its operators.
-const EXTERNAL_KEYS: [&str; 4] = ["backup", "blobs", "machines", "mail"];
+/// The settings with which a copy of the installation would delete the original's data, terminate its machines, use
+/// its ACME account or mail its operators.
+const EXTERNAL_KEYS: [&str; 5] = ["acme", "backup", "blobs", "machines", "mail"];
 
 /// The keys for which [`check_change`] can fail.
 const GUARDED_KEYS: [&str; 3] = ["account", "lost_after_ms", "region"];
@@ -300,6 +300,7 @@ impl Settings {
         barque_services::allow_api_destination_networks(operations, networks.collect());
         let networks = config.outbound_networks.iter().filter_map(|network| network.parse().ok());
         barque_services::allow_outbound_networks(operations, networks.collect());
+        barque_services::configure_acme(operations, config.acme.settings());
         barque_services::configure_efs(operations, config.efs.settings());
         barque_services::configure_kubernetes(operations, config.kubernetes.settings());
         barque_services::configure_mail(operations, config.mail.as_ref().and_then(|mail| mail.relay().ok()));

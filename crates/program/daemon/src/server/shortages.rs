@@ -1,7 +1,7 @@
-//! Raises the alarms about resources that run out slowly, and about services, load balancers and imported certificates.
+//! Raises the alarms about resources that run out slowly, and about services, load balancers and their certificates.
 
+use super::ServerConfig;
 use super::security::expiry_alarm;
-use super::{AWS_CERTIFICATE_EXPIRY_WARNING, ServerConfig};
 use crate::resources;
 use barque_blobs::{Blobs, OBJECTS_MAX};
 use barque_model::id::ServiceKey;
@@ -51,7 +51,7 @@ pub(super) async fn run(config: &ServerConfig, operations: &Operations, blobs: &
         alarms.set(AlarmKind::LoadBalancerImpaired, balancer);
 
         let certificate = if is_leader { expiring_certificate(operations).await } else { None };
-        alarms.set(AlarmKind::ImportedCertificateExpiring, certificate);
+        alarms.set(AlarmKind::AcmCertificateExpiring, certificate);
     }
 }
 
@@ -63,10 +63,15 @@ async fn impaired_load_balancer(operations: &Operations) -> Option<String> {
 }
 
 async fn expiring_certificate(operations: &Operations) -> Option<String> {
-    let first =
-        barque_service_kit::read(operations, Consistency::Stale, barque_services::first_certificate_expiry);
-    let (expires_at, id) = first.await.ok()??;
-    expiry_alarm(&format!("the ACM certificate {id}"), expires_at, AWS_CERTIFICATE_EXPIRY_WARNING)
+    let find = |view: &View<'_>| Ok::<_, StoreError>(barque_services::first_expiring_certificate(view));
+    let first = barque_service_kit::read(operations, Consistency::Stale, find).await.ok()??;
+
+    let expiry = expiry_alarm(
+        &format!("the ACM certificate {}", first.id),
+        first.expires_at,
+        std::time::Duration::MAX,
+    )?;
+    Some(format!("{expiry}: {}", first.advice))
 }
 
 /// Since when each service has had fewer healthy tasks than desired.

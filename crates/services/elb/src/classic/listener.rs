@@ -207,7 +207,7 @@ impl Mutation for op::SetLoadBalancerListenerSSLCertificate {
         if !listener.protocol().is_encrypted() {
             return Err(misconfigured("Only HTTPS and SSL listeners have a certificate"));
         }
-        listener.default_certificate = tls::certificate_id(tx, &input.ssl_certificate_id)?;
+        tls::set_default_certificate(tx, &mut listener, &input.ssl_certificate_id)?;
         tx.put(&listener)?;
         Ok(SetLoadBalancerListenerSSLCertificateOutput {})
     }

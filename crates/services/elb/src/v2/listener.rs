@@ -103,7 +103,7 @@ impl Settings<'_> {
             [] if !listener.default_certificate.is_empty() => {}
             [only] => {
                 let arn = only.certificate_arn.as_deref().unwrap_or_default();
-                listener.default_certificate = tls::certificate_id(view, arn)?;
+                tls::set_default_certificate(view, listener, arn)?;
             }
             _ => {
                 return Err(Error::invalid(format!(

@@ -14,7 +14,8 @@ use toml::{Table, Value};
 pub const KIND: &str = "settings:installation";
 
 /// The top-level keys that running masters take from the document.
-pub(crate) const LIVE_KEYS: [&str; 19] = [
+pub(crate) const LIVE_KEYS: [&str; 20] = [
+    "acme",
     "api_destination_networks",
     "api_rate_administrators",
     "api_rate_users",
