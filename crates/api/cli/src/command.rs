@@ -4,6 +4,7 @@ mod alarm;
 mod audit;
 mod backup;
 mod capacity;
+mod certificate;
 mod cluster;
 mod compose;
 mod console;
@@ -91,16 +92,19 @@ pub enum Command {
     /// Manage load balancers
     #[command(subcommand)]
     Lb(lb::Lb),
+    /// Show the certificates of load balancers, and why one has not been issued or renewed
+    #[command(subcommand)]
+    Certificate(certificate::Certificate),
     /// Manage task sets, the deployments of services created with --external
     #[command(subcommand)]
     Taskset(taskset::Taskset),
-    /// Manage the addresses of tasks in network mode awsvpc
+    /// Manage the addresses of tasks in network mode awsvpc, and the encryption of their traffic
     #[command(subcommand)]
     Network(network::Network),
     /// Manage security groups, which filter the traffic of tasks in network mode awsvpc
     #[command(subcommand)]
     SecurityGroup(security_group::SecurityGroup),
-    /// Show CloudWatch alarms and their history
+    /// Show CloudWatch alarms, and send health alarms to an address
     #[command(subcommand)]
     Alarm(alarm::Alarm),
     /// Show rules and schedules, with their runs and failures
@@ -192,6 +196,7 @@ impl Command {
             Self::Service(command) => command.run().await.map(success),
             Self::Compose(command) => command.run(decode).await,
             Self::Lb(command) => command.run().await.map(success),
+            Self::Certificate(command) => command.run().await.map(success),
             Self::Taskset(command) => command.run().await.map(success),
             Self::Network(command) => command.run().await.map(success),
             Self::SecurityGroup(command) => command.run().await.map(success),

@@ -3,8 +3,8 @@
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, print};
-use barque_proto::control::v1::InvokeRequest;
 use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::{GetResourceRequest, InvokeRequest};
 use serde_json::Value;
 use tonic::transport::Channel;
 
@@ -27,6 +27,13 @@ impl Invoker {
         let response = self.0.clone().invoke(request).await?.into_inner();
         serde_json::from_str(&response.output_json)
             .map_err(|_| Error::CheckFailed(format!("the response to {action} is not JSON")))
+    }
+
+    /// Returns the fields of a stored resource, as `barque get` shows them.
+    pub(crate) async fn row(&self, kind: &str, id: &str) -> Result<Value, Error> {
+        let request = GetResourceRequest { kind: kind.to_owned(), id: id.to_owned(), stale: false };
+        let resource = self.0.clone().get_resource(request).await?.into_inner().resource;
+        Ok(resource.and_then(|resource| serde_json::from_str(&resource.json).ok()).unwrap_or_default())
     }
 
     /// Returns the items in the output member `items` of all pages. `token` is the member of both input and

@@ -67,10 +67,13 @@ pub async fn publish(
     (listener, container): (u16, u16),
 ) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
     use command::lb::publish::{Ports, PublishArgs, name, url};
-    let arguments =
-        PublishArgs { publish: Some(Ports { listener, container, is_tcp: false }), health_path: None };
+    let arguments = PublishArgs {
+        publish: Some(Ports { listener, container, is_tcp: false }),
+        health_path: None,
+        domains: Vec::new(),
+    };
     arguments.attach(channel.clone(), request).await?;
-    let (url, problem) = url(channel, &name(&request.cluster, &request.name), true).await?;
+    let (url, problem) = url(channel, &name(&request.cluster, &request.name), &[], true).await?;
     problem.map_or(Ok(url), |problem| Err(problem.into()))
 }
 

@@ -15,6 +15,8 @@ const GRACE_PERIOD_S: u32 = 300;
 pub enum Reference {
     /// The image that is built for a service, by the service's name.
     Image(String),
+    /// The ARN of a load balancer, by its name.
+    LoadBalancer(String),
     /// The `valueFrom` of a secret, by its name.
     Secret(String),
     /// The ID of a security group, by its name.
@@ -40,6 +42,7 @@ impl Resolved {
     pub fn get(&self, reference: &Reference) -> String {
         let (kind, name) = match reference {
             Reference::Image(name) => ("Image", name),
+            Reference::LoadBalancer(name) => ("LoadBalancer", name),
             Reference::Secret(name) => ("Secret", name),
             Reference::SecurityGroup(name) => ("SecurityGroup", name),
             Reference::TargetGroup(name) => ("TargetGroup", name),

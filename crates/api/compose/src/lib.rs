@@ -7,7 +7,7 @@
 //! ```
 //!
 //! # Invariants
-//! - Every key is translated, or reported with its file and line. Only `x-` keys and keys that have no effect under
+//! - Every key is translated, or reported with its file and line. Only unknown `x-` keys and keys that have no effect under
 //!   Docker Compose either are skipped.
 //! - A project with an error is never returned, and one run reports all its errors.
 //! - The result depends only on the [`Options`] and the files. The same input gives the same documents.
@@ -38,7 +38,7 @@ pub use names::{
 };
 pub use one_off::OneOff;
 pub use project::{
-    Build, Condition, Mode, Network, NetworkMode, Port, Project, Protocol, Service, Storage, Volume,
+    Build, Condition, Mode, Network, NetworkMode, Port, Project, Protocol, Service, Site, Storage, Volume,
 };
 
 use diagnostic::Report;

@@ -90,6 +90,12 @@ impl Names {
         self.elb_name(&self.project, "")
     }
 
+    /// Returns the name of the load balancer of the project's sites.
+    #[must_use]
+    pub fn site_load_balancer(&self) -> String {
+        self.elb_name(&self.project, "sites")
+    }
+
     /// Returns whether one of the project's target groups can have this name.
     #[must_use]
     pub fn could_name_target_group(&self, name: &str) -> bool {

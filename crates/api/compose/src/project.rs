@@ -178,6 +178,17 @@ pub struct Port {
     pub health_port: Option<u16>,
     /// The name of the target group, which changes whenever one of its settings does.
     pub target_group: String,
+    /// Set if the port is served over HTTPS by the load balancer of the project's sites.
+    pub site: Option<Site>,
+}
+
+/// The key `x-barque-site` of a service.
+#[derive(Debug, Clone)]
+pub struct Site {
+    /// The domain names, in lower case.
+    pub domains: BTreeSet<String>,
+    /// The path of the load balancer's health check.
+    pub health_path: Option<String>,
 }
 
 /// The protocol of a published port.

@@ -12,6 +12,7 @@ mod networks;
 mod ports;
 mod resources;
 mod restart;
+mod site;
 mod units;
 mod volumes;
 
@@ -134,6 +135,8 @@ impl Translator<'_> {
         self.deploy(&mut node, deploy, &mut service);
         self.networks(&mut node, &mut service);
         self.ports(&mut node, &mut service);
+        self.site(&mut node, &mut service);
+        ports::allow_many(&mut service);
         for (key, alternative) in ALTERNATIVES {
             if let Some(child) = node.take(key) {
                 self.report.error(&child, alternative);
@@ -146,6 +149,7 @@ impl Translator<'_> {
     /// Drops the resources that no selected service uses, and checks what concerns several services.
     fn finish(mut self, services: Vec<Service>) -> Project {
         ports::check_conflicts(&services, self.report);
+        site::check_conflicts(&services, self.report);
         let project = &mut self.project;
         project.networks.retain(|name, _| services.iter().any(|it| it.networks.contains(name)));
         project.volumes.retain(|name, _| {

@@ -1,5 +1,7 @@
 //! `barque alarm`.
 
+mod notify;
+
 use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::invoke::{Invoker, print_document, text, timestamp_ms};
@@ -11,7 +13,7 @@ use serde_json::{Value, json};
 const HISTORY_ITEMS: u32 = 20;
 const ALARM_TYPES: [&str; 2] = ["MetricAlarm", "CompositeAlarm"];
 
-/// Show CloudWatch alarms.
+/// Show CloudWatch alarms, and send health alarms to an address.
 #[derive(Debug, Subcommand)]
 pub enum Alarm {
     /// List alarms with their states and conditions
@@ -26,14 +28,27 @@ pub enum Alarm {
         #[command(flatten)]
         scope: CommonArgs,
     },
+    /// Send all of Barque's health alarms to an address, beginning with a test message; without one, list the addresses
+    Notify {
+        /// Mail address, or HTTP or HTTPS URL
+        address: Option<String>,
+        /// Stop sending alarms to the address
+        #[arg(long, requires = "address")]
+        remove: bool,
+        #[command(flatten)]
+        scope: CommonArgs,
+    },
 }
 
 impl Alarm {
     pub(super) async fn run(self) -> Result<(), Error> {
-        let (Self::Ls { scope } | Self::Show { scope, .. }) = &self;
+        let (Self::Ls { scope } | Self::Show { scope, .. } | Self::Notify { scope, .. }) = &self;
         let invoker = Invoker::connect(&scope.target).await?;
         let output = scope.output;
         match self {
+            Self::Notify { address, remove, .. } => {
+                notify::run(&invoker, address.as_deref(), remove, output).await
+            }
             Self::Ls { .. } => {
                 let alarms = describe(&invoker, json!({"MaxRecords": 100})).await?;
                 print_document(output, &json!({"alarms": alarms}), |_| render_table(&alarms))

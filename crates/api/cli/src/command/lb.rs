@@ -3,6 +3,7 @@
 pub(super) mod balancer;
 pub(crate) mod publish;
 mod show;
+pub(super) mod site;
 pub(super) mod unpublish;
 
 use super::scope::CommonArgs;

@@ -301,7 +301,7 @@ async fn create(
     let mut client = ServicesClient::new(channel.clone());
     let cluster = &one.scope.cluster;
     let name = &one.service;
-    if publishing.publish.is_none() {
+    if !publishing.is_set() {
         let view = client.create_service(request).await?.into_inner().service;
         return finish(&mut client, one, view, waiting).await;
     }
@@ -338,9 +338,9 @@ async fn create(
     }
     finish(&mut client, one, created?.into_inner().service, waiting).await?;
     let is_json = one.scope.output.is_json();
-    let (url, problem) = publish::url(channel, &publish::name(cluster, name), is_json).await?;
-    if let Some(problem) = problem {
-        let message = format!("the load balancer is not active: {problem}");
+    let (url, problem) =
+        publish::url(channel, &publish::name(cluster, name), &publishing.domains, is_json).await?;
+    if let Some(message) = problem {
         if waiting.wait {
             return Err(Error::NotReached(message));
         }

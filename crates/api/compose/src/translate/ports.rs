@@ -58,9 +58,6 @@ impl Translator<'_> {
             port.target_group = names.elb_name(&names.service(&service.name), &identity.to_string());
             port.health_port = health_port;
         }
-        if ports.iter().map(|port| &port.target_group).collect::<BTreeSet<_>>().len() > TARGET_GROUPS_MAX {
-            service.set_label(MANY_PORTS_LABEL, &true);
-        }
         service.ports = ports;
     }
 
@@ -113,6 +110,7 @@ impl Translator<'_> {
             is_loopback,
             health_port: None,
             target_group: String::new(),
+            site: None,
         };
         Some(numbers.into_iter().zip(targets).map(port).collect())
     }
@@ -147,10 +145,19 @@ impl Translator<'_> {
     }
 }
 
+/// Lifts ECS's limit on target groups for a service that exceeds it.
+pub(super) fn allow_many(service: &mut Service) {
+    if service.ports.iter().map(|port| &port.target_group).collect::<BTreeSet<_>>().len() > TARGET_GROUPS_MAX
+    {
+        service.set_label(MANY_PORTS_LABEL, &true);
+    }
+}
+
 /// Checks that the load balancer can have a listener for every port.
 pub(super) fn check_conflicts(services: &[Service], report: &mut Report) {
     let mut listeners = BTreeMap::new();
-    for (service, port) in services.iter().flat_map(|it| it.ports.iter().map(move |port| (it, port))) {
+    let ports = services.iter().flat_map(|it| it.ports.iter().map(move |port| (it, port)));
+    for (service, port) in ports.filter(|(_, port)| port.site.is_none()) {
         let message = match listeners.insert(port.published, &port.location) {
             Some(other) => format!("port {} is also published at {other}", port.published),
             None if listeners.len() == LISTENERS_MAX + 1 => {

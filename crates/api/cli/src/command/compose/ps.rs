@@ -4,6 +4,7 @@ use super::session::Session;
 use super::status::{self, Status};
 use super::{balancer, jobs, services};
 use crate::command::lb::items;
+use crate::command::lb::site::HTTPS_PORT;
 use crate::error::Error;
 use crate::invoke::{print_document, text};
 use crate::output::{Output, table};
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) async fn print(session: &Session, output: Output) -> Result<(), Error> {
     let deployed = services::list(session).await?;
     let (host, published) = balancer::published(session).await?;
+    let routes = balancer::routes(session).await?;
     let mut rows = BTreeMap::new();
     // Tasks outlast `down`, but the family's revisions do not.
     for (name, run) in last_runs(session).await? {
@@ -29,7 +31,14 @@ pub(super) async fn print(session: &Session, output: Output) -> Result<(), Error
     for (name, service) in &deployed {
         let entries = items(&service.service["loadBalancers"]).flat_map(|entry| {
             let own = published.iter().filter(|(group, _)| entry["targetGroupArn"] == *group);
-            own.map(|(_, port)| json!({"host": host, "port": port, "containerPort": entry["containerPort"]}))
+            let sites =
+                routes.iter().filter(|route| route.target_groups.contains(&text(&entry["targetGroupArn"])));
+            let domains = sites.flat_map(|route| &route.domains).map(|domain| (domain, HTTPS_PORT.into()));
+
+            let addresses = own.map(|(_, port)| (&host, *port)).chain(domains);
+            addresses.map(
+                |(host, port)| json!({"host": host, "port": port, "containerPort": entry["containerPort"]}),
+            )
         });
         let mode = if service.service["schedulingStrategy"] == "DAEMON" { "global" } else { "replicated" };
         let status = status::of_service(session, name, &service.definition).await?;
@@ -45,7 +54,10 @@ pub(super) async fn print(session: &Session, output: Output) -> Result<(), Error
                 tasks,
                 list(&row["instances"]),
                 items(&row["ports"])
-                    .map(|it| format!("{}->{}", it["port"], it["containerPort"]))
+                    .map(|it| match it["host"] == host {
+                        true => format!("{}->{}", it["port"], it["containerPort"]),
+                        false => format!("https://{}->{}", text(&it["host"]), it["containerPort"]),
+                    })
                     .collect::<Vec<_>>()
                     .join(","),
                 text(&row["status"]),

@@ -54,6 +54,16 @@ impl Node {
     }
 }
 
+/// Returns a sentence with the addresses to which the domains of a load balancer must resolve.
+pub(crate) fn describe_addresses(nodes: &[Node]) -> String {
+    let addresses = Vec::from_iter(nodes.iter().map(Node::describe_addresses));
+    if addresses.is_empty() {
+        String::new()
+    } else {
+        format!("The load balancer's addresses are {}.", addresses.join(", "))
+    }
+}
+
 impl Balancer {
     pub(crate) fn from_v2(described: &Value) -> Self {
         Self {

@@ -1,9 +1,11 @@
-//! `barque service create --publish`: creates a load balancer for one port of a service.
+//! `barque service create --publish` and `--domain`: creates a load balancer for one port of a service.
 //!
 //! Every step succeeds if its resource already exists, so an interrupted command can be repeated.
 
-use super::balancer::Balancer;
+use super::balancer::{Balancer, describe_addresses};
+use super::site::{self, Route, Sites};
 use super::{elb, items, unpublish};
+use crate::command::certificate;
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
 use crate::wait::{self, Progress};
@@ -13,7 +15,7 @@ use barque_elb_client::{
 use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
 use barque_proto::control::v1::{CreateServiceRequest, GetTaskDefinitionRequest};
 use barque_proto::types::v1::{AdvancedConfiguration, LoadBalancer, Routing, TargetGroup, target_group};
-use clap::Args;
+use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -32,12 +34,17 @@ const ACTIVE_TIMEOUT_S: u64 = 15;
 
 /// The options that publish a service.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("exposure").multiple(true).conflicts_with("external")))]
 pub struct PublishArgs {
     /// Create a load balancer that forwards HTTP, or with /tcp any TCP connection, and print its URL
-    #[arg(long, value_name = "PORT:CONTAINER_PORT[/tcp]", value_parser = parse_ports, conflicts_with = "external")]
+    #[arg(long, value_name = "PORT:CONTAINER_PORT[/tcp]", value_parser = parse_ports, group = "exposure")]
     pub(crate) publish: Option<Ports>,
+    /// Serve this domain over HTTPS, with a certificate that renews itself and a redirect from HTTP; may be repeated.
+    /// It reaches the container port of --publish, or else the first port mapping
+    #[arg(long = "domain", value_name = "NAME", value_parser = parse_domain, group = "exposure")]
+    pub(crate) domains: Vec<String>,
     /// Path that must return a status from 200 to 399 on a healthy task [default: /, with any status below 500]
-    #[arg(long, value_name = "PATH", requires = "publish")]
+    #[arg(long, value_name = "PATH", requires = "exposure")]
     pub(crate) health_path: Option<String>,
 }
 
@@ -56,6 +63,15 @@ fn parse_ports(value: &str) -> Result<Ports, Error> {
         (Ok(listener @ 1..), Ok(container @ 1..)) => Ok(Ports { listener, container, is_tcp }),
         _ => Err(Error::Input("expected two ports, such as 80:8080 or 5432:5432/tcp".into())),
     }
+}
+
+fn parse_domain(value: &str) -> Result<String, Error> {
+    if value.contains([':', '/']) {
+        return Err(Error::Input(
+            "expected a domain name without a scheme or a port, such as example.com".into(),
+        ));
+    }
+    Ok(value.trim_end_matches('.').to_ascii_lowercase())
 }
 
 /// Returns the name of a service's load balancer and target group: the service's own if it is valid and unambiguous.
@@ -77,23 +93,48 @@ struct Publisher<'a> {
     tags: Value,
     ports: Ports,
     health_path: Option<&'a str>,
+    domains: &'a [String],
 }
 
 impl PublishArgs {
+    pub(crate) const fn is_set(&self) -> bool {
+        self.publish.is_some() || !self.domains.is_empty()
+    }
+
+    fn check_site(&self) -> Result<(), Error> {
+        let is_for_site = |ports: Ports| {
+            !ports.is_tcp && (site::PORTS.contains(&ports.listener) || ports.listener == ports.container)
+        };
+        if !self.domains.is_empty() && !self.publish.is_none_or(is_for_site) {
+            return Err(Error::Input(
+                "--domain serves HTTP on ports 80 and 443: give --publish only the container port".into(),
+            ));
+        }
+        if self.domains.len() > site::DOMAINS_MAX {
+            return Err(Error::Input(format!("a service can have at most {} domains", site::DOMAINS_MAX)));
+        }
+        Ok(())
+    }
+
     /// Creates the load balancer and adds it to `request`, which must name its cluster.
     pub(crate) async fn attach(
         &self,
         channel: Channel,
         request: &mut CreateServiceRequest,
     ) -> Result<(), Error> {
-        let Some(ports) = self.publish else { return Ok(()) };
-        let (container_name, is_awsvpc) = find_container(channel.clone(), request, ports.container).await?;
+        self.check_site()?;
+        let wanted_port = self.publish.map(|ports| ports.container);
+        let (container_name, container, is_awsvpc) =
+            find_container(channel.clone(), request, wanted_port).await?;
+        let ports = self.publish.unwrap_or(Ports { listener: site::HTTPS_PORT, container, is_tcp: false });
+
         let publisher = Publisher {
             invoker: Invoker::new(channel),
             name: name(&request.cluster, &request.name),
             tags: json!([{"Key": OWNER_TAG, "Value": format!("{}/{}", request.cluster, request.name)}]),
             ports,
             health_path: self.health_path.as_deref(),
+            domains: &self.domains,
         };
         let balancer = LoadBalancer { container_name, ..publisher.create(request, is_awsvpc).await? };
         request.routing = Some(Routing { load_balancers: vec![balancer], ..Routing::default() });
@@ -102,23 +143,28 @@ impl PublishArgs {
     }
 }
 
-/// Returns the container that has the port, and whether tasks have their own interface.
+/// Returns the container that has the port or else the first TCP port, that port, and whether tasks have their own interface.
 async fn find_container(
     channel: Channel,
     request: &CreateServiceRequest,
-    port: u16,
-) -> Result<(String, bool), Error> {
+    port: Option<u16>,
+) -> Result<(String, u16, bool), Error> {
     let task_definition = request.task_definition.clone();
     let mut client = TaskDefinitionsClient::new(channel);
     let found =
         client.get_task_definition(GetTaskDefinitionRequest { task_definition, stale: false }).await?;
     let spec = found.into_inner().task_definition.and_then(|definition| definition.spec).unwrap_or_default();
-    let mut containers = spec.containers.into_iter();
-    let container =
-        containers.find(|it| it.port_mappings.iter().any(|it| it.container_port == u32::from(port)));
-    let missing =
-        || Error::Input(format!("no container of {} has a mapping for port {port}", request.task_definition));
-    Ok((container.ok_or_else(missing)?.name, spec.network_mode == "awsvpc"))
+
+    for container in spec.containers {
+        let mappings = container.port_mappings.iter().filter(|mapping| mapping.protocol != "udp");
+        let mut numbers = mappings.filter_map(|mapping| u16::try_from(mapping.container_port).ok());
+        if let Some(number) = numbers.find(|number| port.map_or(*number > 0, |port| port == *number)) {
+            return Ok((container.name, number, spec.network_mode == "awsvpc"));
+        }
+    }
+
+    let port = port.map_or("a TCP port".to_owned(), |port| format!("port {port}"));
+    Err(Error::Input(format!("no container of {} has a mapping for {port}", request.task_definition)))
 }
 
 impl Publisher<'_> {
@@ -156,7 +202,11 @@ impl Publisher<'_> {
         };
 
         let groups = std::iter::once(primary.clone()).chain(alternate.clone()).collect();
-        let rule = self.create_listener(&arn, groups).await?;
+        let rule = if self.domains.is_empty() {
+            self.create_listener(&arn, groups).await?
+        } else {
+            self.create_site(&arn, groups).await?
+        };
         Ok(LoadBalancer {
             group: Some(TargetGroup { kind: Some(target_group::Kind::Arn(primary)) }),
             container_port: self.ports.container.into(),
@@ -195,7 +245,11 @@ impl Publisher<'_> {
             "InvalidGroup.Duplicate",
         )?;
         let id = self.find_security_group(vpc, &name).await?;
-        self.allow(&id, self.ports.listener, json!({"IpRanges": [{"CidrIp": "0.0.0.0/0"}]})).await?;
+        for port in
+            if self.domains.is_empty() { std::slice::from_ref(&self.ports.listener) } else { &site::PORTS }
+        {
+            self.allow(&id, *port, json!({"IpRanges": [{"CidrIp": "0.0.0.0/0"}]})).await?;
+        }
         Ok(id)
     }
 
@@ -216,12 +270,8 @@ impl Publisher<'_> {
     }
 
     async fn create_target_group(&self, name: String, vpc: &str, is_awsvpc: bool) -> Result<String, Error> {
-        let mut health_check = HealthCheck::TCP;
-        if !self.ports.is_tcp || self.health_path.is_some() {
-            health_check.protocol = Protocol::Http;
-            health_check.path = Some(self.health_path.unwrap_or("/"));
-            health_check.http_code = Some(if self.health_path.is_some() { "200-399" } else { "200-499" });
-        }
+        let speaks_http = !self.ports.is_tcp || self.health_path.is_some();
+        let health_check = if speaks_http { site::health_check(self.health_path) } else { HealthCheck::TCP };
         let group = TargetGroupSpec {
             name: &name,
             protocol: self.protocol(),
@@ -258,6 +308,16 @@ impl Publisher<'_> {
             .unwrap_or_default())
     }
 
+    /// Returns the ARN of the rule through which deployments shift traffic.
+    async fn create_site(&self, balancer: &str, target_groups: Vec<String>) -> Result<String, Error> {
+        let invoker = &self.invoker;
+        let route = Route { domains: self.domains.iter().cloned().collect(), target_groups };
+        let change = async |_, action: &str, input| invoker.call(action, input).await;
+
+        Sites::read(invoker, balancer).await?.put(invoker, &[route], &change).await?;
+        Ok(Sites::read(invoker, balancer).await?.first_rule())
+    }
+
     async fn elb(&self, operation: &str, input: Value) -> Result<Value, Error> {
         self.invoker.call(&elb(operation), input).await
     }
@@ -267,10 +327,11 @@ impl Publisher<'_> {
     }
 }
 
-/// Returns the URL of a load balancer, and why it does not serve if it has not become active in time.
+/// Returns the URL of a load balancer or of its sites, and why it does not serve if it has not begun to in time.
 pub(crate) async fn url(
     channel: Channel,
     name: &str,
+    domains: &[String],
     is_quiet: bool,
 ) -> Result<(String, Option<String>), Error> {
     let invoker = Invoker::new(channel.clone());
@@ -289,11 +350,18 @@ pub(crate) async fn url(
     {
         return Err(error);
     }
-    let urls = balancer.urls(&invoker, &balancer.nodes(channel).await?).await?;
-    Ok((
-        urls.into_iter().next().unwrap_or_default(),
-        Some(balancer.reason).filter(|reason| !reason.is_empty()),
-    ))
+
+    let nodes = balancer.nodes(channel).await?;
+    let inactive = (!balancer.reason.is_empty())
+        .then(|| format!("the load balancer is not active: {}", balancer.reason));
+    if domains.is_empty() {
+        return Ok((balancer.urls(&invoker, &nodes).await?.into_iter().next().unwrap_or_default(), inactive));
+    }
+
+    let urls = Vec::from_iter(domains.iter().map(|domain| format!("https://{domain}/")));
+    let pending = certificate::wait_for_sites(&invoker, &domains.iter().collect(), is_quiet).await?;
+    let pending = pending.map(|problem| format!("{problem} {}", describe_addresses(&nodes)));
+    Ok((urls.join("\n"), inactive.or(pending)))
 }
 
 #[cfg(test)]

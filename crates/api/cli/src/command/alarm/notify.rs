@@ -1,0 +1,102 @@
+//! `barque alarm notify`: the subscriptions of the topic that receives Barque's health alarms.
+
+use crate::error::Error;
+use crate::invoke::{Invoker, print_document, text};
+use crate::output::{Output, table};
+use crate::wait::{self, Progress};
+use serde_json::{Value, json};
+
+const TOPIC: &str = "barque-health";
+/// The tag with which a topic receives the health alarms.
+const TAG: &str = "barque:health-alarms";
+const LAST_SUCCESS_AT: &str = "barque:LastSuccessAt";
+const LAST_FAILURE_AT: &str = "barque:LastFailureAt";
+const LAST_FAILURE: &str = "barque:LastFailure";
+/// Longer than the masters wait for a mail relay.
+const DELIVERY_TIMEOUT_S: u64 = 45;
+
+pub(super) async fn run(
+    invoker: &Invoker,
+    address: Option<&str>,
+    removes: bool,
+    output: Output,
+) -> Result<(), Error> {
+    match address {
+        Some(address) if removes => unsubscribe(invoker, address).await?,
+        Some(address) => subscribe(invoker, address, output.is_json()).await?,
+        None => {}
+    }
+
+    let subscriptions = list(invoker).await?;
+    print_document(output, &json!({"subscriptions": subscriptions}), |_| {
+        let rows = subscriptions.iter().map(|attributes| {
+            let has_failed = text(&attributes[LAST_FAILURE_AT]) > text(&attributes[LAST_SUCCESS_AT]);
+            let problem = if has_failed { text(&attributes[LAST_FAILURE]) } else { String::new() };
+            vec![text(&attributes["Endpoint"]), text(&attributes[LAST_SUCCESS_AT]), problem]
+        });
+        table(&["address", "last delivery", "problem"], rows)
+    })
+}
+
+async fn attributes(invoker: &Invoker, arn: &Value) -> Result<Value, Error> {
+    let mut described =
+        invoker.call("sns:GetSubscriptionAttributes", json!({"SubscriptionArn": arn})).await?;
+    Ok(described["Attributes"].take())
+}
+
+/// Returns the attributes of the topic's confirmed subscriptions.
+async fn list(invoker: &Invoker) -> Result<Vec<Value>, Error> {
+    let mut found = Vec::new();
+    for subscription in
+        invoker.list("sns:ListSubscriptions", json!({}), ("Subscriptions", "NextToken")).await?
+    {
+        let arn = &subscription["SubscriptionArn"];
+        if text(arn).split(':').nth(5) == Some(TOPIC) {
+            found.push(attributes(invoker, arn).await?);
+        }
+    }
+    Ok(found)
+}
+
+/// Subscribes an address without a confirmation, and waits for the outcome of its first message.
+async fn subscribe(invoker: &Invoker, address: &str, is_quiet: bool) -> Result<(), Error> {
+    let before = list(invoker).await?;
+    let topic = invoker.call("sns:CreateTopic", json!({"Name": TOPIC})).await?["TopicArn"].take();
+    invoker
+        .call("sns:TagResource", json!({"ResourceArn": topic, "Tags": [{"Key": TAG, "Value": "true"}]}))
+        .await?;
+
+    let protocol = address.split_once("://").map_or("email", |(scheme, _)| scheme);
+    let input = json!({"TopicArn": topic, "Protocol": protocol, "Endpoint": address, "Attributes": {"barque:Confirmed": "true"}});
+    let arn = invoker.call("sns:Subscribe", input).await?["SubscriptionArn"].take();
+    let before = before.into_iter().find(|old| old["SubscriptionArn"] == arn).unwrap_or_default();
+
+    wait::until(DELIVERY_TIMEOUT_S, is_quiet, async || {
+        let now = attributes(invoker, &arn).await?;
+        if now[LAST_SUCCESS_AT] != before[LAST_SUCCESS_AT] {
+            return Ok(Progress::Reached(()));
+        }
+        if now[LAST_FAILURE_AT] != before[LAST_FAILURE_AT] {
+            return Err(Error::NotReached(format!(
+                "the address is subscribed, but the test message was not delivered: {} Correct that, and repeat this command.",
+                text(&now[LAST_FAILURE])
+            )));
+        }
+        Ok(Progress::NotYet("sending a test message".to_owned()))
+    })
+    .await
+}
+
+async fn unsubscribe(invoker: &Invoker, address: &str) -> Result<(), Error> {
+    let subscription = list(invoker).await?.into_iter().find(|attributes| attributes["Endpoint"] == address);
+    let subscription = subscription.ok_or_else(|| {
+        Error::Input(format!(
+            "{address} does not receive health alarms: `barque alarm notify` lists the addresses"
+        ))
+    })?;
+
+    invoker
+        .call("sns:Unsubscribe", json!({"SubscriptionArn": subscription["SubscriptionArn"]}))
+        .await
+        .map(drop)
+}
