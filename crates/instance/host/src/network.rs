@@ -30,6 +30,7 @@ mod namespace;
 mod nat;
 mod outbound;
 mod overlay;
+mod raw_netlink;
 pub(crate) mod redirect;
 mod router;
 mod switch;

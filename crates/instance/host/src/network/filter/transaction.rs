@@ -31,7 +31,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{CStr, CString};
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::time::Duration;
 
 use barque_runtime::{Protocol, Traffic, TrafficPeer};
 use netlink_bindings::builtin::Nlmsghdr;
@@ -41,12 +40,12 @@ use netlink_bindings::nftables::{
 };
 use netlink_bindings::traits::Pusher;
 use netlink_bindings::utils::push_header;
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
-};
-use nix::sys::time::{TimeVal, TimeValLike};
+use nix::sys::socket::{MsgFlags, SockProtocol, recv};
 
 use super::ruleset::Rule;
+use crate::network::raw_netlink::{
+    self, ACKNOWLEDGE, MESSAGE_ERROR, RECEIVE_BYTES, aligned_length, code, messages,
+};
 
 /// `NFPROTO_INET`, `NFPROTO_IPV4` and `NFPROTO_BRIDGE`.
 const INET: u8 = 1;
@@ -67,13 +66,6 @@ const ELEMENTS_MAX: usize = 256;
 /// does.
 const LOOKUP_SOURCE: u16 = 2;
 const LOOKUP_TARGET: u16 = 3;
-/// `NLM_F_ACK`, `NLMSG_ERROR` and `NLMSG_DONE`.
-const ACKNOWLEDGE: u16 = 4;
-const MESSAGE_ERROR: u16 = 2;
-const MESSAGE_DONE: u16 = 3;
-/// Timeout for the kernel's response, which is normally immediate.
-const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
-const RECEIVE_BYTES: usize = 64 << 10;
 
 /// Locations of header fields in frames and packets.
 const MAC_SOURCE: Field = Field { base: PayloadBase::LinkLayerHeader, offset: 6, length: 6 };
@@ -609,43 +601,13 @@ fn acknowledge_only(messages: &mut [u8], number: u32) {
     }
 }
 
-/// Sends messages to the kernel and returns the socket on which it responds.
+/// Sends messages to netfilter and returns the socket on which it responds.
 fn send_messages(messages: &[u8]) -> io::Result<OwnedFd> {
-    let kind = SockType::Raw;
-    let protocol = SockProtocol::NetlinkNetFilter;
-    let socket = socket(AddressFamily::Netlink, kind, SockFlag::SOCK_CLOEXEC, protocol)?;
-    setsockopt(&socket, sockopt::SndBufForce, &(messages.len() + RECEIVE_BYTES))?;
-    let timeout = TimeVal::seconds(i64::try_from(RECEIVE_TIMEOUT.as_secs()).unwrap_or_default());
-    setsockopt(&socket, sockopt::ReceiveTimeout, &timeout)?;
-    send(socket.as_raw_fd(), messages, MsgFlags::empty())?;
-    Ok(socket)
+    raw_netlink::send_messages(SockProtocol::NetlinkNetFilter, messages)
 }
 
 /// Returns the sequence number and error code (0 for success) of each acknowledgement.
 fn acks(received: &[u8]) -> Vec<(u32, i32)> {
     let answers = messages(received).into_iter().filter(|(kind, ..)| *kind == MESSAGE_ERROR);
     answers.map(|(_, number, payload)| (number, code(payload))).collect()
-}
-
-/// Returns the error code at the start of an acknowledgement, or 0.
-fn code(payload: &[u8]) -> i32 {
-    payload.first_chunk().map_or(0, |code| i32::from_ne_bytes(*code))
-}
-
-/// Splits received bytes into messages, as (type, sequence number, payload).
-fn messages(received: &[u8]) -> Vec<(u16, u32, &[u8])> {
-    let mut messages = Vec::new();
-    let mut rest = received;
-    while let Some(header) = rest.get(..size_of::<Nlmsghdr>()) {
-        let Nlmsghdr { len, r#type, seq, .. } = *Nlmsghdr::from_slice(header);
-        let (message, remainder) = rest.split_at(aligned_length(len).min(rest.len()));
-        messages.push((r#type, seq, message.get(header.len()..).unwrap_or_default()));
-        rest = remainder;
-    }
-    messages
-}
-
-/// Returns the length of a message including its alignment padding.
-fn aligned_length(length: u32) -> usize {
-    (length as usize).next_multiple_of(4).max(size_of::<Nlmsghdr>())
 }

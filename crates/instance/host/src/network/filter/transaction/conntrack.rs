@@ -7,8 +7,8 @@ use std::os::fd::AsRawFd;
 use netlink_bindings::utils::{find_attr, push_header_type};
 use nix::sys::socket::{MsgFlags, send};
 
-use super::inspect::receive;
 use super::{ACKNOWLEDGE, INET4, send_messages};
+use crate::network::raw_netlink::receive;
 
 /// `IPCTNL_MSG_CT_GET` and `IPCTNL_MSG_CT_DELETE` of the conntrack subsystem.
 const GET: u16 = 0x101;

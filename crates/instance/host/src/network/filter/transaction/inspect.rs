@@ -2,19 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::os::fd::{AsRawFd, OwnedFd};
 
 use netlink_bindings::nftables::{Chained, Request};
 use netlink_bindings::utils::{chop_header, find_attr};
-use nix::sys::socket::{MsgFlags, recv};
 
-use super::{
-    INET4, MESSAGE_DONE, MESSAGE_ERROR, RECEIVE_BYTES, Transaction, c_string, code, header, messages,
-    send_messages,
-};
+use super::{INET4, Transaction, c_string, header, send_messages};
+use crate::network::raw_netlink::receive;
 
-/// Size of the `nfgenmsg` header, which precedes the attributes of every message.
-const HEADER_BYTES: usize = 4;
 const NFTA_TABLE_FLAGS: u16 = 2;
 const NFT_TABLE_F_DORMANT: u32 = 1;
 pub(super) const NFTA_RULE_CHAIN: u16 = 2;
@@ -106,24 +100,5 @@ pub(super) fn query(encode: impl FnOnce(Request<'_>)) -> io::Result<Vec<Vec<u8>>
     match receive(&socket, |reply| replies.push(reply.to_vec())) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         received => received.map(|()| replies),
-    }
-}
-
-/// Passes the attributes of each reply to `handle`, until the kernel has completed the request.
-pub(super) fn receive(socket: &OwnedFd, mut handle: impl FnMut(&[u8])) -> io::Result<()> {
-    let mut buffer = vec![0; RECEIVE_BYTES];
-    loop {
-        let received = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
-        for (kind, _, payload) in messages(buffer.get(..received).unwrap_or_default()) {
-            if kind != MESSAGE_DONE && kind != MESSAGE_ERROR {
-                handle(payload.get(HEADER_BYTES..).unwrap_or_default());
-                continue;
-            }
-            return if code(payload) == 0 {
-                Ok(())
-            } else {
-                Err(io::Error::from_raw_os_error(-code(payload)))
-            };
-        }
     }
 }
