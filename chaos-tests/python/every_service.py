@@ -32,6 +32,12 @@ def check(service):
     return run
 
 
+@check("sns")
+def _(sns):
+    arn = sns.create_topic(Name=NAME, Attributes={"DisplayName": "Sample"})["TopicArn"]
+    assert sns.get_topic_attributes(TopicArn=arn)["Attributes"]["DisplayName"] == "Sample"
+
+
 @check("iam")
 def role(iam):
     services = [f"{name}.amazonaws.com" for name in ("eks", "lambda", "scheduler")]

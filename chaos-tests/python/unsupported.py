@@ -19,7 +19,7 @@ for service, *case in [
     ("ssm", "list_documents", "ListDocuments", "UnknownOperationException"),
     ("sqs", "list_queues", "ListQueues", "UnknownOperationException"),
     ("sts", "get_session_token", "GetSessionToken", "InvalidAction"),
-    ("sns", "list_topics", "ListTopics", "InvalidAction"),
+    ("rds", "describe_db_instances", "DescribeDBInstances", "InvalidAction"),
     ("ec2", "describe_hosts", "DescribeHosts", "UnsupportedOperation"),
     ("batch", "describe_job_queues", "POST /v1/describejobqueues", "UnknownOperationException"),
     ("route53", "list_hosted_zones", "GET /2013-04-01/hostedzone", "InvalidAction"),

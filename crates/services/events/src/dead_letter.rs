@@ -1,5 +1,7 @@
 //! Dead letters: the events that a rule's target did not receive, which go to an SNS topic instead.
 
+use barque_monitoring::alarm::history::{self, ItemType};
+use barque_monitoring::{Alarm, alarm};
 use barque_outbox::stored::Delivery;
 use barque_outbox::{Authority, Payload, Target};
 use barque_service_kit::{Resource, StoreError, Transaction};
@@ -31,8 +33,24 @@ pub(crate) fn target(
     Some(Target::topic(definition.dead_letter_arn()?, authority, &parameters))
 }
 
-/// Queues the payload of a delivery that has been given up, if its target has a topic for dead letters.
+/// Reports a delivery that has been given up: in the history of the alarm that caused it, or else on its target's topic
+/// for dead letters.
 pub(crate) fn forward(tx: &mut Transaction<'_>, delivery: &Delivery, cause: &str) -> Result<(), StoreError> {
+    if let Some(name) = delivery.source_arn.strip_prefix(&alarm::arn(tx.scope(), ""))
+        && let Some(alarm) = tx.get::<Alarm>(name)?
+    {
+        let action = &delivery.target_arn;
+        let error = &cause[..cause.floor_char_boundary(CAUSE_BYTES_MAX)];
+        let data = json!({"actionState": "Failed", "notificationResource": action, "error": error});
+        return history::add(
+            tx,
+            &alarm,
+            ItemType::Action,
+            format!("Failed to execute action {action}"),
+            &data,
+        );
+    }
+
     let owner = parse_key(&delivery.queue);
     if owner.kind != stored::Target::KIND || is_withdrawn(tx, delivery)? {
         return Ok(());

@@ -105,3 +105,21 @@ networks: {back: {internal: true}}";
     ];
     assert_eq!(fixture.diagnostics(), expected);
 }
+
+#[test]
+fn site_needs_valid_domains_of_its_own_and_free_ports() {
+    let site = "{image: i, x-barque-site: {domains: [a.example.com], port: 80}}";
+    for (other, expected) in [
+        (site, "is also a domain"),
+        ("{image: i, ports: ['443:443']}", "a site needs port 443"),
+        (
+            "{image: i, x-barque-site: {domains: ['https://b.example.com'], port: 80}}",
+            "expected a domain name",
+        ),
+        ("{image: i, x-barque-site: {domains: [b.example.com]}}", "the container's `port`"),
+    ] {
+        let fixture = Fixture::new(&format!("services:\n  a: {site}\n  b: {other}"));
+        let (project, diagnostics) = barque_compose::load(&fixture.options);
+        assert!(project.is_none() && format!("{diagnostics:?}").contains(expected), "{diagnostics:#?}");
+    }
+}

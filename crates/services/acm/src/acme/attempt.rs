@@ -113,12 +113,13 @@ impl Attempt<'_> {
 
         let names = &self.request.names;
         let results = join_all(names.iter().map(|name| check::find(self.master, &self.request, name))).await;
-        let findings: Vec<String> = results.iter().filter_map(|result| result.clone().err()).collect();
+        let findings: Vec<String> =
+            results.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())).collect();
         if !findings.is_empty() && !self.settings.skips_check {
             return Err(Failure::Check(findings));
         }
 
-        let needs_dns = |(name, result): (&String, Result<Option<&Challenge>, String>)| {
+        let needs_dns = |(name, result): (&String, Result<Option<&Challenge>, check::NotFound>)| {
             let is_in_dns = result.ok().flatten().is_some_and(|found| found.path().is_none());
             (is_in_dns || name.starts_with("*.")).then(|| name.clone())
         };

@@ -18,7 +18,7 @@ use super::root_cause;
 use crate::request::validation_record;
 
 /// How long proxies and resolvers get to learn of a challenge. It exceeds the time for which negative answers are cached.
-const PATIENCE: Duration = Duration::from_secs(8);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const ADDRESSES_MAX: usize = 16;
@@ -34,18 +34,19 @@ enum Finding {
     Missing(String),
 }
 
+/// No challenge of a name can be found. The field is a sentence with what was found instead.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct NotFound(String);
+
 /// Waits until one of the challenges of `name` can be found, and returns it. The first one is preferred.
-///
-/// # Errors
-///
-/// Returns a sentence with what was found instead.
 pub(super) async fn find<'a>(
     master: &MasterContext,
     request: &'a CertificateRequest,
     name: &str,
-) -> Result<Option<&'a Challenge>, String> {
+) -> Result<Option<&'a Challenge>, NotFound> {
     let challenges: Vec<&Challenge> = request.challenges.iter().filter(|it| it.name == name).collect();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
 
     loop {
         sleep(POLL_INTERVAL).await;
@@ -57,7 +58,7 @@ pub(super) async fn find<'a>(
             None => return Ok(None),
             Some((Finding::Found, challenge)) => return Ok(Some(challenge)),
             Some((Finding::Partial, challenge)) if is_last => return Ok(Some(challenge)),
-            Some(_) if is_last => return Err(describe(name, findings)),
+            Some(_) if is_last => return Err(NotFound(describe(name, findings))),
             Some(_) => {}
         }
     }

@@ -354,3 +354,42 @@ async fn driver_receives_the_mixed_instances_policy() {
     assert_eq!(launch.instance_type, "r5.large");
     assert!(group["LaunchTemplate"].is_null(), "{group}");
 }
+
+#[tokio::test]
+async fn hook_notifies_its_topic_with_its_role() {
+    let fleet = Fleet::start().await;
+    let master = &fleet.master;
+    tokio::spawn(crate::master::run(master.services.loops(&master.operations)));
+    barque_services::allow_api_destination_networks(&master.operations, vec!["127.0.0.0/8".parse().unwrap()]);
+    let policy = |statement: Value| json!({"Version": "2012-10-17", "Statement": statement}).to_string();
+    let trust = policy(
+        json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "autoscaling.amazonaws.com"}}),
+    );
+    let role =
+        master.ok("iam:CreateRole", json!({"RoleName": "hook", "AssumeRolePolicyDocument": trust})).await;
+    let publish = policy(json!({"Effect": "Allow", "Action": "sns:Publish", "Resource": "*"}));
+    master
+        .ok(
+            "iam:PutRolePolicy",
+            json!({"RoleName": "hook", "PolicyName": "publish", "PolicyDocument": publish}),
+        )
+        .await;
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let topic = master.ok("sns:CreateTopic", json!({"Name": "hooks"})).await["TopicArn"].take();
+    let endpoint = format!("http://{}/", listener.local_addr().unwrap());
+    let subscription = json!({"TopicArn": topic, "Protocol": "http", "Endpoint": endpoint, "Attributes": {"barque:Confirmed": "true"}});
+    master.ok("sns:Subscribe", subscription).await;
+    crate::events::webhooks::respond(&listener, "200 OK").await;
+
+    let hook = json!({"LifecycleHookName": "up", "LifecycleTransition": "autoscaling:EC2_INSTANCE_LAUNCHING",
+        "NotificationTargetARN": topic, "RoleARN": role["Role"]["Arn"]});
+    fleet.call("PutLifecycleHook", hook).await;
+    fleet.call("SetDesiredCapacity", json!({"DesiredCapacity": 1})).await;
+
+    let request = crate::events::webhooks::respond(&listener, "200 OK").await;
+    assert!(
+        request.contains("LifecycleActionToken") && request.contains("EC2_INSTANCE_LAUNCHING"),
+        "{request}"
+    );
+}

@@ -144,3 +144,10 @@ impl Elb {
         self.ok("acm:ImportCertificate", import(&params(domain))).await["CertificateArn"].clone()
     }
 }
+
+/// Lets the master accept requests for certificates. Its CA refuses all connections.
+pub(crate) fn accept_terms(master: &Master) {
+    let directory = Some("https://127.0.0.1:1/directory".to_owned());
+    let settings = barque_services::AcmeSettings { accepts_terms: true, directory, skips_check: false };
+    barque_services::configure_acme(&master.operations, settings);
+}

@@ -3,7 +3,8 @@
 mod functions;
 mod patterns;
 mod schedules;
-mod webhooks;
+mod topics;
+pub(crate) mod webhooks;
 
 use barque_model::{ClusterName, InstanceId, Resources, Verbatim};
 use barque_operations::access::{Principal, Requester};

@@ -14,7 +14,8 @@ use crate::examples::{self, Replay, WITHOUT_PERMISSION};
 use crate::master::Master;
 
 /// The writes that are too frequent for the audit trail. CloudTrail also omits them by default.
-const DATA_EVENTS: &[&str] = &["cloudwatch:PutMetricData", "events:PutEvents", "logs:PutLogEvents"];
+const DATA_EVENTS: &[&str] =
+    &["cloudwatch:PutMetricData", "events:PutEvents", "logs:PutLogEvents", "sns:Publish"];
 
 #[test]
 fn every_operation_has_example() {

@@ -20,15 +20,18 @@ const FAILING: &[(&str, &str)] = &[
     ("autoscaling:TerminateInstanceInAutoScalingGroup", "ValidationException"),
     ("ecr:DescribeImageScanFindings", "ScanNotFoundException"),
     ("iam:DeleteLoginProfile", "NoSuchEntity"),
+    ("sns:ConfirmSubscription", "InvalidParameter"),
     ("sts:AssumeRoleWithWebIdentity", "InvalidIdentityToken"),
 ];
 
 /// The actions to which the caller's policies do not apply.
-pub(crate) const WITHOUT_PERMISSION: &[&str] = &["sts:AssumeRoleWithWebIdentity", "sts:GetCallerIdentity"];
+pub(crate) const WITHOUT_PERMISSION: &[&str] =
+    &["sns:ConfirmSubscription", "sts:AssumeRoleWithWebIdentity", "sts:GetCallerIdentity"];
 
 /// Starts a master with everything that the examples need and cannot create themselves.
 async fn start() -> Master {
     let master = Master::start().await;
+    crate::elb::accept_terms(&master);
     master.register_host(1, "host-1", "red").await;
     crate::application_autoscaling::create_service(&master, 0).await;
     crate::eks::create_network(&master).await;

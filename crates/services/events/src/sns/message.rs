@@ -13,6 +13,7 @@ use super::arn;
 use crate::pattern::Pattern;
 use crate::stored::Subscription;
 
+const API_VERSION: &str = "2010-03-31";
 /// The key of the text for the protocols that have none of their own.
 pub(super) const DEFAULT: &str = "default";
 
@@ -104,13 +105,14 @@ impl Message {
         if self.is_confirmation {
             envelope["Token"] = token.into();
             envelope["SubscribeURL"] =
-                format!("{api_url}/?Action=ConfirmSubscription&TopicArn={topic_arn}&Token={token}").into();
+                format!("{api_url}/?Action=ConfirmSubscription&Version={API_VERSION}&TopicArn={topic_arn}&Token={token}").into();
             return envelope;
         }
 
         let subscription_arn = arn(master.scope(), &subscription.id());
         envelope["UnsubscribeURL"] =
-            format!("{api_url}/?Action=Unsubscribe&SubscriptionArn={subscription_arn}").into();
+            format!("{api_url}/?Action=Unsubscribe&Version={API_VERSION}&SubscriptionArn={subscription_arn}")
+                .into();
         if let Some(subject) = &self.subject {
             envelope["Subject"] = subject.as_str().into();
         }

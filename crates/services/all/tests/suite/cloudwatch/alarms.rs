@@ -269,7 +269,7 @@ async fn rejects_invalid_alarms() {
         (json!({"Statistic": null, "ExtendedStatistic": format!("p{:0>99}", 9)}), "ExtendedStatistic"),
         (math(vec![metric_query("a", "Errors"); 11].into()), "1 to 10 metrics"),
         (json!({"ComparisonOperator": "LessThanLowerThreshold"}), "anomaly detection"),
-        (json!({"OKActions": ["arn:aws:sns:us-east-1:000000000000:page"]}), "not supported"),
+        (json!({"OKActions": ["arn:aws:automate:us-east-1:ec2:reboot"]}), "not supported"),
         (json!({"Metrics": [metric_query("a", "Errors")]}), "either"),
         (math(json!([metric_query("a", "Errors"), metric_query("b", "Calls")])), "Exactly one"),
     ] {

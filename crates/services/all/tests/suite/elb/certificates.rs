@@ -89,3 +89,31 @@ async fn certificate_in_use_cannot_be_deleted() {
     let secure = json!({"ListenerArn": listener, "Protocol": "HTTPS", "Certificates": [default]});
     assert_eq!(elb.code("ModifyListener", secure).await, "CertificateNotFound");
 }
+
+#[tokio::test]
+async fn request_needs_accepted_terms_and_valid_names() {
+    let elb = Elb::start().await;
+    let request = json!({"DomainName": "Example.com", "SubjectAlternativeNames": ["*.example.com"], "IdempotencyToken": "once"});
+    let error = elb.rejected("acm:RequestCertificate", request.clone()).await;
+    assert!(error.message.contains("acme.accept_terms"), "{error}");
+
+    super::accept_terms(&elb);
+    for changes in [
+        json!({"DomainName": "192.0.2.10"}),
+        json!({"KeyAlgorithm": "RSA_2048"}),
+        json!({"ValidationMethod": "EMAIL"}),
+    ] {
+        elb.rejected("acm:RequestCertificate", with(request.clone(), changes)).await;
+    }
+    let arn = elb.ok("acm:RequestCertificate", request.clone()).await;
+    assert_eq!(elb.ok("acm:RequestCertificate", request).await, arn);
+
+    let described = elb.ok("acm:DescribeCertificate", arn.clone()).await["Certificate"].take();
+    let records = [0, 1].map(|index| &described["DomainValidationOptions"][index]["ResourceRecord"]);
+    assert_eq!(described["Status"], "PENDING_VALIDATION");
+    assert_eq!(records[0]["Name"], "_acme-challenge.example.com.");
+    assert_eq!(records[0], records[1]);
+
+    elb.rejected("acm:GetCertificate", arn.clone()).await;
+    elb.rejected("acm:ImportCertificate", with(import(&params("example.com")), arn)).await;
+}

@@ -27,7 +27,7 @@ async fn add_webhook(fixture: &Fixture, name: &str, origin: &str) -> TcpListener
     listener
 }
 
-async fn respond(listener: &TcpListener, head: &str) -> String {
+pub(crate) async fn respond(listener: &TcpListener, head: &str) -> String {
     let mut stream = listener.accept().await.unwrap().0;
     let mut request = Vec::new();
     while !request.ends_with(b"}") {
