@@ -313,7 +313,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "An ACM certificate of {{ $labels.installation }} expires within 14 days"
+          summary: "An ACM certificate of {{ $labels.installation }} expires soon"
           runbook: deploy/docs/runbooks/alerts.md#barqueacmcertificateexpiring
 
       - alert: BarqueOperatorCertificateExpiring
@@ -351,6 +351,15 @@ groups:
         annotations:
           summary: "An instance of {{ $labels.installation }} has nearly exhausted a resource"
           runbook: deploy/docs/runbooks/alerts.md#barqueinstanceresourceslow
+
+      - alert: BarqueWireGuardMissing
+        expr: max by (installation) (barque_alarms{kind="wireguard_missing"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An instance of {{ $labels.installation }} cannot encrypt task traffic"
+          runbook: deploy/docs/runbooks/alerts.md#barquewireguardmissing
 
       - alert: BarqueDiskSpaceLow
         expr: barque_data_disk_free_bytes / barque_data_disk_size_bytes < 0.15

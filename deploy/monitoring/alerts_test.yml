@@ -651,6 +651,23 @@ tests:
           - labels: ALERTS{alertname="BarqueInstanceResourcesLow",alertstate="firing",severity="warning",installation="a"}
             value: 1
 
+  - name: BarqueWireGuardMissing
+    interval: 1m
+    input_series:
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="wireguard_missing"}
+        values: 0x29 1x60
+      - series: barque_alarms{job="barque-master",instance="m1",installation="a",kind="other"}
+        values: 1x90
+    promql_expr_test:
+      - expr: ALERTS{alertname="BarqueWireGuardMissing",alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+      - expr: ALERTS{alertname="BarqueWireGuardMissing",alertstate="firing"}
+        eval_time: 31m
+        exp_samples:
+          - labels: ALERTS{alertname="BarqueWireGuardMissing",alertstate="firing",severity="warning",installation="a"}
+            value: 1
+
   - name: BarqueDiskSpaceLow
     interval: 1m
     input_series:

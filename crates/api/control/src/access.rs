@@ -46,6 +46,7 @@ const CHANGES: &[Entry] = &[
     ("TaskSets/ScaleTaskSet", &["ecs:UpdateTaskSet"]),
     ("TaskSets/PromoteTaskSet", &["ecs:UpdateServicePrimaryTaskSet"]),
     ("TaskSets/DeleteTaskSet", &["ecs:DeleteTaskSet"]),
+    ("Networks/SetNetworkEncryption", &["barque:SetNetworkEncryption"]),
     ("Networks/SetNetworkRange", &["barque:SetNetworkRange"]),
     ("SecurityGroups/CreateSecurityGroup", &["ec2:CreateSecurityGroup"]),
     (

@@ -161,6 +161,7 @@ impl Api {
             has_quorum: overview.has_quorum,
             failure_tolerance: overview.failure_tolerance,
             alarms: overview.alarms,
+            network_encrypted: self.operations.replica().with_state(|state| state.is_network_encrypted()),
             control_loops: self.operations.replica().control_loops().of_leader(),
         }
     }

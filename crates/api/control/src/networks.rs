@@ -4,7 +4,8 @@ use barque_operations::network::{NetworkView, SubnetView};
 use barque_proto::control::v1 as wire;
 use barque_proto::control::v1::networks_server::Networks;
 use barque_proto::control::v1::{
-    GetNetworkRequest, GetNetworkResponse, SetNetworkRangeRequest, SetNetworkRangeResponse,
+    GetNetworkRequest, GetNetworkResponse, SetNetworkEncryptionRequest, SetNetworkEncryptionResponse,
+    SetNetworkRangeRequest, SetNetworkRangeResponse,
 };
 use tonic::{Request, Response, Status};
 
@@ -20,6 +21,18 @@ impl Networks for Api {
         self.read(request.into_inner().stale, async {
             let network = self.operations.network(Consistency::Stale).await.map_err(status)?;
             Ok(GetNetworkResponse { network: Some(view(&network)) })
+        })
+        .await
+    }
+
+    async fn set_network_encryption(
+        &self,
+        request: Request<SetNetworkEncryptionRequest>,
+    ) -> Result<Response<SetNetworkEncryptionResponse>, Status> {
+        let SetNetworkEncryptionRequest { enabled, force } = request.into_inner();
+        self.change(async {
+            self.operations.set_network_encryption(self.caller(), enabled, force).await.map_err(status)?;
+            Ok(SetNetworkEncryptionResponse {})
         })
         .await
     }

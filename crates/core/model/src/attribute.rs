@@ -26,6 +26,8 @@ pub const NETWORK_INTERFACES: &str = "barque.network-interfaces";
 /// Built-in attribute: the address at which other hosts reach this one. Without it, the host's `awsvpc` tasks
 /// can reach only each other.
 pub const ADDRESS: &str = "barque.address";
+/// Built-in attribute: the public key of the host's WireGuard interface, in hexadecimal. A reboot changes it.
+pub const WIREGUARD_KEY: &str = "barque.wireguard-key";
 /// The IPv4 address at which the instance accepts the clients of load balancers.
 pub const INGRESS_ADDRESS: &str = "barque.ingress-address";
 

@@ -73,6 +73,7 @@ mod check;
 pub mod clock;
 pub mod command;
 mod digest;
+mod encryption;
 pub mod entry;
 pub mod event;
 pub mod fargate;

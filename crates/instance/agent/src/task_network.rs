@@ -6,22 +6,32 @@ use crate::error::AgentError;
 use barque_model::network::AddressRange;
 use barque_proto::agent::v1 as wire;
 use barque_runtime::TaskNetwork;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Retry backoff after the runtime fails to join the network.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
+/// How often the tunnel is set up again, in case another program has removed its interface or its routes.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Converts an update from a master. Returns `None` if the master does not know the network yet.
 pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
     let range: AddressRange = update.range.parse().ok()?;
-    let machines = update.machines.iter().map(|address| Ipv4Addr::from_bits(*address)).collect();
+    let key = |peer: &wire::WireGuardPeer| {
+        Some((Ipv4Addr::from_bits(peer.address), peer.public_key[..].try_into().ok()?))
+    };
+    let keys: BTreeMap<_, _> = update.peers.iter().filter_map(key).collect();
+    let hosts =
+        update.machines.iter().copied().map(Ipv4Addr::from_bits).chain(keys.keys().copied()).collect();
+
     Some(TaskNetwork {
         address: range.first(),
         prefix: range.prefix(),
-        hosts: machines,
+        hosts,
         is_used: update.is_used,
+        keys: update.is_encrypted.then_some(keys),
     })
 }
 
@@ -30,6 +40,7 @@ pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentErro
     let mut updates = shared.task_network.subscribe();
     loop {
         let network = updates.borrow_and_update().clone();
+        let is_encrypted = network.as_ref().is_some_and(|network| network.keys.is_some());
         let mut has_failed = false;
         if let Some(network) = network
             && let Err(error) = shared.runtime.join_network(&network).await
@@ -41,6 +52,7 @@ pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentErro
             () = shared.stop.cancelled() => return Ok(()),
             _ = updates.changed() => {}
             () = tokio::time::sleep(RETRY_BACKOFF), if has_failed => {}
+            () = tokio::time::sleep(REPAIR_INTERVAL), if is_encrypted => {}
         }
     }
 }
@@ -81,7 +93,7 @@ mod tests {
         let update = wire::TaskNetwork {
             range: "10.178.0.0/16".to_owned(),
             machines: vec![0xc000_0201],
-            is_used: false,
+            ..wire::TaskNetwork::default()
         };
         let network = from_proto(&update).unwrap();
         assert_eq!((network.prefix, network.hosts), (16, vec![Ipv4Addr::new(192, 0, 2, 1)]));

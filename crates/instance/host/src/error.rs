@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::{Ipv4Net, PrefixLenError};
@@ -105,6 +106,15 @@ pub enum NetworkError {
         "failed to connect to the task's VPC: no master has sent its settings, or this host cannot filter traffic"
     )]
     VpcUnknown,
+    /// The kernel rejected a request to its WireGuard interface.
+    #[error("failed to configure WireGuard: {0}")]
+    WireGuard(#[source] io::Error),
+    /// The installation requires encryption, and this host cannot provide it.
+    #[error(
+        "task traffic must be encrypted, but this host cannot use WireGuard ({0}); load the kernel module `wireguard` \
+         and restart the agent"
+    )]
+    MissingWireGuard(#[source] Arc<Self>),
     /// The kernel lacks the module that passes bridged packets to nftables.
     #[error("the kernel module br_netfilter is not available")]
     MissingBridgeNetfilter,

@@ -12,7 +12,8 @@ use crate::NetworkError;
 use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns, unshare};
 use rtnetlink::packet_route::address::AddressAttribute;
-use rtnetlink::{Error, Handle, LinkMessageBuilder, LinkUnspec, new_connection};
+use rtnetlink::packet_route::rule::RuleAttribute;
+use rtnetlink::{Error, Handle, IpVersion, LinkMessageBuilder, LinkUnspec, new_connection};
 
 /// Name of the loopback interface.
 pub(crate) const LOOPBACK: &str = "lo";
@@ -72,7 +73,9 @@ where
 /// # Errors
 ///
 /// Fails if the namespace cannot be created or `work` fails.
-pub(crate) fn run_in_new_netns(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+pub(crate) fn run_in_new_netns<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     let enter = || unshare(CloneFlags::CLONE_NEWNET).map_err(io::Error::from).and_then(|()| work());
     let thread = std::thread::Builder::new().name("netns".to_owned()).spawn(enter)?;
     thread.join().unwrap_or_else(|_| Err(io::Error::other("the network namespace thread panicked")))
@@ -145,4 +148,20 @@ pub(crate) async fn remove_link(handle: &Handle, name: &str) -> Result<(), Netwo
         (Err(err), Some(_)) => Err(NetworkError::netlink(format!("remove interface {name}"))(err)),
         (Ok(()) | Err(_), _) => Ok(()),
     }
+}
+
+/// Removes the IPv4 routing rules that have the given priority.
+pub(crate) async fn remove_routing_rules(handle: &Handle, priority: u32) -> Result<(), NetworkError> {
+    let rules = handle.rule().get(IpVersion::V4).execute().try_collect::<Vec<_>>().await;
+    for rule in rules.map_err(NetworkError::netlink("list the routing rules"))? {
+        if rule.attributes.contains(&RuleAttribute::Priority(priority)) {
+            handle
+                .rule()
+                .del(rule)
+                .execute()
+                .await
+                .map_err(NetworkError::netlink("remove a routing rule"))?;
+        }
+    }
+    Ok(())
 }

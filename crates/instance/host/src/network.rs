@@ -16,10 +16,12 @@
 //!
 //! Each VPC has such a switch. The uplink of the default VPC leads to the host, which also has a port for
 //! reaching tasks on other hosts (`host_access`). The uplinks of the others lead to a `router`.
+//! If the installation encrypts task traffic, all overlays pass through one WireGuard interface (`tunnel`).
 
 mod aliases;
 mod bridge;
 mod config;
+mod exposure;
 mod filter;
 mod firewall;
 mod host_access;
@@ -38,12 +40,14 @@ mod tasks;
 mod teardown;
 #[cfg(test)]
 mod testing;
+mod tunnel;
 
 pub use aliases::{alias_listen_port, redirect_aliases};
 pub use bridge::Bridge;
 
 pub use config::BridgeConfig;
 
+pub use exposure::open_to_public;
 pub use filter::probe as probe_security_groups;
 pub(crate) use firewall::RuleGroup;
 pub use firewall::{FirewallMonitor, FirewallStatus, check_firewall};
@@ -54,3 +58,4 @@ pub use outbound::probe_masquerade;
 pub use overlay::probe::{OverlayStatus, PeerReachability, check_overlay};
 pub use tasks::{Attachment, TaskNetworks};
 pub use teardown::{NetworkLock, remove_all};
+pub use tunnel::{PORT as WIREGUARD_PORT, probe as probe_wireguard};

@@ -71,7 +71,7 @@ use barque_runtime::{
     ContainerId, ContainerSpec, ContainerState, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo,
     LogLine, LogQuery, MetadataListener, NetworkMode, ObservedContainer, PortStream, PullBehavior,
     PulledImage, RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SandboxSpec,
-    SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Volume,
+    SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Volume, WireGuardKey,
 };
 use engine::{ContainerFilter, Engine};
 use failure::{failure, status, with_timeout};
@@ -359,6 +359,10 @@ impl Runtime for DockerRuntime {
     async fn disconnect(&self, task: &TaskKey) -> Result<(), RuntimeError> {
         self.pause_containers.disconnect(task).await?;
         self.pause_containers.remove(&self.engine, task).await
+    }
+
+    fn wireguard_key(&self) -> Option<WireGuardKey> {
+        self.pause_containers.wireguard_key()
     }
 
     async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {

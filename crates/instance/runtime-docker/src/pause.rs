@@ -14,7 +14,7 @@ use barque_host::NetworkError;
 use barque_host::network::{Attachment, BridgeConfig, TaskNetworks};
 use barque_runtime::{
     ContainerState, NamespaceMode, NetworkMode, RuntimeError, RuntimeErrorKind, SandboxSpec, SecurityGroups,
-    TaskKey, TaskNetwork, resolv_conf,
+    TaskKey, TaskNetwork, WireGuardKey, resolv_conf,
 };
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse, HostConfig, HostConfigLogConfig};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, RemoveContainerOptionsBuilder};
@@ -131,6 +131,10 @@ impl PauseContainers {
 
     pub(super) fn interface_namespace(&self, id: &str) -> Option<PathBuf> {
         self.networks.as_ref()?.interface_namespace(id)
+    }
+
+    pub(super) fn wireguard_key(&self) -> Option<WireGuardKey> {
+        self.networks.as_ref()?.wireguard_key()
     }
 
     pub(super) async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {

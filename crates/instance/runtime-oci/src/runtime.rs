@@ -19,7 +19,8 @@ use barque_runtime::{
     ContainerId, ContainerSpec, ContainerStats, Disk, EventHub, ExecSession, ExecSpec, ImageInfo, LogLine,
     LogPosition, LogQuery, MetadataListener, NetworkMode, ObservedContainer, PortStream, PullBehavior,
     PulledImage, RegistryCredentials, Runtime, RuntimeError, RuntimeErrorKind, RuntimeEvent, SIGTERM,
-    SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Volume, capability, is_plain_name,
+    SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Volume, WireGuardKey, capability,
+    is_plain_name,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -514,6 +515,10 @@ impl Runtime for OciRuntime {
 
     fn interface_namespace(&self, id: &str) -> Option<PathBuf> {
         self.host.task_networks.as_ref()?.interface_namespace(id)
+    }
+
+    fn wireguard_key(&self) -> Option<WireGuardKey> {
+        self.host.task_networks.as_ref()?.wireguard_key()
     }
 
     async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {

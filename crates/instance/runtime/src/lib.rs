@@ -41,7 +41,7 @@ pub use spec::{
     LocalVpc, LogLine, LogPosition, LogQuery, LogSettings, LogSource, ManagedInterface, Mount, MountSource,
     NameSettings, NamespaceMode, NetworkMode, PortMapping, Protocol, PullBehavior, PulledImage,
     ResourceLimits, SandboxSpec, SecurityGroups, StartedContainer, TaskKey, TaskNetwork, Tmpfs, Traffic,
-    TrafficPeer, TrafficRule, Ulimit, Volume, VolumeScope, VolumesFrom, parse_bytes,
+    TrafficPeer, TrafficRule, Ulimit, Volume, VolumeScope, VolumesFrom, WireGuardKey, parse_bytes,
 };
 
 pub use stats::{BlockCounter, ContainerStats, NetworkStats, StatsDetails};
@@ -162,7 +162,13 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Configures the cross-host network for `awsvpc` tasks. Called at startup and after every change.
+    /// Returns the key with which this host can encrypt the traffic of `awsvpc` tasks, if it can.
+    fn wireguard_key(&self) -> Option<WireGuardKey> {
+        None
+    }
+
+    /// Configures the cross-host network for `awsvpc` tasks. Called at startup, after every change, and periodically
+    /// while the network is encrypted.
     async fn join_network(&self, _network: &TaskNetwork) -> Result<(), RuntimeError> {
         Ok(())
     }

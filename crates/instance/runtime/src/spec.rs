@@ -90,7 +90,12 @@ pub struct TaskNetwork {
     pub hosts: Vec<Ipv4Addr>,
     /// Whether an address of the range has ever been allocated.
     pub is_used: bool,
+    /// The public key of each of `hosts`, if their traffic must be encrypted.
+    pub keys: Option<BTreeMap<Ipv4Addr, WireGuardKey>>,
 }
+
+/// The public key of a host's WireGuard interface.
+pub type WireGuardKey = [u8; 32];
 
 /// Transport protocol of a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

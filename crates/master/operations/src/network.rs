@@ -61,6 +61,38 @@ impl Operations {
         self.propose(caller, Command::SetNetworkRange(SetNetworkRange { range })).await?;
         Ok(self.replica().with_state(view))
     }
+
+    /// Turns the encryption of task traffic between hosts on or off.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidParameterException` if encryption would cut off an instance, unless `force` is set.
+    pub async fn set_network_encryption(
+        &self,
+        caller: &Caller,
+        is_enabled: bool,
+        force: bool,
+    ) -> Result<(), OperationError> {
+        let setting = if is_enabled { "on" } else { "off" };
+        self.authorize(
+            Permission::new("barque:SetNetworkEncryption").affects(ResourceType::Named, [setting]),
+        )
+        .await?;
+
+        let check = |state: &State| {
+            let mut lacking = state.instances_without_wireguard().filter(|_| is_enabled && !force);
+            let Some(first) = lacking.next() else { return Ok(()) };
+            Err(OperationError::invalid(format!(
+                "Encryption would cut off {} of the instances, including {}. On each, load the kernel module \
+                 `wireguard` and restart an agent of this release, or deregister the instance.",
+                lacking.count() + 1,
+                first.name
+            )))
+        };
+        self.read(Consistency::Linearizable, check).await?;
+
+        self.commit(caller, State::set_network_encryption(is_enabled)).await
+    }
 }
 
 fn view(state: &State) -> NetworkView {

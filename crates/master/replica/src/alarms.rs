@@ -63,6 +63,8 @@ pub enum AlarmKind {
     MasterResourcesLow,
     /// An instance has nearly exhausted a resource other than disk space.
     InstanceResourcesLow,
+    /// Task traffic must be encrypted, and an instance cannot do that.
+    WireGuardMissing,
     /// A service has had fewer healthy tasks than desired for minutes.
     ServiceLacksTasks,
     /// A node of a load balancer has failed to apply its configuration.
@@ -79,7 +81,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// All kinds.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::NoQuorum,
         Self::MasterUnreachable,
         Self::MasterLagging,
@@ -102,6 +104,7 @@ impl AlarmKind {
         Self::SettingsDiffer,
         Self::MasterResourcesLow,
         Self::InstanceResourcesLow,
+        Self::WireGuardMissing,
         Self::ServiceLacksTasks,
         Self::LoadBalancerImpaired,
         Self::AcmCertificateExpiring,
@@ -136,6 +139,7 @@ impl AlarmKind {
             Self::SettingsDiffer => "settings_differ",
             Self::MasterResourcesLow => "master_resources_low",
             Self::InstanceResourcesLow => "instance_resources_low",
+            Self::WireGuardMissing => "wireguard_missing",
             Self::ServiceLacksTasks => "service_lacks_tasks",
             Self::LoadBalancerImpaired => "load_balancer_impaired",
             Self::AcmCertificateExpiring => "acm_certificate_expiring",

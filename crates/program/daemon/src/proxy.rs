@@ -28,7 +28,8 @@ const THREADS_DEFAULT: usize = 4;
 const LOG_BYTES_MAX: u64 = 1 << 20;
 
 /// The default of `ingress_reserved_ports`: SSH, Docker, the overlay network, and the ports of masters and agents.
-pub const RESERVED_PORTS_DEFAULT: [u16; 10] = [22, 2375, 2376, 4789, 7010, 7020, 7030, 7050, 51678, 51679];
+pub const RESERVED_PORTS_DEFAULT: [u16; 11] =
+    [22, 2375, 2376, 4789, 7010, 7020, 7030, 7050, 7060, 51678, 51679];
 
 /// Options of `barque proxy`.
 #[derive(Debug, Args)]

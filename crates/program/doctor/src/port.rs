@@ -2,7 +2,7 @@
 
 use super::finding::Finding;
 use super::host::Host;
-use barque_host::network::{BridgeConfig, OverlayStatus, PeerReachability, check_overlay};
+use barque_host::network::{BridgeConfig, OverlayStatus, PeerReachability, WIREGUARD_PORT, check_overlay};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener, ToSocketAddrs};
@@ -83,7 +83,9 @@ fn overlay_peers(peers: &BTreeMap<Ipv4Addr, PeerReachability>) -> Finding {
                 "no reply over UDP {VXLAN_PORT} from {}: awsvpc tasks cannot reach tasks there",
                 unreachable.join(", ")
             ),
-            format!("check that those hosts are up, and allow UDP {VXLAN_PORT} in both directions"),
+            format!(
+                "check that those hosts are up, and allow UDP {VXLAN_PORT} and, for WireGuard, UDP {WIREGUARD_PORT} in both directions"
+            ),
         );
     }
     let mut message = format!("UDP {VXLAN_PORT} is available for awsvpc tasks");

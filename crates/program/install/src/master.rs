@@ -17,7 +17,10 @@ use barque_identity::{CertificateAuthority, JoinToken, Role, Security, fetch_ca}
 use barque_model::{ClusterName, Grant};
 use barque_proto::control::v1::clusters_client::ClustersClient;
 use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::{CreateClusterRequest, GetStatusResponse, Master, RaiseFeatureLevelRequest};
+use barque_proto::control::v1::networks_client::NetworksClient;
+use barque_proto::control::v1::{
+    CreateClusterRequest, GetStatusResponse, Master, RaiseFeatureLevelRequest, SetNetworkEncryptionRequest,
+};
 use barque_storage::Owner;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -287,6 +290,9 @@ impl MasterPlan {
         let masters = addresses(&status);
         credentials::write(config, &self.ca, &admin, &masters).await?;
         if config.masters.len() == 1 && config.cluster_id.is_some() {
+            if status.instance_count == 0 {
+                self.encrypt_network(&admin).await?;
+            }
             self.finish_bootstrap(&admin, group).await?;
         }
 
@@ -362,6 +368,23 @@ impl MasterPlan {
         layout::remove_file(Path::new(LEFT_MARKER))?;
         Service::Master.start(is_changed)?;
         Ok(group)
+    }
+
+    /// Turns on the encryption of task traffic, if the kernel of this host allows it.
+    async fn encrypt_network(&self, admin: &Admin) -> Result<(), Error> {
+        if let Err(error) = barque_host::network::probe_wireguard().await {
+            warn(&format!(
+                "task traffic between hosts will not be encrypted, because this kernel lacks WireGuard ({error}); \
+                 once all hosts have it, run `barque network encrypt`"
+            ));
+            return Ok(());
+        }
+
+        let mut networks = NetworksClient::new(admin.channel(&self.config.control_addr)?);
+        let request = SetNetworkEncryptionRequest { enabled: true, force: false };
+        let encrypted = networks.set_network_encryption(request).await;
+        encrypted.map_err(|status| format!("failed to turn on encryption: {}", status.message()))?;
+        Ok(())
     }
 
     /// Completes a new installation, and then removes `[[masters]]` from the configuration. With that list, a

@@ -4,7 +4,9 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
 use barque_proto::control::v1::networks_client::NetworksClient;
-use barque_proto::control::v1::{GetNetworkRequest, NetworkView, SetNetworkRangeRequest, SubnetView};
+use barque_proto::control::v1::{
+    GetNetworkRequest, NetworkView, SetNetworkEncryptionRequest, SetNetworkRangeRequest, SubnetView,
+};
 use barque_proto::types::v1::NetworkConfiguration;
 use clap::{Args, Subcommand};
 
@@ -13,6 +15,19 @@ use clap::{Args, Subcommand};
 pub enum Network {
     /// List the subnets of all VPCs
     Ls {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Encrypt the traffic of awsvpc tasks between hosts with WireGuard, on UDP port 7060
+    Encrypt {
+        /// Send the traffic in clear text again
+        #[arg(long)]
+        off: bool,
+        /// Proceed even if instances lack WireGuard; their tasks can then reach no other host
+        #[arg(long, conflicts_with = "off")]
+        force: bool,
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
@@ -36,6 +51,17 @@ impl Network {
                 let mut client = NetworksClient::new(target.connect().await?);
                 let found = client.get_network(GetNetworkRequest::default()).await?.into_inner();
                 output.print(&found, |found| render_table(found.network.as_ref()))
+            }
+            Self::Encrypt { off, force, target, output } => {
+                let mut client = NetworksClient::new(target.connect().await?);
+                let request = SetNetworkEncryptionRequest { enabled: !off, force };
+                let set = client.set_network_encryption(request).await?.into_inner();
+                let text = if off {
+                    "Task traffic between hosts is not encrypted."
+                } else {
+                    "Task traffic between hosts is encrypted. Allow UDP port 7060 between them; `barque doctor` tests it."
+                };
+                output.print(&set, |_| text.to_owned())
             }
             Self::Range { range, target, output } => {
                 let mut client = NetworksClient::new(target.connect().await?);

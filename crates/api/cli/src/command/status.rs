@@ -61,6 +61,10 @@ fn render_status(status: &GetStatusResponse) -> String {
         ("services", status.service_count.to_string()),
         ("instances", format!("{} ({} connected)", status.instance_count, status.connected_instance_count)),
         ("tasks", format!("{} running, {} pending", status.running_task_count, status.pending_task_count)),
+        (
+            "task traffic",
+            if status.network_encrypted { "encrypted (WireGuard)" } else { "not encrypted" }.to_owned(),
+        ),
         ("answered by", format!("{} ({})", status.answered_by, status.version)),
     ]);
     text.push('\n');

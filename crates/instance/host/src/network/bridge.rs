@@ -5,8 +5,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
+use futures::TryStreamExt;
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth};
-use rtnetlink::packet_route::route::{RouteScope, RouteType};
+use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMetric, RouteScope, RouteType};
 use rtnetlink::{
     Handle, LinkBridge, LinkBridgePort, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder,
 };
@@ -287,7 +288,7 @@ pub(super) async fn with_timeout(
     result.unwrap_or(Err(NetworkError::Timeout(NETLINK_TIMEOUT)))
 }
 
-fn duplicate(namespace: &File) -> Result<File, NetworkError> {
+pub(super) fn duplicate(namespace: &File) -> Result<File, NetworkError> {
     namespace.try_clone().map_err(|source| NetworkError::OpenNamespace { pid: std::process::id(), source })
 }
 
@@ -346,6 +347,24 @@ async fn route_to_hosts() -> Result<(), NetworkError> {
     let route = route.output_interface(existing_index(&handle, INTERFACE).await?).scope(RouteScope::Link);
     ignore_exists(handle.route().add(route.build()).execute().await)
         .map_err(NetworkError::netlink("add the container's route to the hosts"))
+}
+
+/// Limits the packets that a container sends. Its interface still accepts the larger ones of containers that were
+/// connected under another limit. Must run in the container's namespace.
+pub(super) async fn limit_routes(mtu_bytes: u32) -> Result<(), NetworkError> {
+    let failed = || NetworkError::netlink("set the MTU of the container's routes");
+    let handle = netlink()?;
+    let query = RouteMessageBuilder::<Ipv4Addr>::new().build();
+    let routes: Vec<_> = handle.route().get(query).execute().try_collect().await.map_err(failed())?;
+
+    for mut route in routes.into_iter().filter(|route| route.header.kind == RouteType::Unicast) {
+        // The kernel reports flags, such as that of a link without carrier, that it does not accept.
+        route.header.flags = RouteFlags::empty();
+        route.attributes.retain(|attribute| !matches!(attribute, RouteAttribute::Metrics(_)));
+        route.attributes.push(RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu_bytes)]));
+        handle.route().add(route).replace().execute().await.map_err(failed())?;
+    }
+    Ok(())
 }
 
 /// Adds a blackhole route for the instance metadata service. Must run in the container's namespace.

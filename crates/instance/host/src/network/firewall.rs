@@ -15,7 +15,6 @@ pub(super) mod peers;
 pub use monitor::FirewallMonitor;
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
@@ -23,6 +22,7 @@ use ipnet::Ipv4Net;
 use nix::net::if_::if_nametoindex;
 use parking_lot::Mutex;
 
+use self::peers::Senders;
 use super::filter::Transaction;
 use super::router::{self, TRANSIT};
 use super::{PortNat, interface, outbound, overlay, redirect};
@@ -47,7 +47,7 @@ pub(crate) enum RuleGroup {
     IpForward { state: Option<PathBuf> },
     /// Accepts the VXLAN packets of a task network only from `peers`, and never from containers such as those
     /// on `bridge`. The network [`TRANSIT`] stands for all VPCs other than the default one.
-    VxlanPeers { network: Ipv4Net, peers: BTreeSet<Ipv4Addr>, bridge: String },
+    VxlanPeers { network: Ipv4Net, peers: Senders, bridge: String },
     /// Redirects port 80 of the credentials endpoint to the agent, for tasks in network mode `host`.
     EndpointRedirect,
     /// Forwards a bridge's published ports to its containers.
@@ -112,13 +112,16 @@ impl fmt::Display for RuleGroup {
     }
 }
 
-fn vxlan_peers(network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>, bridge: &str) -> Transaction {
+fn vxlan_peers(network: Ipv4Net, peers: &Senders, bridge: &str) -> Transaction {
     let mut transaction = Transaction::new(&format!("{}-vxlan", interface::bridge_name(network)));
     // A container with NET_RAW can forge the source address of a peer, but not the interface that its packets
     // arrive on.
     let local_interfaces = [LOOPBACK, bridge, &format!("{}*", interface::BRIDGE_PREFIX), "docker0"];
     let vnis = if network == TRANSIT { (router::VNI_PREFIX, 12) } else { (overlay::vni(network), 24) };
-    transaction.restrict_vxlan(vnis, peers, &local_interfaces);
+    transaction.restrict_vxlan(vnis, &peers.hosts, &local_interfaces);
+    if peers.is_encrypted {
+        transaction.require_tunnel(vnis);
+    }
     transaction
 }
 

@@ -10,12 +10,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
-use futures::TryStreamExt;
 use ipnet::Ipv4Net;
 use rtnetlink::packet_route::link::{InfoData, InfoKind, InfoVeth};
 use rtnetlink::packet_route::route::RouteScope;
-use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute};
-use rtnetlink::{Handle, IpVersion, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
+use rtnetlink::packet_route::rule::RuleAction;
+use rtnetlink::{Handle, LinkMessageBuilder, LinkUnspec, LinkVeth, RouteMessageBuilder};
 
 use super::interface::{bridge_name, mac_address};
 use super::namespace::THREAD_NETNS;
@@ -104,16 +103,5 @@ async fn create_port(switch: &Switch, name: String, address: Ipv4Addr) -> Result
 
 /// Removes the routing rules. The ports and routes end with their switches.
 pub(super) async fn remove_rules(handle: &Handle) -> Result<(), NetworkError> {
-    let rules = handle.rule().get(IpVersion::V4).execute().try_collect::<Vec<_>>().await;
-    for rule in rules.map_err(NetworkError::netlink("list the routing rules"))? {
-        if rule.attributes.contains(&RuleAttribute::Priority(RULE_PRIORITY)) {
-            handle
-                .rule()
-                .del(rule)
-                .execute()
-                .await
-                .map_err(NetworkError::netlink("remove a routing rule"))?;
-        }
-    }
-    Ok(())
+    crate::netns::remove_routing_rules(handle, RULE_PRIORITY).await
 }

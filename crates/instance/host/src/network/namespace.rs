@@ -122,6 +122,11 @@ pub(super) async fn lock(path: PathBuf, acquire: fn(&File) -> io::Result<()>) ->
     locked.await?
 }
 
+/// Creates a namespace that ends when the returned file is closed.
+pub(super) fn temporary() -> Result<File, NetworkError> {
+    netns::run_in_new_netns(|| File::open(THREAD_NETNS)).map_err(NetworkError::CreateNamespace)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

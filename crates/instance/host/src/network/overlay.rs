@@ -29,8 +29,10 @@ use crate::netns::{ignore_exists, link_index, netlink, set_link};
 pub(super) const INTERFACE: &str = "others";
 /// The IANA-assigned VXLAN port.
 pub(super) const PORT: u16 = 4789;
-/// The Ethernet MTU of 1500 bytes minus the VXLAN overhead.
-pub(super) const MTU_BYTES: u32 = 1450;
+/// The outer IP, UDP and VXLAN headers, and the inner Ethernet header.
+pub(super) const OVERHEAD_BYTES: u32 = 50;
+/// The Ethernet MTU minus the overhead.
+pub(super) const MTU_BYTES: u32 = 1500 - OVERHEAD_BYTES;
 /// The all-zero MAC address, which marks the default forwarding entries for unknown destinations.
 const FLOOD_MAC: [u8; 6] = [0; 6];
 

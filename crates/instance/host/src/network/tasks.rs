@@ -3,6 +3,7 @@
 //! This module is independent of the container runtime: a task is any process whose network namespace needs
 //! the interface.
 
+mod encryption;
 mod managed;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,19 +12,21 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use barque_runtime::{Interface, SecurityGroups, TaskKey, TaskNetwork};
+use barque_runtime::{Interface, SecurityGroups, TaskKey, TaskNetwork, WireGuardKey};
 use ipnet::Ipv4Net;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::bridge::with_timeout;
+use self::encryption::Encryption;
+use super::bridge::{duplicate, limit_routes, with_timeout};
 use super::filter::{self, Filter, TaskEndpoint, Vpc};
+use super::firewall::peers::Senders;
 use super::firewall::{self, FirewallMonitor};
 use super::interface::bridge_name;
 use super::overlay::{self, OverlayPeers};
 use super::{Bridge, host_access, router};
 use crate::NetworkError;
-use crate::netns::{addresses, netlink, open_netns};
+use crate::netns::{addresses, netlink, open_netns, run_in_netns};
 use crate::network::{BridgeConfig, NetworkLock};
 
 /// A task's attachment to its network.
@@ -49,6 +52,7 @@ pub struct TaskNetworks {
     transit: Bridge,
     /// The other hosts in the overlay.
     peers: Mutex<OverlayPeers>,
+    encryption: Encryption,
     attached: Mutex<BTreeMap<TaskKey, Attachment>>,
     /// Monitors the firewall rules, including those for the `bridge` network mode.
     _firewall: FirewallMonitor,
@@ -75,6 +79,7 @@ impl TaskNetworks {
         Self {
             owner,
             transit: router::transit_bridge(&config),
+            encryption: Encryption::open(&config.state).await,
             config,
             is_filtering: probed.is_ok(),
             security_groups: watch::Sender::new(None),
@@ -89,6 +94,11 @@ impl TaskNetworks {
     /// Returns whether security groups are enforced on this host.
     pub fn is_filtering(&self) -> bool {
         self.is_filtering
+    }
+
+    /// Returns this host's public key, or `None` if its kernel lacks WireGuard.
+    pub fn wireguard_key(&self) -> Option<WireGuardKey> {
+        self.encryption.public_key()
     }
 
     /// Adds a task's interface to the network namespace of process `pid`, with its security groups enforced
@@ -125,23 +135,29 @@ impl TaskNetworks {
     /// Connects this host to the other hosts of a network, and accepts its VXLAN packets only from them.
     pub async fn join_network(&self, network: &TaskNetwork) -> Result<(), NetworkError> {
         let subnet = Ipv4Net::new(network.address, network.prefix)?;
-        let local_addresses = addresses(&netlink()?).await?;
         let hosts: BTreeSet<Ipv4Addr> = network.hosts.iter().copied().collect();
-        let (local, others): (BTreeSet<Ipv4Addr>, _) =
-            hosts.iter().partition(|entry| local_addresses.contains(entry));
+        let is_encrypted = network.keys.is_some();
         // A loopback-only installation reports no host addresses. It must not clear the peer list of
         // another installation on the same host.
-        let is_on_loopback = hosts.is_empty() && *self.peers.lock() == OverlayPeers::default();
-        // Install the filter first, so that the port is never open without it.
-        if !is_on_loopback
-            && let Err(error) = firewall::peers::update(self.config.clone(), subnet, hosts).await
-        {
-            if self.is_filtering {
-                return Err(error);
+        let is_on_loopback =
+            hosts.is_empty() && !is_encrypted && *self.peers.lock() == OverlayPeers::default();
+        if !is_on_loopback {
+            // Install the filter first, so that the port is never open without it.
+            let senders = Senders { hosts: hosts.clone(), is_encrypted };
+            let filtered = firewall::peers::update(self.config.clone(), subnet, senders).await;
+            let tunneled = with_timeout(self.encryption.apply(network.keys.as_ref())).await;
+            match filtered {
+                Err(error) if self.is_filtering || is_encrypted => return Err(error),
+                // This host does not enforce security groups, so unfiltered packets cannot bypass any.
+                Err(error) => tracing::warn!(%error, "the VXLAN port accepts packets from any sender"),
+                Ok(()) => {}
             }
-            // This host does not enforce security groups, so unfiltered packets cannot bypass any.
-            tracing::warn!(%error, "the VXLAN port accepts packets from any sender");
+            tunneled?;
         }
+
+        let local_addresses = addresses(&netlink()?).await?;
+        let (local, others): (BTreeSet<Ipv4Addr>, _) =
+            hosts.iter().partition(|entry| local_addresses.contains(entry));
         let source = local.first().copied();
         let has_peers = !others.is_empty();
         *self.peers.lock() = OverlayPeers { source, hosts: others };
@@ -189,7 +205,11 @@ impl TaskNetworks {
     async fn attach(&self, id: &str, interface: &Interface, namespace: File) -> Result<(), NetworkError> {
         let vpc = Vpc::of(interface)?;
         let bridge = self.bridge(vpc);
-        bridge.connect_namespace(namespace, id, Some(interface.address)).await?;
+        let mtu_bytes = self.encryption.task_mtu_bytes()?;
+        bridge.connect_namespace(duplicate(&namespace)?, id, Some(interface.address)).await?;
+        if let Some(mtu_bytes) = mtu_bytes {
+            run_in_netns(namespace, move || limit_routes(mtu_bytes)).await?;
+        }
         if let Some(id) = vpc.id.filter(|_| self.config.outbound) {
             router::connect(&self.config, &self.transit, id, self.vni(vpc).ok_or(NetworkError::VpcUnknown)?)
                 .await?;

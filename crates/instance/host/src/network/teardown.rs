@@ -10,7 +10,7 @@ use nix::net::if_::if_nameindex;
 
 use super::firewall::forwarding;
 use super::namespace::THREAD_NETNS;
-use super::{BridgeConfig, filter, host_access, interface, outbound, redirect};
+use super::{BridgeConfig, filter, host_access, interface, outbound, redirect, tunnel};
 use crate::NetworkError;
 use crate::netns::{LOOPBACK, existing_index, netlink};
 
@@ -83,6 +83,7 @@ pub async fn remove_all(config: &BridgeConfig) -> Result<(), NetworkError> {
 
     let handle = netlink()?;
     host_access::remove_rules(&handle).await?;
+    tunnel::remove(&handle).await?;
     for (index, name) in bridges {
         let removed = handle.link().del(index).execute().await;
         removed.map_err(NetworkError::netlink(format!("remove interface {name}")))?;

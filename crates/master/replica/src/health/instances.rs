@@ -26,6 +26,9 @@ pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<(AlarmKind, String)> 
     alarms.extend(disconnected.map(|message| (AlarmKind::AgentsDisconnected, message)));
     alarms.extend(full.map(|message| (AlarmKind::InstanceDiskFull, message)));
     alarms.extend(state.instances().filter_map(low_resources).take(NAMES_MAX));
+    if state.is_network_encrypted() {
+        alarms.extend(state.instances_without_wireguard().map(lacks_wireguard).take(NAMES_MAX));
+    }
     alarms.extend(state.services().filter_map(|service| unplaceable(state, service)).take(NAMES_MAX));
     alarms
 }
@@ -44,6 +47,14 @@ fn unplaceable(state: &State, service: &Service) -> Option<(AlarmKind, String)> 
         AlarmKind::ServiceLacksTasks,
         format!("no instance can run service {name} of cluster {cluster}: {cause}"),
     ))
+}
+
+fn lacks_wireguard(instance: &Arc<ContainerInstance>) -> (AlarmKind, String) {
+    let name = &instance.name;
+    (
+        AlarmKind::WireGuardMissing,
+        format!("instance {name} lacks WireGuard, so it is cut off from the awsvpc tasks of other hosts"),
+    )
 }
 
 fn low_resources(instance: &Arc<ContainerInstance>) -> Option<(AlarmKind, String)> {

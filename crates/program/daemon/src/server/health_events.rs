@@ -134,6 +134,7 @@ fn cleared_message(kind: AlarmKind, master: &str) -> Option<String> {
         | AlarmKind::InstanceDiskFull
         | AlarmKind::SettingsDiffer
         | AlarmKind::InstanceResourcesLow
+        | AlarmKind::WireGuardMissing
         | AlarmKind::ServiceLacksTasks
         | AlarmKind::LoadBalancerImpaired
         | AlarmKind::AcmCertificateExpiring

@@ -18,12 +18,23 @@ use crate::network::BridgeConfig;
 use crate::network::interface;
 use crate::network::router::TRANSIT;
 
+/// The line of the file that stands for [`Senders::is_encrypted`].
+const ENCRYPTED: &str = "encrypted";
+
+/// The accepted senders of VXLAN packets.
+#[derive(Debug, Clone)]
+pub(crate) struct Senders {
+    pub(crate) hosts: BTreeSet<Ipv4Addr>,
+    /// Whether packets may pass only through the WireGuard interface.
+    pub(crate) is_encrypted: bool,
+}
+
 /// Replaces the peer list and the filter of the default VPC `network` and of all other VPCs. A host needs the latter
 /// even without interfaces in them, because its containers could otherwise send as this host.
 pub(in crate::network) async fn update(
     config: BridgeConfig,
     network: Ipv4Net,
-    peers: BTreeSet<Ipv4Addr>,
+    peers: Senders,
 ) -> Result<(), NetworkError> {
     change(move || {
         [network, TRANSIT].into_iter().try_for_each(|network| {
@@ -37,13 +48,16 @@ pub(in crate::network) async fn update(
 /// Loads a network's filter, or returns `None` if it has no peer list.
 pub(super) fn load(config: &BridgeConfig, network: Ipv4Net) -> Option<RuleGroup> {
     let text = fs::read_to_string(path(config, network)).ok()?;
-    let peers = text.lines().filter_map(|line| line.parse().ok()).collect();
+    let hosts = text.lines().filter_map(|line| line.parse().ok()).collect();
+    let peers = Senders { hosts, is_encrypted: text.lines().any(|line| line == ENCRYPTED) };
     Some(RuleGroup::VxlanPeers { network, peers, bridge: config.name.clone() })
 }
 
-fn store(config: &BridgeConfig, network: Ipv4Net, peers: &BTreeSet<Ipv4Addr>) -> io::Result<()> {
+fn store(config: &BridgeConfig, network: Ipv4Net, peers: &Senders) -> io::Result<()> {
     fs::create_dir_all(&config.state)?;
-    let lines: Vec<String> = peers.iter().map(|peer| format!("{peer}\n")).collect();
+    let marker = peers.is_encrypted.then(|| ENCRYPTED.to_owned());
+    let lines: Vec<String> =
+        peers.hosts.iter().map(Ipv4Addr::to_string).chain(marker).map(|line| line + "\n").collect();
     let mut file = NamedTempFile::new_in(&config.state)?;
     file.write_all(lines.concat().as_bytes())?;
     file.persist(path(config, network))?;

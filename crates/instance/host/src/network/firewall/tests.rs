@@ -118,7 +118,8 @@ impl Host {
     /// Delivers a master's list of hosts.
     async fn join(&self, hosts: &[Ipv4Addr]) {
         let agent = self.agent.clone().unwrap();
-        let network = TaskNetwork { address: NETWORK, prefix: 16, hosts: hosts.to_vec(), is_used: true };
+        let network =
+            TaskNetwork { address: NETWORK, prefix: 16, hosts: hosts.to_vec(), is_used: true, keys: None };
         run_in_netns_of(self.netns.pid(), move || async move { agent.join_network(&network).await })
             .await
             .unwrap();

@@ -141,7 +141,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("ingress_published_addresses", "", Pairs, "", "The address that DNS publishes in place of each address of this host, as behind NAT"),
     setting("ingress_dns_addr", "", Text, "", "Listen address, such as `192.0.2.10:53`, at which outside resolvers can query the names of load \
      balancers; off by default"),
-    setting("ingress_reserved_ports", "", Numbers, "22, 2375, 2376, 4789, 7010, 7020, 7030, 7050, 51678, 51679", "TCP and UDP ports that load \
+    setting("ingress_reserved_ports", "", Numbers, "22, 2375, 2376, 4789, 7010, 7020, 7030, 7050, 7060, 51678, 51679", "TCP and UDP ports that load \
      balancers cannot bind, or reach on a loopback address; the agent's own ports are always reserved"),
     setting("ingress_threads", "", Number, "", "Threads of the proxy for load balancers and Service Connect; defaults to the number of cores, at most 4"),
     setting("routed_sources", "", Names, "", "IPv4 CIDR blocks whose hosts may route packets through this host to the addresses of its tasks"),

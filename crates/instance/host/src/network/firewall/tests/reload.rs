@@ -129,7 +129,8 @@ async fn intact_rules_are_not_reported_as_missing() {
     let peers: Vec<Ipv4Addr> = (0..3000).map(|n| Ipv4Addr::from_bits(0xc612_0000 + n)).collect();
     let config = fixture.host.config.clone();
     let network = "10.191.0.0/16".parse().unwrap();
-    let update = move || super::super::peers::update(config, network, peers.into_iter().collect());
+    let senders = super::super::Senders { hosts: peers.into_iter().collect(), is_encrypted: true };
+    let update = move || super::super::peers::update(config, network, senders);
     run_in_netns_of(fixture.host.netns.pid(), update).await.unwrap();
     let status = fixture.host.status().await;
     assert_eq!((status.installed.len(), status.missing.len()), (11, 0), "{status:?}");
