@@ -1,6 +1,6 @@
 //! The subcommands, one file per noun.
 
-mod alarm;
+pub(crate) mod alarm;
 mod audit;
 mod backup;
 mod capacity;

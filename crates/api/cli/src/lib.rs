@@ -77,6 +77,19 @@ pub async fn publish(
     problem.map_or(Ok(url), |problem| Err(problem.into()))
 }
 
+/// Returns the addresses that receive health alarms, each with the reason why its last delivery failed, if it did.
+///
+/// # Errors
+///
+/// Returns an error if the topics cannot be read.
+pub async fn health_alarm_subscribers(
+    channel: tonic::transport::Channel,
+) -> Result<Vec<(String, Option<String>)>, Box<dyn std::error::Error + Send + Sync>> {
+    use command::alarm::notify::{list, problem};
+    let subscriptions = list(&invoke::Invoker::new(channel)).await?;
+    Ok(subscriptions.iter().map(|each| (invoke::text(&each["Endpoint"]), problem(each))).collect())
+}
+
 fn exit_code(result: Result<ExitCode, error::Error>) -> ExitCode {
     match result {
         Ok(code) => code,

@@ -21,12 +21,13 @@ mod master;
 mod peer;
 mod port;
 mod preflight;
+mod production;
 mod runtime;
 
 pub use preflight::Preflight;
 
 use barque_cli::Output;
-use barque_daemon::agent::AgentFile;
+use barque_daemon::agent::{AgentFile, MONITORING_ADDR};
 use barque_daemon::config;
 use clap::Args;
 use finding::Finding;
@@ -73,10 +74,17 @@ async fn run_checks(explicit_path: Option<PathBuf>) -> Vec<Finding> {
         return instance::check(&host, None).await;
     }
     let mut findings = Vec::new();
+    let mut listeners = Vec::new();
     for file in files {
         findings.extend(match Configuration::read(&file) {
-            Ok(Configuration::Agent(config)) => instance::check(&host, Some((&file, &config))).await,
-            Ok(Configuration::Master(config)) => master::check(&host, &file, &config).await,
+            Ok(Configuration::Agent(config)) => {
+                listeners.push(config.monitoring_addr.as_deref().unwrap_or(MONITORING_ADDR).to_owned());
+                instance::check(&host, Some((&file, &config))).await
+            }
+            Ok(Configuration::Master(config)) => {
+                listeners.extend(config.bound_addresses());
+                master::check(&host, &file, &config).await
+            }
             Err(reason) => vec![Finding::failure(
                 "configuration",
                 reason.to_string(),
@@ -85,6 +93,7 @@ async fn run_checks(explicit_path: Option<PathBuf>) -> Vec<Finding> {
             )],
         });
     }
+    findings.extend(production::check_firewall(&listeners).await);
     findings
 }
 

@@ -2,7 +2,7 @@
 
 use super::finding::Finding;
 use super::host::Host;
-use super::{alarm, disk, file, peer, port};
+use super::{alarm, disk, file, peer, port, production};
 use barque_consensus::Timing;
 use barque_daemon::authority;
 use barque_daemon::server::{
@@ -47,6 +47,7 @@ pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Ve
             findings.extend(found);
             let addresses: Vec<&str> = std::iter::once(config.control_addr.as_str()).chain(others).collect();
             findings.extend(alarm::check(&addresses, &security).await);
+            findings.extend(production::check(config, &addresses, &security).await);
             findings
                 .extend(check_round_trip(config.timing, probes.iter().map(|probe| probe.round_trip).max()));
         }

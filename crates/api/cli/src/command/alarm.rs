@@ -1,6 +1,6 @@
 //! `barque alarm`.
 
-mod notify;
+pub(crate) mod notify;
 
 use super::scope::CommonArgs;
 use crate::error::Error;

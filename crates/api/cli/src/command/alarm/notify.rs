@@ -30,12 +30,17 @@ pub(super) async fn run(
     let subscriptions = list(invoker).await?;
     print_document(output, &json!({"subscriptions": subscriptions}), |_| {
         let rows = subscriptions.iter().map(|attributes| {
-            let has_failed = text(&attributes[LAST_FAILURE_AT]) > text(&attributes[LAST_SUCCESS_AT]);
-            let problem = if has_failed { text(&attributes[LAST_FAILURE]) } else { String::new() };
+            let problem = problem(attributes).unwrap_or_default();
             vec![text(&attributes["Endpoint"]), text(&attributes[LAST_SUCCESS_AT]), problem]
         });
         table(&["address", "last delivery", "problem"], rows)
     })
+}
+
+/// Returns why the last delivery to a subscription failed, if it did.
+pub(crate) fn problem(attributes: &Value) -> Option<String> {
+    let has_failed = text(&attributes[LAST_FAILURE_AT]) > text(&attributes[LAST_SUCCESS_AT]);
+    has_failed.then(|| text(&attributes[LAST_FAILURE]))
 }
 
 async fn attributes(invoker: &Invoker, arn: &Value) -> Result<Value, Error> {
@@ -44,15 +49,22 @@ async fn attributes(invoker: &Invoker, arn: &Value) -> Result<Value, Error> {
     Ok(described["Attributes"].take())
 }
 
-/// Returns the attributes of the topic's confirmed subscriptions.
-async fn list(invoker: &Invoker) -> Result<Vec<Value>, Error> {
+/// Returns the attributes of the confirmed subscriptions of all topics that receive health alarms.
+pub(crate) async fn list(invoker: &Invoker) -> Result<Vec<Value>, Error> {
     let mut found = Vec::new();
-    for subscription in
-        invoker.list("sns:ListSubscriptions", json!({}), ("Subscriptions", "NextToken")).await?
-    {
-        let arn = &subscription["SubscriptionArn"];
-        if text(arn).split(':').nth(5) == Some(TOPIC) {
-            found.push(attributes(invoker, arn).await?);
+    for topic in invoker.list("sns:ListTopics", json!({}), ("Topics", "NextToken")).await? {
+        let tags = invoker.call("sns:ListTagsForResource", json!({"ResourceArn": topic["TopicArn"]})).await?;
+        if !tags["Tags"].as_array().into_iter().flatten().any(|tag| tag["Key"] == TAG) {
+            continue;
+        }
+
+        for subscription in
+            invoker.list("sns:ListSubscriptionsByTopic", topic, ("Subscriptions", "NextToken")).await?
+        {
+            let arn = &subscription["SubscriptionArn"];
+            if text(arn).starts_with("arn:") {
+                found.push(attributes(invoker, arn).await?);
+            }
         }
     }
     Ok(found)
