@@ -10,6 +10,7 @@ mod lifecycle;
 mod maintenance;
 mod network;
 mod postgresql;
+mod public_site;
 mod routine;
 mod site;
 mod stable_address;
@@ -20,7 +21,8 @@ mod volume_move;
 use chaos_tests::machines::guide::{Guide, docs_dir};
 
 /// The pages that are tested in addition to all runbooks.
-const GUIDES: [&str; 7] = [
+const GUIDES: [&str; 8] = [
+    "how-to/go-to-production.md",
     "how-to/install.md",
     "how-to/migrate-from-aws.md",
     "how-to/back-up.md",
@@ -38,6 +40,7 @@ fn every_documented_command_block_has_a_scenario() {
         include_str!("separate_machines/incidents.rs"),
         include_str!("separate_machines/maintenance.rs"),
         include_str!("separate_machines/postgresql.rs"),
+        include_str!("separate_machines/public_site.rs"),
         include_str!("separate_machines/routine.rs"),
         include_str!("separate_machines/site.rs"),
         include_str!("separate_machines/stable_address.rs"),
@@ -60,6 +63,7 @@ fn every_documented_command_block_has_a_scenario() {
             &incidents::PAGES[..],
             &maintenance::PAGES,
             &postgresql::PAGES,
+            &public_site::PAGES,
             &routine::PAGES,
             &stable_address::PAGES,
             &stacks::PAGES,

@@ -22,7 +22,7 @@ const API_ADDRESS: &str = "10.0.100.3";
 const IPV6_ADDRESS: &str = "fd00::100";
 
 /// A process outside the installation, which is killed on drop.
-struct Outsider(Child);
+pub(super) struct Outsider(pub(super) Child);
 
 impl Drop for Outsider {
     fn drop(&mut self) {

@@ -22,7 +22,7 @@ fn share(site: &Site, source: &Path) {
 }
 
 /// Gives the machine `client` the CLI, Terraform, OpenTofu and the AWS providers.
-fn equip_workstation(site: &Site) {
+pub(super) fn equip_workstation(site: &Site) {
     require(&[Need::Terraform]);
     for path in ["bin/terraform", "bin/tofu", "plugins"] {
         share(site, &need::terraform_dir().join(path));

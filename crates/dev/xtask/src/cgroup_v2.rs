@@ -24,7 +24,7 @@ const QEMU: &str = "qemu-system-x86_64";
 /// The time after which a hung guest is killed, in the notation of `timeout`.
 const GUEST_TIMEOUT: &str = "30m";
 
-const QEMU_ARGUMENTS: &str = "-accel tcg -smp 1 -m 1536 -nodefaults -nic none -display none -serial stdio \
+const QEMU_ARGUMENTS: &str = "-accel tcg -m 2560 -nodefaults -nic none -display none -serial stdio \
     -no-reboot -kernel vmlinuz -initrd initramfs.cpio \
     -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
     -drive file=scratch.img,format=raw,if=virtio,cache=unsafe \
@@ -44,11 +44,11 @@ fn is_available() -> bool {
 ///
 /// Fails if a prerequisite is missing, the guest does not use cgroup v2 alone, or a test fails or is ignored.
 pub fn run(root: &Path) -> anyhow::Result<()> {
-    check(&run_in_guest(root, &test_script(root)?)?)
+    check(&run_in_guest(root, &test_script(root)?, 1)?)
 }
 
 /// Runs a shell script as root in the guest, and returns the lines of its console.
-pub(crate) fn run_in_guest(root: &Path, script: &str) -> anyhow::Result<Vec<String>> {
+pub(crate) fn run_in_guest(root: &Path, script: &str, cpu_count: usize) -> anyhow::Result<Vec<String>> {
     ensure!(is_available(), "an x86-64 Debian host with qemu-system-x86 and busybox-static is required");
     let dir = root.join("target/cgroup-v2");
     fs::create_dir_all(&dir)?;
@@ -57,7 +57,30 @@ pub(crate) fn run_in_guest(root: &Path, script: &str) -> anyhow::Result<Vec<Stri
     let prepare = include_str!("cgroup_v2/prepare.sh");
     let prepared = Command::new("sh").args(["-c", prepare]).current_dir(&dir).status()?;
     ensure!(prepared.success(), "failed to prepare the guest in {}", dir.display());
-    boot(&dir)
+    boot(&dir, cpu_count)
+}
+
+/// Returns a line of shell that sets a script's arguments: `barque`, Python, and the directory of the test scripts.
+/// Builds `barque`, unless `BARQUE_TEST_BINARY` names one.
+pub(crate) fn set_arguments(root: &Path) -> anyhow::Result<String> {
+    let python = std::env::var("BARQUE_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
+
+    let binary = match std::env::var("BARQUE_TEST_BINARY") {
+        Ok(path) => path,
+        Err(_) => {
+            let built =
+                Command::new("cargo").args(["build", "--package", "barque"]).current_dir(root).status()?;
+            ensure!(built.success(), "failed to build barque");
+
+            let target =
+                cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?.target_directory;
+            target.join("debug/barque").into_string()
+        }
+    };
+
+    let scripts = root.join("chaos-tests/python").display().to_string();
+    let arguments = [binary, python, scripts].map(|text| format!("'{}'", text.replace('\'', r"'\''")));
+    Ok(format!("set -- {}\n", arguments.join(" ")))
 }
 
 /// Builds the test executables and returns the shell script that runs them.
@@ -83,11 +106,11 @@ fn test_script(root: &Path) -> anyhow::Result<String> {
 }
 
 /// Runs the guest until it powers off, and returns the lines of its console.
-fn boot(dir: &Path) -> anyhow::Result<Vec<String>> {
+fn boot(dir: &Path, cpu_count: usize) -> anyhow::Result<Vec<String>> {
     let mut qemu = Command::new("timeout")
         .args(["--foreground", GUEST_TIMEOUT, QEMU])
         .args(QEMU_ARGUMENTS.split_whitespace())
-        .args(["-append", KERNEL_ARGUMENTS])
+        .args(["-smp", &cpu_count.to_string(), "-append", KERNEL_ARGUMENTS])
         .current_dir(dir)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

@@ -11,6 +11,7 @@
 //! cargo xtask kubernetes-images  builds and pushes the images of EKS clusters
 //! cargo xtask machines    the installation guide and the runbooks, on separate machines
 //! cargo xtask nfs         file systems on an NFS export, under QEMU
+//! cargo xtask wireguard   encrypted task traffic, under QEMU
 //! cargo xtask package     builds the Debian package, the tarball and the container image
 //! cargo xtask proto-lock  freezes the protocol after an addition
 //! ```
@@ -32,7 +33,8 @@
 //! - [`verify`] runs the tiers, [`steps`] runs and logs commands, and [`panics`] extracts why tests failed.
 //! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
 //!   runs fuzzers.
-//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`] and [`nfs`] run tests in a virtual machine.
+//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`], [`nfs`] and [`wireguard`] run tests in a virtual
+//!   machine.
 //! - [`package`] builds the release artifacts, and [`mod@bench`] runs the benchmarks.
 //! - [`scratch`] builds copies of the sources.
 
@@ -53,6 +55,7 @@ pub mod steps;
 mod stuck;
 pub mod tidy;
 pub mod verify;
+pub mod wireguard;
 pub mod worlds;
 
 use std::path::PathBuf;

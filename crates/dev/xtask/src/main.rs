@@ -5,7 +5,9 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
-use xtask::{bench, cgroup_v2, counts, fuzz, golden, mutants, nfs, package, proto, tidy, verify, worlds};
+use xtask::{
+    bench, cgroup_v2, counts, fuzz, golden, mutants, nfs, package, proto, tidy, verify, wireguard, worlds,
+};
 
 /// Development commands for Barque.
 #[derive(Parser)]
@@ -34,6 +36,8 @@ enum Task {
     CgroupV2,
     /// Test EFS file systems on an NFS export with two hosts, under QEMU.
     Nfs,
+    /// Test encrypted task traffic with three hosts, under QEMU.
+    Wireguard,
     /// Count the instructions of the pure crates' hot paths with callgrind and compare them with the
     /// baseline.
     Counts {
@@ -107,6 +111,9 @@ fn main() -> ExitCode {
         }
         Task::CgroupV2 => {
             cgroup_v2::run(&xtask::root()).inspect_err(|error| println!("cgroup-v2: {error:#}")).is_ok()
+        }
+        Task::Wireguard => {
+            wireguard::run(&xtask::root()).inspect_err(|error| println!("wireguard: {error:#}")).is_ok()
         }
         Task::Nfs => nfs::run(&xtask::root()).inspect_err(|error| println!("nfs: {error:#}")).is_ok(),
         Task::Package(options) => {

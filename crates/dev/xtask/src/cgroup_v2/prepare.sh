@@ -35,6 +35,6 @@ ln -s "$PWD/kernel/lib/modules" initramfs/host-modules
 (cd initramfs && find . | busybox cpio -o -H newc) >initramfs.cpio
 
 rm -f scratch.img swap.img
-truncate -s 2G scratch.img
+truncate -s 4G scratch.img
 mkfs.ext4 -q -O ^has_journal scratch.img
 truncate -s 512M swap.img

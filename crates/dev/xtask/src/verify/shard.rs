@@ -61,7 +61,14 @@ pub const ALL: &[Shard] = &[
     tests("operations", 1),
     tests("kubernetes", 1),
     tests("kubernetes-faults", 1),
-    commands("cgroup-v2", &[("cgroup-v2", "cargo xtask cgroup-v2"), ("nfs", "cargo xtask nfs")]),
+    commands(
+        "cgroup-v2",
+        &[
+            ("cgroup-v2", "cargo xtask cgroup-v2"),
+            ("nfs", "cargo xtask nfs"),
+            ("wireguard", "cargo xtask wireguard"),
+        ],
+    ),
     commands(
         "rustdoc",
         &[("rustdoc", "env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --keep-going --quiet")],
