@@ -1,6 +1,6 @@
 //! Sites on the public internet, for which Unbound, Pebble and aiosmtpd stand.
 
-use super::routine::install;
+use super::routine::{install, publish};
 use super::site::{Site, ZONES, assert_followed, master_token};
 use super::stable_address::Outsider;
 use super::stacks::equip_workstation;
@@ -319,4 +319,79 @@ fn init_encrypts_task_traffic_if_the_kernel_allows_it() {
         assert!(machine.try_run("barque network encrypt").unwrap_err().contains("master-1"));
         machine.wait_until("barque network encrypt --force; barque status | grep 'master-1 lacks WireGuard'");
     }
+}
+
+/// Without WireGuard, the forced setting still installs the rules that keep clear text off the network.
+#[test]
+#[ignore = "full/operations: slow"]
+fn host_that_must_encrypt_never_returns_to_clear_text() {
+    let site = &mut install(2, 1);
+    publish(site, &site.load_image());
+    let leader = &site["master-1"];
+    let agent = &site["agent-1"];
+
+    agent.run("systemctl stop barque-agent");
+    leader.wait_until("barque network encrypt 2>&1 | grep 'agent-1 is disconnected'");
+    agent.run("systemctl start barque-agent");
+    leader.wait_until("barque status | grep '1 connected'");
+
+    // The second master still serves agents for a moment, without the change.
+    let block = |port: &str| {
+        format!(
+            "nft 'table ip cut {{ chain input {{ type filter hook input priority 0; tcp dport {port} reject with tcp reset; }}; }}'"
+        )
+    };
+    site["master-2"].run(&block("7020"));
+    leader.run("barque network encrypt --force");
+    let is_confined = "grep encrypted /run/barque/network/*.peers; ip route | grep '^unreachable 10.178'";
+    agent.wait_until(is_confined);
+
+    agent.run("nft 'table ip cut { chain output { type filter hook output priority 0; ip daddr 10.0.1.10 tcp dport 7010 reject with tcp reset; }; }'");
+    agent.run("systemctl restart barque-agent");
+    let watch = format!("for i in $(seq 50); do {is_confined}; sleep 0.1; done");
+    agent.run(&watch);
+    agent.run("nft delete table ip cut");
+
+    if agent.try_run("ip link show wg-barque").is_err() {
+        leader.wait_until("barque run web 2>&1 | grep -e ATTRIBUTE -e wireguard-key");
+    }
+}
+
+#[test]
+#[ignore = "full/operations: slow"]
+fn sites_keep_their_address_their_key_and_their_listener() {
+    let site = &install(1, 1);
+    let master = &site["master-1"];
+    let agent = &site["agent-1"];
+    let records = ["www", "shop"].map(|name| format!("{name} A 10.0.1.20\n")).concat();
+    let _internet = start_internet(site, &["master-1", "client"], 86_400, &records);
+
+    agent.run(r#"ip address add 10.0.1.21/16 dev eth0
+        sed -i '1i ingress_spare_addresses = ["10.0.1.21"]' /etc/barque/agent.toml; systemctl restart barque-agent"#);
+    master.run(r#"sed -i '1i listen = "::"' /etc/barque/server.toml; systemctl restart barque-server"#);
+    master.wait_until("barque status; barque doctor | grep 'open to all.*:7030'");
+    master.run(&format!("barque config set {DIRECTORY} acme.accept_terms=true"));
+    site.run_python("planted_certificate.py", &[DOMAIN]);
+
+    let image = site.load_image();
+    let container = json!({"name": "main", "image": image, "memory": 32, "command": ["serve", "80", "1"], "portMappings": [{"containerPort": 80}]});
+    site.register(&json!({"family": "web", "networkMode": "awsvpc", "containerDefinitions": [container]}));
+    master.run(&format!("barque service create web --taskdef web --domain {DOMAIN} --wait"));
+    site["client"].wait_until(&format!("curl -sSf https://{DOMAIN}/"));
+
+    let compose_up = |domain: &str| {
+        let service = json!({"image": image, "command": ["serve", "80", "1"], "x-barque-site": {"domains": [domain], "port": 80}});
+        master.try_run(&format!(
+            "echo '{}' > compose.yaml; barque compose up",
+            json!({"name": "shop", "services": {"web": service}})
+        ))
+    };
+    compose_up("shop.example.com").unwrap();
+    site["client"].wait_until("curl -sSf https://shop.example.com/");
+
+    assert!(compose_up(DOMAIN).unwrap_err().contains("Use a domain that no other load balancer has"));
+    site["client"].run("for i in $(seq 20); do curl -sSf https://shop.example.com/; done");
+
+    let hook = "https://user:secret@10.0.0.1:1/hook";
+    master.run(&format!("barque alarm notify {hook} || barque alarm notify --remove {hook}"));
 }

@@ -207,6 +207,7 @@ pub fn remedy(name: &str) -> Option<&'static str> {
         "ecs.capability.task-eni" | SECURITY_GROUPS | VPCS | SERVICE_CONNECT => {
             "run an agent as root, on a host where `barque doctor` passes"
         }
+        attribute::WIREGUARD_KEY => "load the kernel module `wireguard` on a host, and restart its agent",
         "com.amazonaws.ecs.capability.privileged-container" => {
             "set `tasks.privileged = true` and `tasks.untrusted = false` on an agent that runs as root"
         }

@@ -141,6 +141,15 @@ impl Request {
         self
     }
 
+    /// Restricts `awsvpc` tasks to instances that have a WireGuard key, if task traffic is encrypted.
+    #[must_use]
+    pub fn with_encryption(mut self, is_encrypted: bool) -> Self {
+        if is_encrypted && self.interfaces > 0 {
+            self.attributes.push(Attribute { name: attribute::WIREGUARD_KEY.into(), value: None });
+        }
+        self
+    }
+
     /// Restricts `awsvpc` tasks of a VPC other than the default one to instances that isolate VPCs.
     #[must_use]
     pub fn with_vpc(mut self, vpc: VpcId) -> Self {

@@ -193,6 +193,7 @@ pub(crate) fn request(
             Some((&service.key.cluster, &service.key.name)),
         ))
         .with_vpc(state.network().vpc_of(network))
+        .with_encryption(state.is_network_encrypted())
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(service_strategies(&service.placement_strategy)))
 }

@@ -35,6 +35,12 @@ pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
     })
 }
 
+/// Returns whether an update predates the encrypted network that the agent applied at the index `encrypted_at`. An agent
+/// that has no network since its start accepts any encrypted one, because a master sends another only after a change.
+pub(crate) fn is_outdated(update: &wire::TaskNetwork, encrypted_at: u64, has_network: bool) -> bool {
+    update.applied_index < encrypted_at && (has_network || !update.is_encrypted)
+}
+
 /// Applies every change to the runtime until the agent stops.
 pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentError> {
     let mut updates = shared.task_network.subscribe();

@@ -111,8 +111,8 @@ pub enum NetworkError {
     WireGuard(#[source] io::Error),
     /// The installation requires encryption, and this host cannot provide it.
     #[error(
-        "task traffic must be encrypted, but this host cannot use WireGuard ({0}); load the kernel module `wireguard` \
-         and restart the agent"
+        "task traffic must be encrypted, but this host cannot use WireGuard ({0}); check that it has the kernel module \
+         `wireguard` and that UDP port 7060 is free, and restart the agent"
     )]
     MissingWireGuard(#[source] Arc<Self>),
     /// The kernel lacks the module that passes bridged packets to nftables.

@@ -18,9 +18,15 @@ pub(crate) fn announce(inner: &Inner) {
     let mut last_update = inner.task_network.lock();
     let hosts = network.machines.len() + network.peers.len();
     let interval = UPDATE_INTERVAL_PER_HOST * u32::try_from(hosts).unwrap_or(u32::MAX);
-    if network == last_update.network || last_update.at.is_some_and(|at| at.elapsed() < interval) {
+    let previous_index = std::mem::replace(&mut last_update.network.applied_index, network.applied_index);
+    if network == last_update.network {
         return;
     }
+    if last_update.at.is_some_and(|at| at.elapsed() < interval) {
+        last_update.network.applied_index = previous_index;
+        return;
+    }
+
     inner.sessions.broadcast(&master_message::Message::TaskNetwork(network.clone()));
     *last_update = LastUpdate { network, at: Some(Instant::now()) };
 }
@@ -29,12 +35,7 @@ pub(crate) fn announce(inner: &Inner) {
 /// agent that connects.
 pub(crate) fn last_announced(inner: &Inner) -> TaskNetwork {
     let last_update = inner.task_network.lock();
-    inner.replica.with_state(|state| {
-        // An outdated update must not make an agent remove its tunnel.
-        let is_usable =
-            last_update.at.is_some() && last_update.network.is_encrypted == state.is_network_encrypted();
-        if is_usable { last_update.network.clone() } else { from_state(state) }
-    })
+    if last_update.at.is_some() { last_update.network.clone() } else { inner.replica.with_state(from_state) }
 }
 
 /// Builds the task network from the state.
@@ -45,8 +46,12 @@ fn from_state(state: &State) -> TaskNetwork {
         .subnets()
         .iter()
         .any(|subnet| subnet.last_allocated.to_bits() - subnet.range.first().to_bits() >= 4);
-    let network =
-        TaskNetwork { range: state.network().range().to_string(), is_used, ..TaskNetwork::default() };
+    let network = TaskNetwork {
+        range: state.network().range().to_string(),
+        is_used,
+        applied_index: state.last_applied(),
+        ..TaskNetwork::default()
+    };
     if state.is_network_encrypted() {
         return TaskNetwork { is_encrypted: true, peers: peers(state), ..network };
     }

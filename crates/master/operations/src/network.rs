@@ -6,7 +6,7 @@ use barque_context::access::{Permission, ResourceType};
 use barque_model::network::AddressRange;
 use barque_model::task_definition::NetworkMode;
 use barque_model::{
-    LaunchType, NetworkConfiguration, SecurityGroupId, Subnet, SubnetId, TaskDefinition, Vpc,
+    LaunchType, NetworkConfiguration, SecurityGroupId, Subnet, SubnetId, TaskDefinition, Vpc, attribute,
 };
 use barque_state::command::SetNetworkRange;
 use barque_state::{Command, State};
@@ -66,7 +66,8 @@ impl Operations {
     ///
     /// # Errors
     ///
-    /// Returns `InvalidParameterException` if encryption would cut off an instance, unless `force` is set.
+    /// Returns `InvalidParameterException` if encryption would cut off an instance or an agent is disconnected,
+    /// unless `force` is set.
     pub async fn set_network_encryption(
         &self,
         caller: &Caller,
@@ -80,7 +81,17 @@ impl Operations {
         .await?;
 
         let check = |state: &State| {
-            let mut lacking = state.instances_without_wireguard().filter(|_| is_enabled && !force);
+            let mut silent =
+                state.instances().filter(|it| !it.connected && it.attribute(attribute::ADDRESS).is_some());
+            if let Some(first) = silent.next() {
+                return Err(OperationError::invalid(format!(
+                    "The instance {} is disconnected, so it would go on sending clear text. Start its agent, or \
+                     deregister it.",
+                    first.name
+                )));
+            }
+
+            let mut lacking = state.instances_without_wireguard();
             let Some(first) = lacking.next() else { return Ok(()) };
             Err(OperationError::invalid(format!(
                 "Encryption would cut off {} of the instances, including {}. On each, load the kernel module \
@@ -89,7 +100,9 @@ impl Operations {
                 first.name
             )))
         };
-        self.read(Consistency::Linearizable, check).await?;
+        if is_enabled && !force {
+            self.read(Consistency::Linearizable, check).await?;
+        }
 
         self.commit(caller, State::set_network_encryption(is_enabled)).await
     }

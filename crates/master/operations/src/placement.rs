@@ -243,6 +243,7 @@ impl Operations {
                 service.map(|it| (&it.key.cluster, &it.key.name)),
             ))
             .with_vpc(state.network().vpc_of(network))
+            .with_encryption(state.is_network_encrypted())
             .with_security_group_filter(state.restricts_traffic(network))
             .with_strategies(strategies);
         let mut request = request.with_overrides(&definition.spec, &plan.overrides);

@@ -136,6 +136,7 @@ struct ResolvedLaunch {
     zones: Option<Vec<String>>,
     /// Whether the security groups block any traffic.
     is_filtered: bool,
+    is_encrypted: bool,
     /// The static host ports on which load balancers listen, with the instance of each node.
     listener_ports: Vec<(barque_model::Port, InstanceId)>,
     /// The subnets that the tasks may use, and their VPC.
@@ -340,6 +341,7 @@ impl Operations {
             placement,
             zones,
             is_filtered,
+            is_encrypted: state.is_network_encrypted(),
             listener_ports,
             subnets,
             vpc,
@@ -573,6 +575,7 @@ fn placement_request(resolved: &ResolvedLaunch, request: &RunTask) -> Result<Req
         .with_zones(resolved.zones.clone())
         .with_listeners(|port| resolved.listener_ports.iter().filter(move |it| it.0 == port).map(|it| it.1))
         .with_vpc(resolved.vpc)
+        .with_encryption(resolved.is_encrypted)
         .with_security_group_filter(resolved.is_filtered)
         .with_strategies(request.placement_strategy.clone());
     Ok(placement.with_overrides(spec, &resolved.launch.overrides))

@@ -11,7 +11,7 @@ use barque_proto::control::v1::GetStatusRequest;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::peer::v1::GetSettingsRequest;
 use barque_proto::peer::v1::settings_service_client::SettingsServiceClient;
-use std::net::{SocketAddr, SocketAddrV4, TcpStream, ToSocketAddrs};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 use tonic::{Response, Status};
 
@@ -98,7 +98,7 @@ pub(super) async fn check_firewall(addresses: &[String]) -> Option<Finding> {
         .filter(|address| {
             !address.ip().is_loopback() && TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok()
         })
-        .filter_map(|address| if let SocketAddr::V4(address) = address { Some(address) } else { None })
+        .filter_map(to_ipv4)
         .collect();
     if listeners.is_empty() {
         return None;
@@ -106,7 +106,7 @@ pub(super) async fn check_firewall(addresses: &[String]) -> Option<Finding> {
 
     Some(match open_to_public(listeners).await {
         Ok(open) if open.is_empty() => {
-            Finding::ok(check_name, "the host's firewall closes them to unknown addresses")
+            Finding::ok(check_name, "the host's firewall closes them to unknown IPv4 addresses")
         }
         Ok(open) => {
             let open: Vec<String> = open.iter().map(ToString::to_string).collect();
@@ -120,4 +120,14 @@ pub(super) async fn check_firewall(addresses: &[String]) -> Option<Finding> {
             "run the check as root on the host".into(),
         ),
     })
+}
+
+/// Returns the address at which a listener accepts IPv4 clients, if it does.
+fn to_ipv4(address: SocketAddr) -> Option<SocketAddrV4> {
+    match address {
+        SocketAddr::V4(address) => Some(address),
+        SocketAddr::V6(_) => {
+            address.ip().is_unspecified().then(|| SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, address.port()))
+        }
+    }
 }

@@ -10,8 +10,9 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The tag of a site's certificate. The masters delete it instead of renewing it once no listener uses it.
-const SITE_TAG: &str = "barque:site";
+/// The tag of a site's certificate and listeners. The masters delete the certificate instead of renewing it once no
+/// listener uses it, and keep the listeners at the hosts' shared addresses.
+pub(super) const SITE_TAG: &str = "barque:site";
 /// The time for which a command waits for a CA that has not failed.
 const ISSUANCE_TIMEOUT_S: u64 = 90;
 const PENDING: &str = "PENDING_VALIDATION";
@@ -133,6 +134,10 @@ fn render(found: &Value) -> String {
 async fn of_sites(invoker: &Invoker, domains: &BTreeSet<&String>) -> Result<Vec<Value>, Error> {
     let mut found: Vec<Value> = Vec::new();
     let mut summaries = if domains.is_empty() { Vec::new() } else { list(invoker).await? };
+    // Any user who may tag a certificate could otherwise supply the key of a site, or add a name that is never validated.
+    summaries.retain(|summary| {
+        summary["Type"] != "IMPORTED" && items(&summary["SubjectAlternativeNameSummaries"]).count() == 1
+    });
     summaries.sort_by_key(|summary| summary["Status"] != "ISSUED");
 
     for summary in summaries.into_iter().filter(|summary| domains.contains(&text(&summary["DomainName"]))) {

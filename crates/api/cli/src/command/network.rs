@@ -25,7 +25,7 @@ pub enum Network {
         /// Send the traffic in clear text again
         #[arg(long)]
         off: bool,
-        /// Proceed even if instances lack WireGuard; their tasks can then reach no other host
+        /// Proceed even if instances are disconnected or lack WireGuard; their tasks can then reach no other host
         #[arg(long, conflicts_with = "off")]
         force: bool,
         #[command(flatten)]

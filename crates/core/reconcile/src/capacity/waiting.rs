@@ -146,6 +146,7 @@ fn request(state: &State, batch: &Batch<'_>) -> Option<Request> {
             first.service.as_ref().map(|(name, _)| (&first.cluster, name)),
         ))
         .with_vpc(state.network().vpc_of(network))
+        .with_encryption(state.is_network_encrypted())
         .with_security_group_filter(state.restricts_traffic(network));
     Some(request.with_strategies(first.placement.strategy.clone()))
 }

@@ -26,6 +26,7 @@ pub(crate) struct Identity {
     pub(crate) generation: u64,
     pub(crate) masters: Vec<String>,
     pub(crate) recovered_at: u64,
+    pub(crate) encrypted_at: u64,
     pub(crate) incarnation: String,
     pub(crate) registry_address: String,
 }
@@ -65,6 +66,7 @@ impl Identity {
             generation: record.generation,
             masters: record.masters,
             recovered_at: record.recovered_at,
+            encrypted_at: record.encrypted_at,
             incarnation: record.incarnation,
             registry_address: record.registry_address,
         })
@@ -81,6 +83,7 @@ impl Identity {
             generation: self.generation,
             masters: self.masters.clone(),
             recovered_at: self.recovered_at,
+            encrypted_at: self.encrypted_at,
             incarnation: self.incarnation.clone(),
             registry_address: self.registry_address.clone(),
         }

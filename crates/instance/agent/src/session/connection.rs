@@ -228,6 +228,7 @@ async fn handle_welcome(
     if lineage::supersedes(&welcome.cluster_id, &welcome.former_cluster_ids, &local_cluster_id) {
         tracing::warn!(%master, %local_cluster_id, theirs = %welcome.cluster_id, "the masters were recovered from an earlier state; adopting their cluster ID");
         session.identity.recovered_at = session.fence.record_recovery();
+        session.identity.encrypted_at = 0;
     } else if !local_cluster_id.is_empty() && local_cluster_id != welcome.cluster_id {
         let error = AgentError::ForeignCluster {
             master: master.to_owned(),
@@ -413,12 +414,7 @@ impl ActiveSession<'_> {
                 self.session.identity.masters = self.session.masters.discovered().to_vec();
                 Ok(self.session.checkpoint.put_identity_deferred(&self.session.identity)?)
             }
-            master_message::Message::TaskNetwork(update) => {
-                if let Some(network) = task_network::from_proto(&update) {
-                    self.session.shared.task_network.send_replace(Some(network));
-                }
-                Ok(())
-            }
+            master_message::Message::TaskNetwork(update) => self.apply_task_network(&update),
             master_message::Message::SecurityGroups(part) => {
                 self.apply_security_groups(part);
                 Ok(())
@@ -431,6 +427,20 @@ impl ActiveSession<'_> {
                 Err(lost("the master sent a second handshake response"))
             }
         }
+    }
+
+    fn apply_task_network(&mut self, update: &barque_proto::agent::v1::TaskNetwork) -> Result<(), Exit> {
+        let Session { shared, identity, checkpoint, .. } = &mut *self.session;
+        let has_network = shared.task_network.borrow().is_some();
+        let is_current = !task_network::is_outdated(update, identity.encrypted_at, has_network);
+        let Some(network) = task_network::from_proto(update).filter(|_| is_current) else { return Ok(()) };
+
+        if update.is_encrypted {
+            identity.encrypted_at = identity.encrypted_at.max(update.applied_index);
+            checkpoint.put_identity_deferred(identity)?;
+        }
+        shared.task_network.send_replace(Some(network));
+        Ok(())
     }
 
     /// Applies an update once its last part has arrived, because a partial rule set would cut off running

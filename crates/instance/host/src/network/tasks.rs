@@ -145,7 +145,7 @@ impl TaskNetworks {
             // Install the filter first, so that the port is never open without it.
             let senders = Senders { hosts: hosts.clone(), is_encrypted };
             let filtered = firewall::peers::update(self.config.clone(), subnet, senders).await;
-            let tunneled = with_timeout(self.encryption.apply(network.keys.as_ref())).await;
+            let tunneled = with_timeout(self.encryption.apply(network, subnet)).await;
             match filtered {
                 Err(error) if self.is_filtering || is_encrypted => return Err(error),
                 // This host does not enforce security groups, so unfiltered packets cannot bypass any.

@@ -14,10 +14,13 @@ use std::path::Path;
 
 use barque_runtime::WireGuardKey;
 use futures::TryStreamExt;
+use ipnet::Ipv4Net;
 use rtnetlink::packet_route::IpProtocol;
 use rtnetlink::packet_route::address::AddressAttribute;
 use rtnetlink::packet_route::link::LinkAttribute;
-use rtnetlink::packet_route::route::{RouteProtocol, RouteScope, RouteType};
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType,
+};
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RulePortRange};
 use rtnetlink::{Handle, LinkUnspec, LinkWireguard, RouteMessageBuilder};
 use tempfile::NamedTempFile;
@@ -33,6 +36,8 @@ pub const PORT: u16 = 7060;
 pub(super) const INTERFACE: &str = "wg-barque";
 /// The ID of the routing table, and the priority of the rule that selects it.
 const TABLE: u32 = 17_790;
+/// The metric of the route of [`confine`], which also identifies it. All other routes take precedence.
+const CONFINING_METRIC: u32 = u32::MAX - TABLE;
 /// The interface accepts the largest VXLAN packet. WireGuard's own packets may be fragmented, so they pass any path.
 const MTU_BYTES: u32 = 1500;
 /// The outer IP, UDP and WireGuard headers, and the authentication tag.
@@ -113,11 +118,41 @@ impl Tunnel {
     }
 }
 
+/// Keeps packets for the tasks in `range` off the host's default route while no other route leads to them. `None` ends
+/// that.
+pub(super) async fn confine(handle: &Handle, range: Option<Ipv4Net>) -> Result<(), NetworkError> {
+    let failed = || NetworkError::netlink("keep the addresses of tasks off the default route");
+    let query = RouteMessageBuilder::<Ipv4Addr>::new().build();
+    let routes: Vec<_> = handle.route().get(query).execute().try_collect().await.map_err(failed())?;
+
+    let is_wanted = |route: &RouteMessage| {
+        range.is_some_and(|range| {
+            route.header.destination_prefix_length == range.prefix_len()
+                && route
+                    .attributes
+                    .contains(&RouteAttribute::Destination(RouteAddress::Inet(range.network())))
+        })
+    };
+    let ours = routes
+        .into_iter()
+        .filter(|route| route.attributes.contains(&RouteAttribute::Priority(CONFINING_METRIC)));
+    for route in ours.filter(|route| !is_wanted(route)) {
+        handle.route().del(route).execute().await.map_err(failed())?;
+    }
+
+    let Some(range) = range else { return Ok(()) };
+    let route =
+        RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(range.network(), range.prefix_len());
+    let route = route.kind(RouteType::Unreachable).priority(CONFINING_METRIC);
+    ignore_exists(handle.route().add(route.build()).execute().await).map_err(failed())
+}
+
 /// Removes the tunnel, if there is one.
 pub(super) async fn remove(handle: &Handle) -> Result<(), NetworkError> {
     // The unreachable route has no effect without the rule.
     netns::remove_routing_rules(handle, TABLE).await?;
     let _ = handle.route().del(unreachable_route()).execute().await;
+    confine(handle, None).await?;
     remove_link(handle, INTERFACE).await
 }
 
@@ -148,7 +183,7 @@ async fn create_interface(handle: &Handle) -> Result<(), NetworkError> {
         .map_err(NetworkError::netlink("create a WireGuard interface"))
 }
 
-fn unreachable_route() -> rtnetlink::packet_route::route::RouteMessage {
+fn unreachable_route() -> RouteMessage {
     RouteMessageBuilder::<Ipv4Addr>::new()
         .table_id(TABLE)
         .kind(RouteType::Unreachable)

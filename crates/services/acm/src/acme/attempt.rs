@@ -73,7 +73,8 @@ impl Attempt<'_> {
         let random = || format!("{:032x}", rand::random::<u128>());
         let mut probes = Vec::new();
         for name in &self.request.names {
-            if !name.starts_with("*.") {
+            // An HTTP probe takes port 80 of the hosts, which is pointless for a name without an address.
+            if !name.starts_with("*.") && !check::resolve(name).await.is_empty() {
                 probes.push(Challenge {
                     name: name.clone(),
                     token: random(),

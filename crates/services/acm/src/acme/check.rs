@@ -22,6 +22,7 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const ADDRESSES_MAX: usize = 16;
+const NO_ADDRESS: &str = "it has no A or AAAA record";
 const RESPONSE_BYTES_MAX: usize = 4096;
 
 /// The result of one lookup of a challenge, from best to worst.
@@ -58,7 +59,12 @@ pub(super) async fn find<'a>(
             None => return Ok(None),
             Some((Finding::Found, challenge)) => return Ok(Some(challenge)),
             Some((Finding::Partial, challenge)) if is_last => return Ok(Some(challenge)),
-            Some(_) if is_last => return Err(NotFound(describe(name, findings))),
+            Some(_) if is_last => {
+                let lacks_probe =
+                    request.order_url.is_empty() && !name.starts_with("*.") && challenges.len() == 1;
+                let unresolved = lacks_probe.then(|| Finding::Missing(NO_ADDRESS.to_owned()));
+                return Err(NotFound(describe(name, unresolved.into_iter().chain(findings).collect())));
+            }
             Some(_) => {}
         }
     }
@@ -77,14 +83,19 @@ async fn look_up(master: &MasterContext, request: &CertificateRequest, challenge
     }
 }
 
+/// Returns the addresses of a name, with port 80.
+pub(super) async fn resolve(name: &str) -> Vec<SocketAddr> {
+    // The final dot keeps the host's search domains out of the lookup.
+    let resolved = timeout(REQUEST_TIMEOUT, tokio::net::lookup_host(format!("{name}.:80"))).await;
+    resolved.into_iter().flatten().flatten().take(ADDRESSES_MAX).collect()
+}
+
 /// Requests the challenge from every address of its name, because the CA may choose any.
 async fn over_http(policy: &AddressPolicy, challenge: &Challenge, path: &str) -> Finding {
-    // The final dot keeps the host's search domains out of the lookup.
-    let resolved = timeout(REQUEST_TIMEOUT, tokio::net::lookup_host(format!("{}.:80", challenge.name))).await;
-    let Ok(Ok(addresses)) = resolved else {
-        return Finding::Missing("it has no A or AAAA record".to_owned());
-    };
-    let addresses: Vec<SocketAddr> = addresses.take(ADDRESSES_MAX).collect();
+    let addresses = resolve(&challenge.name).await;
+    if addresses.is_empty() {
+        return Finding::Missing(NO_ADDRESS.to_owned());
+    }
     let responses =
         join_all(addresses.iter().map(|address| get(policy, *address, &challenge.name, path))).await;
 

@@ -25,6 +25,8 @@ const SUBSCRIPTIONS_MAX: usize = 50;
 const ENDPOINT_BYTES_MAX: usize = 2048;
 /// The lifetime of a confirmation token on AWS.
 const TOKEN_LIFETIME_MS: u64 = 48 * 3_600_000;
+/// The least time between two requests to confirm a subscription.
+const RESEND_INTERVAL_MS: u64 = 300_000;
 /// The attribute of `Subscribe` that skips the confirmation. It requires `barque:ConfirmSubscription`.
 const CONFIRMED: &str = "barque:Confirmed";
 
@@ -171,7 +173,8 @@ fn subscribe(
                 "Invalid parameter: the subscription already exists with different attributes.",
             ));
         }
-        if existing.is_confirmed() && !skips_confirmation(input) {
+        let is_just_asked = subscription.pending_until_ms < existing.pending_until_ms + RESEND_INTERVAL_MS;
+        if (existing.is_confirmed() || is_just_asked) && !skips_confirmation(input) {
             return Ok(existing.value);
         }
 

@@ -99,7 +99,19 @@ async fn subscribe(invoker: &Invoker, address: &str, is_quiet: bool) -> Result<(
     .await
 }
 
+/// Returns an address as SNS shows it, without the password of a URL.
+fn mask_password(address: &str) -> String {
+    let masked = || {
+        let (scheme, rest) = address.split_once("://")?;
+        let (credentials, location) =
+            rest.split_once('@').filter(|(credentials, _)| !credentials.contains('/'))?;
+        Some(format!("{scheme}://{}:****@{location}", credentials.split_once(':')?.0))
+    };
+    masked().unwrap_or_else(|| address.to_owned())
+}
+
 async fn unsubscribe(invoker: &Invoker, address: &str) -> Result<(), Error> {
+    let address = mask_password(address);
     let subscription = list(invoker).await?.into_iter().find(|attributes| attributes["Endpoint"] == address);
     let subscription = subscription.ok_or_else(|| {
         Error::Input(format!(

@@ -110,6 +110,11 @@ impl Sites {
 
         // A pending certificate cannot replace the default one, and a listener without a remaining domain serves no one.
         if !self.routes().any(|old| old.domains.iter().any(|domain| domains.contains(domain))) {
+            // A domain that is refused must not cost the site its listener.
+            if let Some(listener) = self.listeners.get(&HTTPS_PORT.into()) {
+                self.add_rules(listener, routes, change).await?;
+            }
+
             let ports = if routes.is_empty() { &PORTS[..] } else { &[HTTPS_PORT] };
             for (port, arn) in ports.iter().filter_map(|port| self.listeners.remove_entry(&(*port).into())) {
                 change(format!("- listener {port}"), &elb("DeleteListener"), json!({"ListenerArn": arn}))
@@ -129,8 +134,10 @@ impl Sites {
         let https = json!({"Protocol": "HTTPS", "DefaultActions": [not_found], "Certificates": [{"CertificateArn": first}]});
         let listener = self.ensure_listener(HTTPS_PORT, https, change).await?;
 
+        // New rules come first, so that a remaining domain always has one, and a refusal changes nothing else.
+        self.add_rules(&listener, routes, change).await?;
         self.put_certificates(&listener, &certificates, change).await?;
-        self.put_rules(&listener, routes, change).await
+        self.delete_rules(routes, change).await
     }
 
     async fn ensure_listener(
@@ -145,6 +152,7 @@ impl Sites {
 
         input["LoadBalancerArn"] = self.balancer_arn.as_str().into();
         input["Port"] = port.into();
+        input["Tags"] = json!([{"Key": certificate::SITE_TAG, "Value": "true"}]);
         let created = change(format!("+ listener {port}"), &elb("CreateListener"), input).await?;
         Ok(text(&created["Listeners"][0]["ListenerArn"]))
     }
@@ -180,15 +188,14 @@ impl Sites {
         Ok(())
     }
 
-    /// Adds the new rules before it deletes the old ones, so that a remaining domain always has one.
-    async fn put_rules(
+    async fn add_rules(
         &self,
         listener: &str,
         routes: &[Route],
         change: &impl AsyncFn(String, &str, Value) -> Result<Value, Error>,
     ) -> Result<(), Error> {
-        let priorities =
-            (1..).filter(|it: &u32| !self.rules.iter().any(|rule| rule["Priority"] == it.to_string()));
+        let priorities = (1..)
+            .filter(|it: &u32| !self.rules.iter().any(|rule| text(&rule["Priority"]).parse() == Ok(*it)));
         let added = routes.iter().filter(|route| !self.routes().any(|old| old == **route));
 
         for (route, priority) in added.zip(priorities) {
@@ -203,7 +210,15 @@ impl Sites {
             });
             change(format!("+ site {}", route.names()), &elb("CreateRule"), input).await?;
         }
+        Ok(())
+    }
 
+    /// Deletes the rules that are not among `routes`.
+    async fn delete_rules(
+        &self,
+        routes: &[Route],
+        change: &impl AsyncFn(String, &str, Value) -> Result<Value, Error>,
+    ) -> Result<(), Error> {
         for (rule, route) in self.rules.iter().zip(self.routes()).filter(|(_, route)| !routes.contains(route))
         {
             change(

@@ -1,11 +1,10 @@
 //! Whether the installation requires encrypted task traffic, and whether this host can provide it.
 
-use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use barque_runtime::WireGuardKey;
+use barque_runtime::{TaskNetwork, WireGuardKey};
+use ipnet::Ipv4Net;
 use parking_lot::Mutex;
 
 use crate::NetworkError;
@@ -19,11 +18,11 @@ pub(super) struct Encryption {
     status: Mutex<Status>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 enum Status {
     Off,
-    /// Required, but this host cannot use WireGuard.
-    Unavailable,
+    /// Required, but this host has not been able to set it up.
+    Unavailable(Arc<NetworkError>),
     On {
         task_mtu_bytes: u32,
     },
@@ -38,18 +37,21 @@ impl Encryption {
         Some(self.tunnel.as_ref().ok()?.public_key)
     }
 
-    /// Sets up the tunnel to the hosts in `keys` or, without them, removes it.
-    pub(super) async fn apply(
-        &self,
-        keys: Option<&BTreeMap<Ipv4Addr, WireGuardKey>>,
-    ) -> Result<(), NetworkError> {
-        let status = match (keys, &self.tunnel) {
-            (None, _) => tunnel::remove(&netlink()?).await.map(|()| Status::Off)?,
-            (Some(_), Err(_)) => Status::Unavailable,
-            (Some(keys), Ok(tunnel)) => Status::On { task_mtu_bytes: tunnel.configure(keys).await? },
+    /// Sets up the tunnel to the hosts of an encrypted network, or else removes it.
+    pub(super) async fn apply(&self, network: &TaskNetwork, range: Ipv4Net) -> Result<(), NetworkError> {
+        let handle = netlink()?;
+        let Some(keys) = &network.keys else {
+            *self.status.lock() = Status::Off;
+            return tunnel::remove(&handle).await;
         };
-        *self.status.lock() = status;
+        tunnel::confine(&handle, network.is_used.then_some(range)).await?;
 
+        let configured = match &self.tunnel {
+            Ok(tunnel) => tunnel.configure(keys).await.map_err(Arc::new),
+            Err(reason) => Err(Arc::clone(reason)),
+        };
+        *self.status.lock() =
+            configured.map_or_else(Status::Unavailable, |task_mtu_bytes| Status::On { task_mtu_bytes });
         self.task_mtu_bytes().map(drop)
     }
 
@@ -59,10 +61,10 @@ impl Encryption {
     ///
     /// Fails if the task could not reach other hosts, because this host cannot encrypt its traffic.
     pub(super) fn task_mtu_bytes(&self) -> Result<Option<u32>, NetworkError> {
-        match (*self.status.lock(), &self.tunnel) {
-            (Status::On { task_mtu_bytes }, _) => Ok(Some(task_mtu_bytes)),
-            (Status::Unavailable, Err(reason)) => Err(NetworkError::MissingWireGuard(Arc::clone(reason))),
-            (Status::Off | Status::Unavailable, _) => Ok(None),
+        match self.status.lock().clone() {
+            Status::Off => Ok(None),
+            Status::Unavailable(reason) => Err(NetworkError::MissingWireGuard(reason)),
+            Status::On { task_mtu_bytes } => Ok(Some(task_mtu_bytes)),
         }
     }
 }

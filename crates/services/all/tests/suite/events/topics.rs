@@ -165,11 +165,16 @@ async fn rule_publishes_events_and_dead_letters() {
 }
 
 #[tokio::test]
-async fn mail_waits_for_a_relay() {
+async fn repeated_subscription_queues_one_mail_that_waits_for_a_relay() {
     let fixture = start().await;
-    fixture
-        .ok("sns:Subscribe", json!({"TopicArn": TOPIC, "Protocol": "email", "Endpoint": "ops@example.com"}))
-        .await;
+    for _ in 0..3 {
+        fixture
+            .ok(
+                "sns:Subscribe",
+                json!({"TopicArn": TOPIC, "Protocol": "email", "Endpoint": "ops@example.com"}),
+            )
+            .await;
+    }
 
     fixture.until_failure("mail.relay").await;
     assert_eq!(fixture.rows("events:delivery").len(), 1);

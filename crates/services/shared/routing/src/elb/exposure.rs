@@ -7,13 +7,16 @@
 use std::collections::BTreeSet;
 
 use barque_model::{Port, Task};
-use barque_service_kit::{Resource, StoreError, Transaction, View};
+use barque_service_kit::{Resource, StoreError, Stored, Transaction, View};
 
 use super::{Action, Exposure, Field, HostAddresses, Listener, LoadBalancer, Rule};
 
 /// A listener moves to its load balancer's own addresses only within this time after its creation. Tools create the
 /// listeners of a load balancer together, but later, clients may depend on the shared addresses.
 const MOVABLE_AGE_MS_MAX: u64 = 5 * 60 * 1000;
+
+/// The tag of a listener that stays at the shared addresses, because the domains of its site lead there.
+const SITE_TAG: &str = "barque:site";
 
 /// A listener cannot have its port. The message names the other user of the port, and the remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,7 +56,9 @@ impl ListenerChange {
         listener_id: &str,
     ) -> Result<Option<PortConflict>, StoreError> {
         let missing = || StoreError::NotFound(Listener::key(listener_id));
-        let stored = tx.get::<Listener>(listener_id)?.ok_or_else(missing)?.value;
+        let stored = tx.get::<Listener>(listener_id)?.ok_or_else(missing)?;
+        let is_site = is_of_site(&stored);
+        let stored = stored.value;
         let balancer = tx.get::<LoadBalancer>(&stored.load_balancer)?.map(|row| row.value);
         let Some(mut balancer) = balancer.filter(|balancer| !balancer.is_internal) else { return Ok(None) };
 
@@ -62,7 +67,7 @@ impl ListenerChange {
         let new_ports = Vec::from_iter(stored.host_ports().filter(|port| !self.ports.contains(port)));
         if new_ports.is_empty() {
             let other = conflicts.iter().find(|other| !self.conflicts.contains(&other.id()));
-            return Ok(other.map(|other| refusal(other, CHANGE_REMEDY)));
+            return Ok(other.map(|other| refusal(other, if is_site { SITE_REMEDY } else { CHANGE_REMEDY })));
         }
 
         if let Some(conflict) = find_task(tx, &balancer, &new_ports)? {
@@ -76,6 +81,13 @@ impl ListenerChange {
                 other,
                 "Use another port, because all names below localhost have the same address.",
             )));
+        }
+
+        if is_site {
+            if let Some(other) = conflicts.first() {
+                return Ok(Some(refusal(other, SITE_REMEDY)));
+            }
+            return tx.put(&Listener { exposure: Exposure::Shared.into(), ..stored }).map(|()| None);
         }
 
         if balancer.own_addresses.is_empty() && neighbors.iter().any(is_shared) {
@@ -100,7 +112,7 @@ fn take_own_addresses(tx: &mut Transaction<'_>, balancer: &mut LoadBalancer) -> 
     }
     tx.put(balancer)?;
 
-    for listener in balancer.listeners(tx)? {
+    for listener in balancer.listeners(tx)?.into_iter().filter(|listener| !is_of_site(listener)) {
         if listener
             .claimed_at_ms
             .values()
@@ -119,6 +131,12 @@ const REMEDY: &str = "The hosts have no spare address for this load balancer. Ad
 const HTTP_REMEDY: &str = "The hosts have no spare address for this load balancer. Add one to `ingress_spare_addresses` in \
                            their agent settings, or use another port, or give both listeners only rules with distinct \
                            host-header conditions and a fixed error response as their default action.";
+const SITE_REMEDY: &str = "A site shares ports 80 and 443 of the hosts. Use a domain that no other load balancer has, and let \
+                           each listener there serve only its own host-header values.";
+
+fn is_of_site(listener: &Stored<Listener>) -> bool {
+    listener.tags.iter().any(|tag| tag.key == SITE_TAG)
+}
 
 fn refusal(other: &Listener, remedy: &str) -> PortConflict {
     let Listener { load_balancer, port, .. } = other;
