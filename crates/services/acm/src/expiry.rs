@@ -60,7 +60,7 @@ pub(crate) struct Publisher(pub(crate) MasterContext);
 impl Periodic for Publisher {
     type Memory = ();
 
-    const INTERVAL_MS: u64 = 300_000;
+    const INTERVAL_MS: u64 = 60_000;
     const KINDS: &'static [&'static str] = &[Certificate::KIND];
 
     fn name(&self) -> &'static str {

@@ -5,7 +5,7 @@ use barque_files::{Archive, FileStat, FilesError};
 use barque_runtime::{
     ContainerId, ContainerSpec, ContainerStats, Disk, ExecSession, ExecSpec, ImageInfo, LogLine, LogQuery,
     MetadataListener, ObservedContainer, PortStream, PullBehavior, PulledImage, RegistryCredentials, Runtime,
-    RuntimeError, RuntimeEvent, SandboxSpec, StartedContainer, TaskKey,
+    RuntimeError, RuntimeEvent, SandboxSpec, StartedContainer, TaskKey, TaskNetwork,
 };
 use barque_runtime_sim::SimRuntime;
 use parking_lot::Mutex;
@@ -34,6 +34,8 @@ pub(crate) struct CountingRuntime {
     pub(crate) sandboxes: Arc<Mutex<Vec<SandboxSpec>>>,
     /// The tasks for which `disconnect` was called.
     pub(crate) disconnects: Arc<Mutex<Vec<TaskKey>>>,
+    /// The arguments of `join_network`.
+    pub(crate) networks: Arc<Mutex<Vec<TaskNetwork>>>,
     /// Holding the only permit blocks `disconnect`.
     pub(crate) disconnect_gate: Arc<Semaphore>,
     /// The number of images returned by each `images` call.
@@ -56,6 +58,11 @@ impl Runtime for CountingRuntime {
 
     fn capabilities(&self) -> Vec<String> {
         [self.inner.capabilities(), self.capabilities.clone()].concat()
+    }
+
+    async fn join_network(&self, network: &TaskNetwork) -> Result<(), RuntimeError> {
+        self.networks.lock().push(network.clone());
+        Ok(())
     }
 
     async fn pull(

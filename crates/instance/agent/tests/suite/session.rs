@@ -4,7 +4,7 @@ use crate::fixture::{Fixture, assignment, stop};
 use crate::master::{State, goodbye};
 use barque_agent::{MemoryCheckpoint, StateLocation};
 use barque_model::TaskId;
-use barque_proto::agent::v1::{AssignmentSet, assignment_set::Kind, master_message};
+use barque_proto::agent::v1::{AssignmentSet, TaskNetwork, assignment_set::Kind, master_message};
 use barque_proto::log::v1::TaskReport;
 use std::time::Instant;
 
@@ -202,4 +202,39 @@ async fn reconnects_after_goodbye_when_requested() {
     fixture.control.broadcast(goodbye(true));
     fixture.control.until("a second session is established", |state| state.hellos.len() == 2).await;
     agent.stop().await.expect("agent stops cleanly");
+}
+
+#[tokio::test]
+async fn lagging_master_cannot_turn_encryption_off_even_after_a_restart() {
+    let fixture = Fixture::new(1);
+    // The prefix length identifies an update. A task that runs shows that the messages before it have been handled.
+    let send = async |applied_index: u8, is_encrypted, task| {
+        let range = format!("10.0.0.0/{applied_index}");
+        let update = TaskNetwork {
+            range,
+            is_encrypted,
+            applied_index: applied_index.into(),
+            ..TaskNetwork::default()
+        };
+        fixture.control.broadcast(master_message::Message::TaskNetwork(update));
+        fixture.control.assign(assignment(TaskId(task), "serve"));
+        fixture.running(TaskId(task)).await;
+    };
+    let joined = || Vec::from_iter(fixture.networks.lock().iter().map(|network| network.prefix));
+
+    let agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+    send(16, true, 2).await;
+    send(14, false, 3).await;
+    agent.stop().await.expect("agent stops cleanly");
+
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TaskId(4), "serve"));
+    fixture.running(TaskId(4)).await;
+    send(15, false, 5).await;
+    send(17, false, 6).await;
+
+    barque_test_support::wait::until_true("encryption is off", async || joined().contains(&17)).await;
+    assert!(joined().iter().all(|prefix| *prefix >= 16), "{:?}", joined());
 }
