@@ -94,7 +94,6 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque service create shop --taskdef shop --domain shop.example.com",
     "barque certificate show shop.example.com",
     "barque alarm notify ops@example.com",
-    "barque network encrypt",
     "barque service update web --count 6",
     "barque service update web --taskdef web:2 --on-failure rollback --wait",
     "barque service rollback web --wait",

@@ -25,7 +25,7 @@ impl State {
     pub fn instances_without_wireguard(&self) -> impl Iterator<Item = &Arc<ContainerInstance>> {
         self.instances().filter(|instance| {
             let has = |name| instance.attributes.iter().any(|attribute| attribute.name == name);
-            has(attribute::ADDRESS) && has(TASK_ENI) && !has(attribute::WIREGUARD_KEY)
+            has(TASK_ENI) && !has(attribute::WIREGUARD_KEY)
         })
     }
 

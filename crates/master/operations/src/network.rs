@@ -104,6 +104,10 @@ impl Operations {
             self.read(Consistency::Linearizable, check).await?;
         }
 
+        if self.read(Consistency::Linearizable, |state| Ok(state.is_network_encrypted())).await? == is_enabled
+        {
+            return Ok(());
+        }
         self.commit(caller, State::set_network_encryption(is_enabled)).await
     }
 }

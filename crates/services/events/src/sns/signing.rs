@@ -5,7 +5,7 @@ use axum::routing::get;
 use barque_aws_protocol::shape::Blob;
 use barque_context::{Consistency, MasterContext};
 use barque_service_kit::{StoreError, View, read};
-use rcgen::{KeyPair, SigningKey as _};
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, SigningKey as _};
 use serde_json::Value;
 
 use crate::call::Failure;
@@ -45,13 +45,16 @@ async fn private_key(master: &MasterContext) -> Result<String, Failure> {
         return Ok(key);
     }
 
-    let new = rcgen::generate_simple_self_signed(["sns.barque.internal".to_owned()]).map_err(failed)?;
-    let new_key = new.signing_key.serialize_pem();
+    let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
+    let subject = CertificateParams::new(["sns.barque.internal".to_owned()]).map_err(failed)?;
+    let certificate = subject.self_signed(&pair).map_err(failed)?;
+    let new_key = pair.serialize_pem();
+
     let key = commit(master, |tx| {
         if let Some(key) = stored_key(tx)? {
             return Ok(key);
         }
-        tx.put(&SigningCertificate { pem: new.cert.pem() })?;
+        tx.put(&SigningCertificate { pem: certificate.pem() })?;
         tx.set_secret::<SigningCertificate>(DEFAULT, Some(new_key.as_bytes()))?;
         Ok(new_key.clone())
     });

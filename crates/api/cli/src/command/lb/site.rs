@@ -112,7 +112,10 @@ impl Sites {
         if !self.routes().any(|old| old.domains.iter().any(|domain| domains.contains(domain))) {
             // A domain that is refused must not cost the site its listener.
             if let Some(listener) = self.listeners.get(&HTTPS_PORT.into()) {
-                self.add_rules(listener, routes, change).await?;
+                let trial = async |_, action: &str, input| {
+                    change("~ check of a new domain".to_owned(), action, input).await
+                };
+                self.add_rules(listener, routes, &trial).await?;
             }
 
             let ports = if routes.is_empty() { &PORTS[..] } else { &[HTTPS_PORT] };

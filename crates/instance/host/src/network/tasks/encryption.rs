@@ -44,7 +44,10 @@ impl Encryption {
             *self.status.lock() = Status::Off;
             return tunnel::remove(&handle).await;
         };
-        tunnel::confine(&handle, network.is_used.then_some(range)).await?;
+
+        // If the hosts' own network overlaps the range, the route would cut them off from the masters that can change it.
+        let is_reserved = network.is_used && !network.hosts.iter().any(|host| range.contains(host));
+        tunnel::confine(&handle, is_reserved.then_some(range)).await?;
 
         let configured = match &self.tunnel {
             Ok(tunnel) => tunnel.configure(keys).await.map_err(Arc::new),

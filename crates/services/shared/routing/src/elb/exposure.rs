@@ -84,10 +84,7 @@ impl ListenerChange {
         }
 
         if is_site {
-            if let Some(other) = conflicts.first() {
-                return Ok(Some(refusal(other, SITE_REMEDY)));
-            }
-            return tx.put(&Listener { exposure: Exposure::Shared.into(), ..stored }).map(|()| None);
+            return share(tx, &Listener { exposure: Exposure::Shared.into(), ..stored }, &neighbors);
         }
 
         if balancer.own_addresses.is_empty() && neighbors.iter().any(is_shared) {
@@ -102,6 +99,18 @@ impl ListenerChange {
 
         let exposure = if balancer.own_addresses.is_empty() { Exposure::Shared } else { Exposure::Exclusive };
         tx.put(&Listener { exposure: exposure.into(), ..stored }).map(|()| None)
+    }
+}
+
+/// Stores the listener of a site, unless it conflicts with another at the shared addresses.
+fn share(
+    tx: &mut Transaction<'_>,
+    listener: &Listener,
+    neighbors: &[Listener],
+) -> Result<Option<PortConflict>, StoreError> {
+    match conflicts(tx, listener, neighbors)?.first() {
+        Some(other) => Ok(Some(refusal(other, SITE_REMEDY))),
+        None => tx.put(listener).map(|()| None),
     }
 }
 

@@ -172,3 +172,25 @@ async fn later_load_balancer_takes_the_spare_addresses_until_it_is_deleted() {
     elb.call("DeleteLoadBalancer", json!({"LoadBalancerArn": second})).await;
     elb.listener(&third, serving).await;
 }
+
+#[tokio::test]
+async fn listener_of_a_site_stays_at_the_shared_addresses_or_is_refused() {
+    let elb = Elb::start().await;
+    let _traffic = elb.start_traffic().await;
+    elb.add_holder().await;
+    let tags = json!([{"Key": "barque:site", "Value": "true"}]);
+
+    for name in ["first", "second"] {
+        let site = elb.listener(&elb.balancer(name, "application").await, json!({"Tags": tags})).await;
+        let stored = elb.row::<Listener>(&elb.id::<Listener>(&site)).await;
+        assert_eq!(stored.exposure(), barque_routing::elb::Exposure::Shared);
+    }
+
+    let serving = json!({"Port": 81, "DefaultActions": respond("200")});
+    elb.listener(&elb.balancer("third", "application").await, serving.clone()).await;
+    let exclusive = elb.listener(&elb.balancer("fourth", "application").await, serving).await;
+    elb.call("AddTags", json!({"ResourceArns": [exclusive], "Tags": tags})).await;
+
+    let message = elb.refusal("ModifyListener", json!({"ListenerArn": exclusive, "Port": 80})).await;
+    assert!(message.contains("A site shares"), "{message}");
+}
