@@ -1,4 +1,4 @@
-//! The state that an agent persists across restarts: its identity and its tasks.
+//! The state that an agent persists across restarts: its identity, its tasks and an encrypted task network.
 //!
 //! **Invariants**
 //! - [`Checkpoint::sync`] returns after all earlier writes are durable. It uses a real fdatasync, because
@@ -22,7 +22,7 @@ pub(crate) use record::{Identity, TaskState, assigned as record_assigned};
 use crate::error::AgentError;
 use barque_model::limits::SESSIONS_PER_START;
 use barque_model::{TaskId, Timestamp};
-use barque_proto::agent::v1::MetadataListenerRecord;
+use barque_proto::agent::v1::{MetadataListenerRecord, TaskNetwork};
 use barque_runtime::LogPosition;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -38,6 +38,8 @@ const IDENTITY: &[u8] = b"identity";
 const LAST_CONTACT: &[u8] = b"heard";
 /// Key of the metadata endpoint's settings.
 const METADATA_ENDPOINT: &[u8] = b"door"; // vocabulary: a stored key
+/// Key of the task network, which is stored only while it is encrypted.
+const TASK_NETWORK: &[u8] = b"network";
 const TASK_PREFIX: &[u8] = b"task/";
 /// Key prefix of log delivery positions, followed by the task and container.
 const LOG_PREFIX: &[u8] = b"log/";
@@ -63,6 +65,8 @@ pub(crate) struct RestoredState {
     pub(crate) metadata_endpoint: MetadataListenerRecord,
     /// The expiry of each SSM command that the agent has received, by command ID.
     pub(crate) ssm_commands: BTreeMap<String, Timestamp>,
+    /// The last task network, if it was encrypted.
+    pub(crate) task_network: Option<TaskNetwork>,
 }
 
 impl Checkpoint {
@@ -110,6 +114,11 @@ impl Checkpoint {
                 let metadata_endpoint = MetadataListenerRecord::decode(value.as_slice());
                 restored.metadata_endpoint = metadata_endpoint
                     .map_err(|error| self.state_error(io::Error::new(io::ErrorKind::InvalidData, error)))?;
+            } else if key == TASK_NETWORK {
+                let network = TaskNetwork::decode(value.as_slice());
+                let network = network
+                    .map_err(|error| self.state_error(io::Error::new(io::ErrorKind::InvalidData, error)))?;
+                restored.task_network = Some(network);
             } else if key.starts_with(TASK_PREFIX) {
                 match TaskState::decode(&value) {
                     Ok(memory) => drop(restored.tasks.insert(memory.task.id, memory)),
@@ -162,6 +171,12 @@ impl Checkpoint {
         let record = Some(metadata_endpoint.encode_to_vec());
         self.records.put(METADATA_ENDPOINT.to_vec(), record).map_err(|source| self.state_error(source))?;
         self.sync().await
+    }
+
+    /// Stores or deletes the task network without waiting for the disk.
+    pub(crate) fn put_task_network(&self, network: Option<&TaskNetwork>) -> Result<(), AgentError> {
+        let value = network.map(Message::encode_to_vec);
+        self.records.put(TASK_NETWORK.to_vec(), value).map_err(|source| self.state_error(source))
     }
 
     /// Stores or deletes the expiry of an SSM command without waiting for the disk.

@@ -50,7 +50,7 @@ use barque_log_driver::{Access, DRIVERS};
 use barque_model::container_definition::LogDriver;
 use barque_model::{Attribute, ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
-use barque_runtime::{ContainerId, PullBehavior, Runtime, SecurityGroups, TaskNetwork};
+use barque_runtime::{ContainerId, PullBehavior, Runtime, SecurityGroups, TaskNetwork, WireGuardKey};
 use barque_task_engine::{Reservations, Settings};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,8 +129,10 @@ pub(crate) struct Shared {
     pub(crate) low_resources: watch::Sender<Vec<&'static str>>,
     /// Resource usage to report to the masters.
     pub(crate) usage: watch::Sender<Vec<TaskUsage>>,
-    /// The task network, once received from a master.
+    /// The task network, once restored or received from a master.
     pub(crate) task_network: watch::Sender<Option<TaskNetwork>>,
+    /// The key that the agent registers.
+    pub(crate) wireguard_key: watch::Sender<Option<WireGuardKey>>,
     /// The security group rules, once received from a master.
     pub(crate) security_groups: watch::Sender<Option<Arc<SecurityGroups>>>,
     /// Cancelled to signal that a master has accepted this incarnation of the agent. Workers wait for the
@@ -161,6 +163,7 @@ impl Shared {
         let agent_log_drivers: Vec<_> = DRIVERS.into_iter().filter(is_own).collect();
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self {
+            wireguard_key: watch::Sender::new(runtime.wireguard_key()),
             runtime,
             checkpoint,
             outbox: Arc::default(),

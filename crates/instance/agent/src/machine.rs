@@ -92,9 +92,6 @@ pub(crate) fn attributes(
     {
         add(with_value(attribute::ADDRESS, &address.to_string()));
     }
-    if let Some(key) = runtime.wireguard_key() {
-        add(with_value(attribute::WIREGUARD_KEY, &hex::encode(key)));
-    }
     if let Some(ingress) = config.ingress_address.filter(|_| config.proxy.is_some()) {
         let address = match ingress {
             IngressAddress::Automatic => host_address(config),

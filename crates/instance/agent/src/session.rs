@@ -27,7 +27,7 @@ use crate::session_view::{Connections, SessionView};
 use crate::stream::Streams;
 use barque_buggify::buggify;
 use barque_identity::Security;
-use barque_model::attribute::{FULL_DISK, LOW_RESOURCES, SHUTDOWN};
+use barque_model::attribute::{FULL_DISK, LOW_RESOURCES, SHUTDOWN, WIREGUARD_KEY};
 use barque_model::{Attribute, InstanceId, TaskId};
 use barque_model_codec::ToProto;
 use barque_proto::agent::v1::Hello;
@@ -156,10 +156,13 @@ impl Session {
         let low = Some(low_resources.borrow_and_update().join(" ")).filter(|names| !names.is_empty());
         let low =
             low.map(|names| Attribute { name: LOW_RESOURCES.to_owned(), value: Some(names) }.to_proto());
+        let mut wireguard_key = self.shared.wireguard_key.subscribe();
+        let key = wireguard_key.borrow_and_update().map(hex::encode);
+        let key = key.map(|key| Attribute { name: WIREGUARD_KEY.to_owned(), value: Some(key) }.to_proto());
 
-        self.hello
-            .attributes
-            .retain(|attribute| ![FULL_DISK, LOW_RESOURCES, SHUTDOWN].contains(&attribute.name.as_str()));
+        let changing = [FULL_DISK, LOW_RESOURCES, SHUTDOWN, WIREGUARD_KEY];
+        self.hello.attributes.retain(|attribute| !changing.contains(&attribute.name.as_str()));
+        self.hello.attributes.extend(key);
         self.hello.attributes.extend(full);
         self.hello.attributes.extend(low);
         self.hello.attributes.extend(shutdown.borrow_and_update().as_ref().map(ToProto::to_proto));
@@ -168,6 +171,7 @@ impl Session {
             ended = connection::run_session(self, master) => ended,
             Ok(()) = full_disk.changed() => Ok(SessionEnd::Outdated),
             Ok(()) = low_resources.changed() => Ok(SessionEnd::Outdated),
+            Ok(()) = wireguard_key.changed() => Ok(SessionEnd::Outdated),
             Ok(()) = shutdown.changed() => Ok(SessionEnd::Outdated),
         };
         self.readiness.set(false);

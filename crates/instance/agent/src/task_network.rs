@@ -15,6 +15,9 @@ use std::time::Duration;
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 /// How often the tunnel is set up again, in case another program has removed its interface or its routes.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(15);
+/// The number of consecutive failures after which a host without a tunnel withdraws its key. That raises an alarm and
+/// stops the placement of `awsvpc` tasks, but the other hosts also forget this one.
+const FAILURES_MAX: u32 = 3;
 
 /// Converts an update from a master. Returns `None` if the master does not know the network yet.
 pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
@@ -35,29 +38,42 @@ pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
     })
 }
 
-/// Returns whether an update predates the encrypted network that the agent applied at the index `encrypted_at`. An agent
-/// that has no network since its start accepts any encrypted one, because a master sends another only after a change.
-pub(crate) fn is_outdated(update: &wire::TaskNetwork, encrypted_at: u64, has_network: bool) -> bool {
-    update.applied_index < encrypted_at && (has_network || !update.is_encrypted)
+/// Applies the network of the checkpoint. After a boot, tasks would otherwise send packets for the tasks of other hosts
+/// to the default route, unencrypted, until the masters' network has been applied.
+pub(crate) async fn restore(shared: &Shared, stored: Option<&wire::TaskNetwork>) {
+    let Some(network) = stored.and_then(from_proto) else { return };
+
+    join(shared, &network).await;
+    shared.task_network.send_replace(Some(network));
+}
+
+/// Returns whether the runtime has applied the network.
+async fn join(shared: &Shared, network: &TaskNetwork) -> bool {
+    let joined = shared.runtime.join_network(network).await;
+    joined.inspect_err(|error| tracing::warn!(%error, "failed to join the task network; retrying")).is_ok()
 }
 
 /// Applies every change to the runtime until the agent stops.
 pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentError> {
     let mut updates = shared.task_network.subscribe();
+    let mut failure_count = 0_u32;
+
     loop {
         let network = updates.borrow_and_update().clone();
         let is_encrypted = network.as_ref().is_some_and(|network| network.keys.is_some());
-        let mut has_failed = false;
-        if let Some(network) = network
-            && let Err(error) = shared.runtime.join_network(&network).await
-        {
-            tracing::warn!(%error, "failed to join the task network; retrying");
-            has_failed = true;
+        if let Some(network) = network {
+            failure_count = if join(&shared, &network).await { 0 } else { failure_count.saturating_add(1) };
         }
+
+        if !(1..FAILURES_MAX).contains(&failure_count) {
+            let key = shared.runtime.wireguard_key();
+            shared.wireguard_key.send_if_modified(|current| std::mem::replace(current, key) != key);
+        }
+
         tokio::select! {
             () = shared.stop.cancelled() => return Ok(()),
             _ = updates.changed() => {}
-            () = tokio::time::sleep(RETRY_BACKOFF), if has_failed => {}
+            () = tokio::time::sleep(RETRY_BACKOFF), if failure_count > 0 => {}
             () = tokio::time::sleep(REPAIR_INTERVAL), if is_encrypted => {}
         }
     }

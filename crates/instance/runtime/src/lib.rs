@@ -162,7 +162,8 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Returns the key with which this host can encrypt the traffic of `awsvpc` tasks, if it can.
+    /// Returns the key with which this host can encrypt the traffic of `awsvpc` tasks, if it can. A call of
+    /// [`Self::join_network`] may change the result.
     fn wireguard_key(&self) -> Option<WireGuardKey> {
         None
     }

@@ -274,7 +274,7 @@ impl Session<'_> {
         // heartbeat.
         let mut member_updates = BroadcastStream::new(self.inner.members.subscribe());
         self.send_assignments(&mut sent, &mut groups)?;
-        self.send_message(master_message::Message::TaskNetwork(task_network::last_announced(self.inner)))?;
+        self.send_task_network()?;
         let mut ended = pin!(self.handle.end.cancelled());
         loop {
             tokio::select! {
@@ -343,7 +343,8 @@ impl Session<'_> {
                 .map_err(|_| SessionEnd::Aborted("the agent sent too many unacknowledged batches")),
             agent_message::Message::Resync(_) => {
                 *sent = SentAssignments::default();
-                self.send_assignments(sent, groups)
+                self.send_assignments(sent, groups)?;
+                self.send_task_network()
             }
             agent_message::Message::Usage(report) => {
                 *self.handle.usage.lock() =
@@ -399,6 +400,10 @@ impl Session<'_> {
     fn send_groups(&self, update: SecurityGroups) -> Result<(), SessionEnd> {
         let mut parts = security_groups::split(update).into_iter();
         parts.try_for_each(|part| self.send_message(master_message::Message::SecurityGroups(part)))
+    }
+
+    fn send_task_network(&self) -> Result<(), SessionEnd> {
+        self.send_message(master_message::Message::TaskNetwork(task_network::last_announced(self.inner)))
     }
 
     fn send_message(&self, message: master_message::Message) -> Result<(), SessionEnd> {

@@ -80,6 +80,11 @@ impl Operations {
         )
         .await?;
 
+        if self.read(Consistency::Linearizable, |state| Ok(state.is_network_encrypted())).await? == is_enabled
+        {
+            return Ok(());
+        }
+
         let check = |state: &State| {
             let mut silent =
                 state.instances().filter(|it| !it.connected && it.attribute(attribute::ADDRESS).is_some());
@@ -104,10 +109,6 @@ impl Operations {
             self.read(Consistency::Linearizable, check).await?;
         }
 
-        if self.read(Consistency::Linearizable, |state| Ok(state.is_network_encrypted())).await? == is_enabled
-        {
-            return Ok(());
-        }
         self.commit(caller, State::set_network_encryption(is_enabled)).await
     }
 }

@@ -25,7 +25,7 @@ pub enum Network {
         /// Send the traffic in clear text again
         #[arg(long)]
         off: bool,
-        /// Proceed even if instances are disconnected or lack WireGuard; their tasks can then reach no other host
+        /// Proceed even if instances lack WireGuard, which cuts them off, or are disconnected and go on sending clear text
         #[arg(long, conflicts_with = "off")]
         force: bool,
         #[command(flatten)]

@@ -12,7 +12,7 @@ use barque_identity::lineage;
 use barque_proto::agent::v1::agent_service_client::AgentServiceClient;
 use barque_proto::agent::v1::{
     AgentMessage, AssignmentSet, Goodbye, Heartbeat, Hello, MasterMessage, Resync, SecurityGroups,
-    StatusBatch, UsageReport, Welcome, agent_message, master_message,
+    StatusBatch, TaskNetwork, UsageReport, Welcome, agent_message, master_message,
 };
 use barque_telemetry::metrics::{self, Counted};
 use std::collections::VecDeque;
@@ -53,6 +53,8 @@ const OUTBOUND_QUEUE_CAPACITY: usize = 64;
 const UNACKED_MAX: usize = 64;
 /// Delay before requesting a COMPLETE set, so that a lagging master can catch up.
 const RESYNC_DELAY: Duration = Duration::from_millis(200);
+/// Delay before requesting the task network again. The masters of a large fleet update it only every few seconds.
+const NETWORK_RESYNC_DELAY: Duration = Duration::from_secs(3);
 /// Minimum time for which status reports are batched.
 const BATCH_DELAY_MIN: Duration = Duration::from_millis(1);
 /// Clock skew above which a warning is logged.
@@ -414,7 +416,7 @@ impl ActiveSession<'_> {
                 self.session.identity.masters = self.session.masters.discovered().to_vec();
                 Ok(self.session.checkpoint.put_identity_deferred(&self.session.identity)?)
             }
-            master_message::Message::TaskNetwork(update) => self.apply_task_network(&update),
+            master_message::Message::TaskNetwork(update) => self.apply_task_network(&update).await,
             master_message::Message::SecurityGroups(part) => {
                 self.apply_security_groups(part);
                 Ok(())
@@ -429,18 +431,39 @@ impl ActiveSession<'_> {
         }
     }
 
-    fn apply_task_network(&mut self, update: &barque_proto::agent::v1::TaskNetwork) -> Result<(), Exit> {
+    /// Applies an update, unless it predates an encrypted network that the agent has applied.
+    async fn apply_task_network(&mut self, update: &TaskNetwork) -> Result<(), Exit> {
         let Session { shared, identity, checkpoint, .. } = &mut *self.session;
-        let has_network = shared.task_network.borrow().is_some();
-        let is_current = !task_network::is_outdated(update, identity.encrypted_at, has_network);
-        let Some(network) = task_network::from_proto(update).filter(|_| is_current) else { return Ok(()) };
+        let Some(network) = task_network::from_proto(update) else { return Ok(()) };
 
-        if update.is_encrypted {
-            identity.encrypted_at = identity.encrypted_at.max(update.applied_index);
-            checkpoint.put_identity_deferred(identity)?;
+        if update.applied_index < identity.encrypted_at {
+            // A master sends no update if the network changes and changes back while it catches up.
+            if shared.task_network.borrow().as_ref() != Some(&network) {
+                self.request_resync(NETWORK_RESYNC_DELAY);
+            }
+            return Ok(());
         }
+
+        let was_encrypted = shared.task_network.borrow().as_ref().is_some_and(|old| old.keys.is_some());
+        if update.is_encrypted {
+            identity.encrypted_at = update.applied_index;
+            checkpoint.put_identity_deferred(identity)?;
+            checkpoint.put_task_network(Some(update))?;
+        } else if was_encrypted {
+            checkpoint.put_task_network(None)?;
+        }
+        if update.is_encrypted && !was_encrypted {
+            checkpoint.sync().await?;
+        }
+
         shared.task_network.send_replace(Some(network));
         Ok(())
+    }
+
+    /// Sends `Resync` after about `delay`, or earlier if that is already planned.
+    fn request_resync(&mut self, delay: Duration) {
+        let at = Instant::now() + delay.mul_f64(0.5 + rand::random::<f64>());
+        self.resync_at = Some(self.resync_at.map_or(at, |planned| planned.min(at)));
     }
 
     /// Applies an update once its last part has arrived, because a partial rule set would cut off running
@@ -469,8 +492,7 @@ impl ActiveSession<'_> {
             }
             Decision::Resync(reason) => {
                 tracing::info!(%reason, "requesting a complete set of assignments");
-                self.resync_at
-                    .get_or_insert(Instant::now() + RESYNC_DELAY.mul_f64(0.5 + rand::random::<f64>()));
+                self.request_resync(RESYNC_DELAY);
                 Ok(())
             }
         }

@@ -238,3 +238,47 @@ async fn lagging_master_cannot_turn_encryption_off_even_after_a_restart() {
     barque_test_support::wait::until_true("encryption is off", async || joined().contains(&17)).await;
     assert!(joined().iter().all(|prefix| *prefix >= 16), "{:?}", joined());
 }
+
+#[tokio::test]
+async fn agent_asks_again_after_an_outdated_task_network() {
+    let fixture = Fixture::new(1);
+    let _agent = fixture.start();
+    fixture.control.assign(assignment(TASK, "serve"));
+    fixture.running(TASK).await;
+
+    for (applied_index, range) in [(10, "10.1.0.0/16"), (5, "10.2.0.0/16")] {
+        let update =
+            TaskNetwork { range: range.into(), is_encrypted: true, applied_index, ..TaskNetwork::default() };
+        fixture.control.broadcast(master_message::Message::TaskNetwork(update));
+    }
+
+    fixture.control.until("the agent requests a resync", |state| state.resyncs == 1).await;
+}
+
+#[tokio::test]
+async fn restarted_agent_restores_only_an_encrypted_task_network() {
+    let fixture = Fixture::new(1);
+
+    for (number, is_encrypted) in [(1_u8, true), (3, false), (5, true)] {
+        let mut update = TaskNetwork { range: "10.0.0.0/16".into(), is_encrypted, ..TaskNetwork::default() };
+        update.applied_index = number.into();
+        let run_task = async |number: u8| {
+            fixture.control.assign(assignment(TaskId(number.into()), "serve"));
+            fixture.running(TaskId(number.into())).await;
+        };
+        let is_joined = |network: &barque_runtime::TaskNetwork| network.keys.is_some() == is_encrypted;
+
+        let agent = fixture.start();
+        run_task(number).await;
+        fixture.control.broadcast(master_message::Message::TaskNetwork(update));
+        let has_joined = async || fixture.networks.lock().last().is_some_and(is_joined);
+        barque_test_support::wait::until_true("the agent has joined the network", has_joined).await;
+        agent.stop().await.expect("agent stops cleanly");
+
+        fixture.networks.lock().clear();
+        let agent = fixture.start();
+        run_task(number + 1).await;
+        assert_eq!(fixture.networks.lock().is_empty(), !is_encrypted);
+        agent.stop().await.expect("agent stops cleanly");
+    }
+}

@@ -96,7 +96,7 @@ impl TaskNetworks {
         self.is_filtering
     }
 
-    /// Returns this host's public key, or `None` if its kernel lacks WireGuard.
+    /// Returns this host's public key, or `None` if its kernel lacks WireGuard or its tunnel has failed.
     pub fn wireguard_key(&self) -> Option<WireGuardKey> {
         self.encryption.public_key()
     }

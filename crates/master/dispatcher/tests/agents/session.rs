@@ -183,6 +183,18 @@ async fn heartbeats_are_acknowledged_by_number() {
 }
 
 #[tokio::test]
+async fn resync_returns_the_task_network() {
+    let world = World::one().await;
+    let mut agent = world.agent(hello(1)).await;
+
+    // The master also announces the network at most twice by itself.
+    for _ in 0..4 {
+        agent.send(agent_message::Message::Resync(Resync {})).await;
+        agent.skip_to_task_network().await;
+    }
+}
+
+#[tokio::test]
 async fn resync_returns_complete_set() {
     let world = World::one().await;
     let web = world.definition(0).await;

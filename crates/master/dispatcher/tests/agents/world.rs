@@ -235,6 +235,18 @@ impl Agent {
         }
     }
 
+    pub(crate) async fn skip_to_task_network(&mut self) {
+        let skip = async {
+            while let Some(received) = self.inbound.message().await.expect("the session continues") {
+                if matches!(received.message, Some(master_message::Message::TaskNetwork(_))) {
+                    return;
+                }
+            }
+            panic!("the session has ended");
+        };
+        tokio::time::timeout(TIMEOUT, skip).await.expect("a task network arrives in time");
+    }
+
     pub(crate) async fn welcome(&mut self) -> Welcome {
         match self.next().await {
             Some(master_message::Message::Welcome(welcome)) => welcome,

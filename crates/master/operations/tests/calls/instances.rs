@@ -1,9 +1,11 @@
 //! Container instances.
 
 use crate::world::{UNKNOWN, World, assert_rejected, failures, id, ids, launch, missing, run};
-use barque_model::{InstanceStatus, Resources, TaskStatus};
+use barque_model::{Attribute, InstanceStatus, Resources, TaskStatus, attribute};
 use barque_operations::instance::InstanceFilter;
 use barque_operations::{Consistency, Page};
+use barque_state::Command;
+use barque_test_support::master::{accept, register_instance};
 use expect_test::expect;
 
 #[tokio::test]
@@ -131,11 +133,11 @@ async fn deregister_with_tasks_requires_force() {
 async fn start_task_reports_failure_per_instance() {
     let world = World::new().await;
     for number in 3..=6 {
-        let register = barque_test_support::master::register_instance(number, 50, 1000);
-        barque_test_support::master::accept(world.replica(), register).await;
+        let register = register_instance(number, 50, 1000);
+        accept(world.replica(), register).await;
     }
-    let small = barque_test_support::master::register_instance(4, 1000, 50);
-    barque_test_support::master::accept(world.replica(), small).await;
+    let small = register_instance(4, 1000, 50);
+    accept(world.replica(), small).await;
     world.operations.set_instances_status(&world.caller, None, &[id(5)], "DRAINING").await.unwrap();
     world.disconnect(6).await;
     let start = async |definition: &str, instances: &[String]| {
@@ -184,4 +186,29 @@ async fn start_task_reports_failure_per_instance() {
         world.operations.start_task(&world.caller, None, "web", &[id(1)], long_started_by).await,
         expect!["InvalidParameter: startedBy cannot be above 36 characters."],
     );
+}
+
+#[tokio::test]
+async fn encryption_is_refused_only_if_it_would_newly_affect_an_instance() {
+    let world = World::empty().await;
+    let encrypt = |force| world.operations.set_network_encryption(&world.caller, true, force);
+    let register = async |number, names: [&str; 2]| {
+        let Command::RegisterInstance(mut registration) = register_instance(number, 1, 1) else {
+            unreachable!()
+        };
+        let attribute = |name: &str| Attribute { name: name.to_owned(), value: Some("10.0.0.1".to_owned()) };
+
+        registration.attributes.extend(names.map(attribute));
+        accept(world.replica(), Command::RegisterInstance(registration)).await;
+    };
+
+    // A simulated agent has no address, but would get no more `awsvpc` tasks.
+    register(1, ["ecs.capability.task-eni", "rack"]).await;
+    assert!(encrypt(false).await.unwrap_err().to_string().contains("including i-1"));
+    encrypt(true).await.unwrap();
+    encrypt(false).await.unwrap();
+
+    register(2, [attribute::ADDRESS, attribute::WIREGUARD_KEY]).await;
+    world.disconnect(2).await;
+    encrypt(false).await.unwrap();
 }

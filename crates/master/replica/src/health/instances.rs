@@ -53,7 +53,10 @@ fn lacks_wireguard(instance: &Arc<ContainerInstance>) -> (AlarmKind, String) {
     let name = &instance.name;
     (
         AlarmKind::WireGuardMissing,
-        format!("instance {name} lacks WireGuard, so it is cut off from the awsvpc tasks of other hosts"),
+        format!(
+            "instance {name} lacks WireGuard or cannot set up its tunnel, so it is cut off from the awsvpc tasks of other \
+             hosts; its agent's log has the cause"
+        ),
     )
 }
 

@@ -33,7 +33,9 @@ impl Encryption {
         Self { tunnel: Tunnel::open(state).await.map_err(Arc::new), status: Mutex::new(Status::Off) }
     }
 
+    /// Returns `None` if the kernel lacks WireGuard, or the last attempt to set up the tunnel has failed.
     pub(super) fn public_key(&self) -> Option<WireGuardKey> {
+        self.task_mtu_bytes().ok()?;
         Some(self.tunnel.as_ref().ok()?.public_key)
     }
 
@@ -45,9 +47,7 @@ impl Encryption {
             return tunnel::remove(&handle).await;
         };
 
-        // If the hosts' own network overlaps the range, the route would cut them off from the masters that can change it.
-        let is_reserved = network.is_used && !network.hosts.iter().any(|host| range.contains(host));
-        tunnel::confine(&handle, is_reserved.then_some(range)).await?;
+        tunnel::confine(&handle, confined_range(network, range)).await?;
 
         let configured = match &self.tunnel {
             Ok(tunnel) => tunnel.configure(keys).await.map_err(Arc::new),
@@ -69,5 +69,31 @@ impl Encryption {
             Status::Unavailable(reason) => Err(NetworkError::MissingWireGuard(reason)),
             Status::On { task_mtu_bytes } => Ok(Some(task_mtu_bytes)),
         }
+    }
+}
+
+/// Returns the addresses to keep off the default route. If the hosts' own network overlaps `range`, that would cut them
+/// off from the masters that can change it.
+fn confined_range(network: &TaskNetwork, range: Ipv4Net) -> Option<Ipv4Net> {
+    let overlaps_hosts = network.hosts.iter().any(|host| range.contains(host));
+    (network.is_used && !overlaps_hosts).then_some(range)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_is_confined_if_tasks_use_it_and_hosts_do_not() {
+        let range: Ipv4Net = "10.178.0.0/16".parse().unwrap();
+        let is_confined = |is_used, host: &str| {
+            let hosts = vec!["192.0.2.1".parse().unwrap(), host.parse().unwrap()];
+            let network = TaskNetwork { address: range.addr(), prefix: 16, hosts, is_used, keys: None };
+            confined_range(&network, range).is_some()
+        };
+
+        assert!(is_confined(true, "10.179.0.0"));
+        assert!(!is_confined(false, "10.179.0.0"));
+        assert!(!is_confined(true, "10.178.255.254"));
     }
 }
