@@ -45,6 +45,13 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 /// Only instances that have it host load balancer nodes.
 pub const INGRESS_ADDRESS_ATTRIBUTE: &str = "barque.ingress-address";
 
+/// The ID of the node that answers ACME's challenges at the addresses where no load balancer has their port. A machine
+/// loses this node when it is given a task with that host port.
+pub const CHALLENGE_NODE_ID: &str = "acme-challenges";
+
+/// The TCP port of ACME's HTTP-01 challenges.
+pub const CHALLENGE_PORT: u16 = 80;
+
 /// The largest encoded update or status, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
 

@@ -50,6 +50,7 @@ use barque_log_driver::{Access, DRIVERS};
 use barque_model::container_definition::LogDriver;
 use barque_model::{Attribute, ContainerDefinition, Scope, TaskId};
 use barque_proto::agent::v1::TaskUsage;
+use barque_proxy_api::ProxyLink;
 use barque_runtime::{ContainerId, PullBehavior, Runtime, SecurityGroups, TaskNetwork, WireGuardKey};
 use barque_task_engine::{Reservations, Settings};
 use parking_lot::Mutex;
@@ -133,6 +134,8 @@ pub(crate) struct Shared {
     pub(crate) task_network: watch::Sender<Option<TaskNetwork>>,
     /// The key that the agent registers.
     pub(crate) wireguard_key: watch::Sender<Option<WireGuardKey>>,
+    /// The link to the proxy, if this host has one.
+    proxy: Option<ProxyLink>,
     /// The security group rules, once received from a master.
     pub(crate) security_groups: watch::Sender<Option<Arc<SecurityGroups>>>,
     /// Cancelled to signal that a master has accepted this incarnation of the agent. Workers wait for the
@@ -164,6 +167,7 @@ impl Shared {
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self {
             wireguard_key: watch::Sender::new(runtime.wireguard_key()),
+            proxy: config.proxy.clone(),
             runtime,
             checkpoint,
             outbox: Arc::default(),

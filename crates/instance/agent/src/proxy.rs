@@ -3,8 +3,12 @@
 use crate::engine::Shared;
 use crate::error::AgentError;
 use crate::session_view::{Connections, SessionView};
+use barque_model::{Port, Protocol};
 use barque_proxy_api::proxy_service_client::ProxyServiceClient;
-use barque_proxy_api::{MAX_MESSAGE_BYTES, ProxyConfig, ProxyLink, SyncProxyRequest};
+use barque_proxy_api::{
+    CHALLENGE_NODE_ID, CHALLENGE_PORT, MAX_MESSAGE_BYTES, ProxyConfig, ProxyLink, ProxyStatus,
+    SyncProxyRequest,
+};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -16,6 +20,26 @@ use tonic::transport::Channel;
 
 /// Retry backoff before reopening an ended stream on the same connection.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+/// How long a task waits for the proxy to release a port. Its start then reports the conflict.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Waits until the proxy has stopped answering ACME's challenges on one of a task's host `ports`. The masters withdraw
+/// the challenges when they place the task, but its assignment may arrive first.
+pub(crate) async fn wait_for_ports(link: &ProxyLink, ports: &[Port]) {
+    if !ports.contains(&Port { protocol: Protocol::Tcp, number: CHALLENGE_PORT }) {
+        return;
+    }
+
+    let is_released = |status: &ProxyStatus| {
+        let is_withdrawn = |config: &Arc<ProxyConfig>| {
+            !config.nodes.contains_key(CHALLENGE_NODE_ID) && status.applied_index >= config.index
+        };
+        !status.nodes.contains_key(CHALLENGE_NODE_ID)
+            && link.config.borrow().as_ref().is_none_or(is_withdrawn)
+    };
+    let mut status = link.status.subscribe();
+    drop(tokio::time::timeout(RELEASE_TIMEOUT, status.wait_for(is_released)).await);
+}
 
 /// The agent's `ProxyService` client.
 pub(crate) struct ProxySync {

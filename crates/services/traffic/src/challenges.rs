@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use barque_model::InstanceId;
+use barque_model::{InstanceId, Port, Protocol};
 use barque_proxy_api as api;
 use barque_routing::elb::{CertificateRequest, HostAddresses, WITH_CHALLENGES};
 use barque_service_kit::View;
+use barque_state::State;
 
 use crate::model::Model;
 
-const PORT: u32 = 80;
-/// The ID of the node, and of its listener, that serves the addresses at which no load balancer has the port.
-const NODE_ID: &str = "acme-challenges";
+pub(crate) const PORT: Port = Port { protocol: Protocol::Tcp, number: api::CHALLENGE_PORT };
 /// Maximum number of hosts without a load balancer that answer, each of which starts a proxy for it.
 const FURTHER_HOSTS_MAX: usize = 100;
 
@@ -21,6 +20,8 @@ pub(crate) struct Challenges {
     rules: Vec<api::Rule>,
     /// The instances that answer them.
     pub(crate) hosts: BTreeSet<InstanceId>,
+    /// Those of the instances on which a task has the port. Only their load balancers answer.
+    occupied: BTreeSet<InstanceId>,
 }
 
 /// Returns a rule for each challenge. The loop `certificates` reports a request that cannot be decoded.
@@ -41,21 +42,32 @@ fn respond(status: u32, body: String) -> api::Rule {
 
 impl Challenges {
     /// Selects the hosts from a model whose load balancers and instances are up to date.
-    pub(crate) fn new(rules: Vec<api::Rule>, model: &Model) -> Self {
+    pub(crate) fn new(rules: Vec<api::Rule>, model: &Model, state: &State) -> Self {
         if rules.is_empty() {
             return Self::default();
         }
 
         let with_nodes = model.balancers.values().flat_map(|balancer| balancer.nodes.keys());
         let connected = model.ingress.keys().filter(|id| model.is_connected(**id));
-        Self { rules, hosts: with_nodes.chain(connected.take(FURTHER_HOSTS_MAX)).copied().collect() }
+        let hosts: BTreeSet<_> = with_nodes.chain(connected.take(FURTHER_HOSTS_MAX)).copied().collect();
+
+        let is_occupied = |id: &InstanceId| state.usage(*id).is_some_and(|usage| usage.is_port_in_use(&PORT));
+        let occupied = hosts.iter().copied().filter(is_occupied).collect();
+        Self { rules, hosts, occupied }
     }
 
     /// Adds the challenges to the nodes of a host that is among [`Self::hosts`].
-    pub(crate) fn add_to(&self, nodes: &mut BTreeMap<String, api::Node>, addresses: &HostAddresses) {
+    pub(crate) fn add_to(
+        &self,
+        host: InstanceId,
+        nodes: &mut BTreeMap<String, api::Node>,
+        addresses: &HostAddresses,
+    ) {
         let mut taken = BTreeSet::new();
         for node in nodes.values_mut().filter(|node| !node.ingress_address.is_empty()) {
-            let has_port = |it: &&mut api::Listener| it.port == PORT && it.protocol() != api::Protocol::Udp;
+            let has_port = |it: &&mut api::Listener| {
+                it.port == u32::from(PORT.number) && it.protocol() != api::Protocol::Udp
+            };
             for listener in node.listeners.iter_mut().filter(has_port) {
                 taken.extend(listener.further_addresses.iter().cloned());
                 taken.extend((!listener.is_exclusive).then(|| node.ingress_address.clone()));
@@ -70,14 +82,14 @@ impl Challenges {
         let further_addresses: Vec<String> = further.filter(|address| !taken.contains(address)).collect();
         let ingress_address = addresses.ingress.to_string();
         let is_exclusive = taken.contains(&ingress_address);
-        if is_exclusive && further_addresses.is_empty() {
+        if self.occupied.contains(&host) || is_exclusive && further_addresses.is_empty() {
             return;
         }
 
         let listener = api::Listener {
-            id: NODE_ID.to_owned(),
+            id: api::CHALLENGE_NODE_ID.to_owned(),
             protocol: api::Protocol::Http.into(),
-            port: PORT,
+            port: PORT.number.into(),
             allowed_sources: vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()],
             rules: self.rules.iter().cloned().chain([respond(404, String::new())]).collect(),
             further_addresses,
@@ -92,6 +104,6 @@ impl Challenges {
             listeners: vec![listener],
             ..api::Node::default()
         };
-        nodes.insert(NODE_ID.to_owned(), node);
+        nodes.insert(api::CHALLENGE_NODE_ID.to_owned(), node);
     }
 }

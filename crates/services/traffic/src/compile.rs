@@ -142,7 +142,8 @@ impl Traffic {
         } else {
             self.master.replica().with_state(|state| state.instances().filter_map(|it| ingress(it)).collect())
         });
-        model.challenges = Arc::new(Challenges::new(rules, model));
+        model.challenges =
+            Arc::new(self.master.replica().with_state(|state| Challenges::new(rules, model, state)));
         let owned = view.network().interfaces().filter(|it| it.owner.starts_with(INTERFACE_OWNER_PREFIX));
         model.interfaces =
             Arc::new(owned.map(|interface| (interface.id.to_string(), interface.clone())).collect());

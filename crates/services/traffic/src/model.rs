@@ -166,7 +166,7 @@ impl Model {
         }
         if let Some(host) = self.ingress.get(&instance).filter(|_| self.challenges.hosts.contains(&instance))
         {
-            self.challenges.add_to(&mut config.nodes, &host.addresses);
+            self.challenges.add_to(instance, &mut config.nodes, &host.addresses);
         }
         for (id, node) in self.service_connect.nodes.get(&instance).into_iter().flatten() {
             for name in node.target_groups() {

@@ -249,6 +249,9 @@ async fn start(
     let id = container_id(state.task.id, container);
     recheck_policy(shared, state, container).await?;
     write_secret_files(shared, state).await?;
+    if let Some(link) = &shared.proxy {
+        crate::proxy::wait_for_ports(link, &state.task.ports).await;
+    }
     let permit = shared.starts.acquire().await;
     let started = if is_restart {
         shared.runtime.restart_container(&id).await

@@ -11,6 +11,7 @@ use barque_service_kit::{Key, Resource};
 use barque_state::{Event, State};
 
 use super::{has_routed_tasks, ingress};
+use crate::challenges;
 use crate::model::{Group, Model};
 
 /// The prefixes of the resource kinds from which load balancers are compiled.
@@ -50,6 +51,10 @@ impl Invalidated {
                     self.has_routed_tasks |= task.routing.is_some();
                     self.is_service_connect |= task.service_connect().is_some();
                     self.task_groups.extend(task.targets().map(|target| target.group));
+
+                    // The task takes the port of ACME's challenges, or releases it.
+                    self.is_everything |= task.ports.contains(&challenges::PORT)
+                        && state.store().count(elb::CertificateRequest::KIND) > 0;
                 }
                 None => self.is_everything = true,
             }
