@@ -23,6 +23,15 @@ const START_AFTER_MS: u64 = 10_000;
 /// How long an alarm has been absent before its end is announced. A new leader detects alarms within this time.
 const END_AFTER_MS: u64 = 25_000;
 const REMINDER_INTERVAL_MS: u64 = 24 * 3_600_000;
+/// The kinds whose messages change only with the affected instances. Such a change is announced.
+const INSTANCE_KINDS: [AlarmKind; 4] = [
+    AlarmKind::AgentsDisconnected,
+    AlarmKind::InstanceDiskFull,
+    AlarmKind::InstanceResourcesLow,
+    AlarmKind::WireGuardMissing,
+];
+/// The least time between an announcement and that of such a change.
+const UPDATE_INTERVAL_MS: u64 = 60_000;
 const REASON_BYTES_MAX: usize = 2000;
 
 pub(super) struct Announcer(pub(super) MasterContext);
@@ -32,6 +41,8 @@ pub(super) struct Announcer(pub(super) MasterContext);
 pub(super) struct Observations {
     /// When each active alarm was first seen, by its kind and master.
     active_since_ms: BTreeMap<(AlarmKind, String), u64>,
+    /// The messages of each active kind of alarm, and when they were first seen.
+    reasons: BTreeMap<AlarmKind, (String, u64)>,
     /// When each announced kind of alarm was first missing.
     absent_since_ms: BTreeMap<String, u64>,
 }
@@ -65,16 +76,29 @@ impl Periodic for Announcer {
         for kind in observations.lasting_kinds(now_ms) {
             for topic in &topics {
                 let old = announced.iter().find(|old| old.topic == *topic && old.kind == kind.as_str());
-                let Some(new) = observations.announcement(topic, kind, &alarms, old, now_ms) else {
+                let Some(new) = observations.announcement(topic, kind, old, now_ms) else {
                     continue;
                 };
-                commit(&self.0, |tx| replace(tx, old, &new, "ALARM")).await?;
+                self.announce(old, &new, "ALARM").await?;
             }
         }
 
         for old in announced.iter().filter(|old| observations.has_ended(old, now_ms)) {
-            commit(&self.0, |tx| replace(tx, Some(old), old, "OK")).await?;
+            self.announce(Some(old), old, "OK").await?;
         }
+        Ok(())
+    }
+}
+
+impl Announcer {
+    async fn announce(
+        &self,
+        old: Option<&AnnouncedAlarm>,
+        alarm: &AnnouncedAlarm,
+        state: &str,
+    ) -> Result<(), StoreError> {
+        let full_queues = commit(&self.0, |tx| replace(tx, old, alarm, state)).await?;
+        publish::report_dropped(&self.0, &full_queues);
         Ok(())
     }
 }
@@ -84,6 +108,13 @@ impl Observations {
         let active = alarms.iter().map(|alarm| (alarm.kind, alarm.master.clone()));
         let since = |key| (self.active_since_ms.get(&key).copied().unwrap_or(now_ms), key);
         self.active_since_ms = active.map(since).map(|(since_ms, key)| (key, since_ms)).collect();
+
+        let observe = |kind| {
+            let reason = describe(kind, alarms);
+            let unchanged = self.reasons.get(&kind).filter(|(old, _)| *old == reason);
+            (kind, unchanged.cloned().unwrap_or((reason, now_ms)))
+        };
+        self.reasons = alarms.iter().map(|alarm| alarm.kind).map(observe).collect();
 
         // An unreachable master does not report its alarms, which does not mean that they have ended.
         let is_possible = |old: &AnnouncedAlarm, alarm: &HealthAlarm| {
@@ -107,28 +138,32 @@ impl Observations {
         self.lasting(now_ms).map(|(kind, _)| *kind).collect()
     }
 
-    /// Returns the announcement that is due, if the alarm is new, affects another master, or has lasted another day.
+    /// Returns the announcement that is due, if the alarm is new, affects another master or other instances, or has lasted another day.
     fn announcement(
         &self,
         topic: &str,
         kind: AlarmKind,
-        alarms: &[HealthAlarm],
         old: Option<&AnnouncedAlarm>,
         now_ms: u64,
     ) -> Option<AnnouncedAlarm> {
         let lasting = self.lasting(now_ms).filter(|(other, _)| *other == kind);
         let masters: Vec<String> = lasting.map(|(_, master)| master.clone()).collect();
-        let is_known = |old: &AnnouncedAlarm| {
-            masters.iter().all(|master| old.masters.contains(master))
-                && now_ms < old.announced_at_ms + REMINDER_INTERVAL_MS
+        let (reason, reason_since_ms) = self.reasons.get(&kind)?.clone();
+
+        let is_due = |old: &AnnouncedAlarm| {
+            let age_ms = now_ms.saturating_sub(old.announced_at_ms);
+            let has_other_master = masters.iter().any(|master| !old.masters.contains(master));
+            let has_other_instances = INSTANCE_KINDS.contains(&kind)
+                && reason != old.reason
+                && now_ms >= reason_since_ms + START_AFTER_MS;
+
+            has_other_master
+                || has_other_instances && age_ms >= UPDATE_INTERVAL_MS
+                || age_ms >= REMINDER_INTERVAL_MS
         };
-        if old.is_some_and(is_known) {
+        if !old.is_none_or(is_due) {
             return None;
         }
-
-        let messages = alarms.iter().filter(|alarm| alarm.kind == kind).map(|alarm| alarm.message.as_str());
-        let mut reason = messages.collect::<Vec<_>>().join("\n");
-        reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
 
         let kind = kind.as_str().to_owned();
         Some(AnnouncedAlarm { topic: topic.to_owned(), kind, masters, reason, announced_at_ms: now_ms })
@@ -139,21 +174,30 @@ impl Observations {
     }
 }
 
+/// Joins the messages of the alarms of one kind.
+fn describe(kind: AlarmKind, alarms: &[HealthAlarm]) -> String {
+    let messages = alarms.iter().filter(|alarm| alarm.kind == kind).map(|alarm| alarm.message.as_str());
+    let mut reason = messages.collect::<Vec<_>>().join("\n");
+
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+    reason
+}
+
 /// Returns the names of the topics that receive health alarms.
 fn topics(view: &View<'_>) -> Vec<String> {
     let topics = view.list::<Topic>("", None).filter_map(decodable);
     topics.filter(|topic| topic.tags.iter().any(|tag| tag.key == TAG)).map(|topic| topic.value.name).collect()
 }
 
-/// Announces that `alarm` is in the state `ALARM` or `OK`, unless its row is no longer `old`.
+/// Announces that `alarm` is in the state `ALARM` or `OK`, unless its row is no longer `old`. Returns the full queues.
 fn replace(
     tx: &mut Transaction<'_>,
     old: Option<&AnnouncedAlarm>,
     alarm: &AnnouncedAlarm,
     state: &str,
-) -> Result<(), StoreError> {
+) -> Result<Vec<String>, StoreError> {
     if tx.get::<AnnouncedAlarm>(&alarm.id())?.as_deref() != old {
-        return Ok(());
+        return Ok(Vec::new());
     }
 
     if state == "OK" {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use barque_aws_protocol::protocol::shorten;
-use barque_context::Consistency;
+use barque_context::{Consistency, MasterContext};
 use barque_outbox::{Authority, Payload, Retry, Target, admit, deliver};
 use barque_service_kit::{
     Access, Action, Context, Error, Resource, StoreError, Transaction, View, read, transact,
@@ -56,8 +56,7 @@ impl Action<op::Publish> for Publish {
             if admit(master, &queue_name(subscription), bytes.len()).await? {
                 recipients.push(&subscription.value);
             } else {
-                let cause = "The message was dropped, because the subscription's queue is full.";
-                Reporter::record(master, &queue_name(subscription), Outcome::Failed(cause));
+                report_dropped(master, &[queue_name(subscription)]);
             }
             tokio::task::coop::consume_budget().await;
         }
@@ -65,7 +64,9 @@ impl Action<op::Publish> for Publish {
         if !recipients.is_empty() {
             let payload = Payload::store(master, bytes).await?;
             let caller = barque_context::Caller { principal: context.caller.arn.clone() };
-            transact(master, &caller, |tx| queue(tx, recipients.iter().copied(), &payload)).await?;
+            let full_queues =
+                transact(master, &caller, |tx| queue(tx, recipients.iter().copied(), &payload)).await?;
+            report_dropped(master, &full_queues);
         }
         Ok(PublishResponse { message_id: Some(message.id), sequence_number: None })
     }
@@ -75,12 +76,19 @@ fn queue_name(subscription: &Subscription) -> String {
     Subscription::key(&subscription.id()).to_string()
 }
 
-/// Queues a delivery for each subscription whose queue has room.
+/// Records a failure for each subscription that has lost a message.
+pub(super) fn report_dropped(master: &MasterContext, full_queues: &[String]) {
+    let cause = "The message was dropped, because the subscription's queue is full.";
+    full_queues.iter().for_each(|queue| Reporter::record(master, queue, Outcome::Failed(cause)));
+}
+
+/// Queues a delivery for each subscription whose queue has room, and returns the names of the other queues.
 fn queue<'a>(
     tx: &mut Transaction<'_>,
     subscriptions: impl IntoIterator<Item = &'a Subscription>,
     payload: &Payload,
-) -> Result<(), StoreError> {
+) -> Result<Vec<String>, StoreError> {
+    let mut full_queues = Vec::new();
     for subscription in subscriptions {
         let target = Target {
             arn: arn(tx.scope(), &subscription.id()),
@@ -90,9 +98,11 @@ fn queue<'a>(
             parameters: String::new(),
             delay_ms: 0,
         };
-        deliver(tx, &target, payload)?;
+        if !deliver(tx, &target, payload)? {
+            full_queues.push(target.queue);
+        }
     }
-    Ok(())
+    Ok(full_queues)
 }
 
 /// Like [`queue`], for a message that Barque has written, which is always small enough for the log.
@@ -100,9 +110,9 @@ pub(super) fn queue_inline<'a>(
     tx: &mut Transaction<'_>,
     subscriptions: impl IntoIterator<Item = &'a Subscription>,
     message: &Message,
-) -> Result<(), StoreError> {
+) -> Result<Vec<String>, StoreError> {
     let payload = serde_json::to_vec(message).ok().and_then(Payload::inline);
-    payload.map_or(Ok(()), |payload| queue(tx, subscriptions, &payload))
+    payload.map_or(Ok(Vec::new()), |payload| queue(tx, subscriptions, &payload))
 }
 
 fn parse(input: &PublishInput, now_ms: u64) -> Result<Message, Error> {

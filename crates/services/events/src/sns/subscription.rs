@@ -173,8 +173,9 @@ fn subscribe(
                 "Invalid parameter: the subscription already exists with different attributes.",
             ));
         }
-        let is_just_asked = subscription.pending_until_ms < existing.pending_until_ms + RESEND_INTERVAL_MS;
-        if (existing.is_confirmed() || is_just_asked) && !skips_confirmation(input) {
+        let was_sent_recently =
+            subscription.pending_until_ms < existing.pending_until_ms + RESEND_INTERVAL_MS;
+        if (existing.is_confirmed() || was_sent_recently) && !skips_confirmation(input) {
             return Ok(existing.value);
         }
 

@@ -5,6 +5,7 @@ use crate::invoke::{Invoker, print_document, text};
 use crate::output::{Output, table};
 use crate::wait::{self, Progress};
 use serde_json::{Value, json};
+use url::Url;
 
 const TOPIC: &str = "barque-health";
 /// The tag with which a topic receives the health alarms.
@@ -99,20 +100,22 @@ async fn subscribe(invoker: &Invoker, address: &str, is_quiet: bool) -> Result<(
     .await
 }
 
-/// Returns an address as SNS shows it, without the password of a URL.
-fn mask_password(address: &str) -> String {
-    let masked = || {
-        let (scheme, rest) = address.split_once("://")?;
-        let (credentials, location) =
-            rest.split_once('@').filter(|(credentials, _)| !credentials.contains('/'))?;
-        Some(format!("{scheme}://{}:****@{location}", credentials.split_once(':')?.0))
-    };
-    masked().unwrap_or_else(|| address.to_owned())
+/// Normalizes a URL and masks its password, as SNS does if it has one. Any other address is returned as it is.
+fn normalize(address: &str) -> String {
+    let Ok(mut url) = Url::parse(address) else { return address.to_owned() };
+    if url.password().is_some() {
+        // A URL that has a password can have another.
+        let _ = url.set_password(Some("****"));
+    }
+    url.into()
 }
 
 async fn unsubscribe(invoker: &Invoker, address: &str) -> Result<(), Error> {
-    let address = mask_password(address);
-    let subscription = list(invoker).await?.into_iter().find(|attributes| attributes["Endpoint"] == address);
+    let address = normalize(address);
+    let subscription = list(invoker)
+        .await?
+        .into_iter()
+        .find(|attributes| normalize(&text(&attributes["Endpoint"])) == address);
     let subscription = subscription.ok_or_else(|| {
         Error::Input(format!(
             "{address} does not receive health alarms: `barque alarm notify` lists the addresses"

@@ -71,8 +71,28 @@ async fn only_confirmed_and_matching_subscriptions_receive_a_message() {
     fixture.until("nothing else is queued", || fixture.rows("events:delivery").is_empty()).await;
 }
 
+/// The dead subscriber holds more deliveries than may run concurrently for one queue.
 #[tokio::test]
-async fn dead_subscriber_delays_no_other_and_gets_its_messages_from_the_next_leader() {
+async fn dead_subscriber_delays_no_other() {
+    let fixture = start().await;
+    let dead = confirmed(&fixture, json!({})).await;
+    let live = confirmed(&fixture, json!({})).await;
+
+    publish(&fixture, "first").await;
+    let mut unanswered = vec![dead.accept().await.unwrap()];
+    receive(&live, "200 OK").await;
+
+    for number in 1..40 {
+        let id = publish(&fixture, "high").await;
+        if number < 32 {
+            unanswered.push(dead.accept().await.unwrap());
+        }
+        assert_eq!(receive(&live, "200 OK").await["MessageId"], id);
+    }
+}
+
+#[tokio::test]
+async fn unanswered_subscriber_gets_its_messages_from_the_next_leader() {
     let mut fixture = start().await;
     let dead = confirmed(&fixture, json!({})).await;
     let live = confirmed(&fixture, json!({})).await;
@@ -178,4 +198,25 @@ async fn repeated_subscription_queues_one_mail_that_waits_for_a_relay() {
 
     fixture.until_failure("mail.relay").await;
     assert_eq!(fixture.rows("events:delivery").len(), 1);
+}
+
+#[tokio::test]
+#[ignore = "ci: slow"]
+async fn health_alarm_that_finds_a_full_queue_is_recorded_as_a_failure() {
+    let fixture = start().await;
+    let _dead = confirmed(&fixture, json!({})).await;
+    let tags = json!([{"Key": "barque:health-alarms", "Value": "true"}]);
+    fixture.ok("sns:TagResource", json!({"ResourceArn": TOPIC, "Tags": tags})).await;
+
+    fixture.until("the confirmation has left the queue", || fixture.rows("events:delivery").is_empty()).await;
+    for _ in 0..barque_outbox::QUEUE_LENGTH_MAX {
+        publish(&fixture, "low").await;
+    }
+    let alarms = fixture.master.operations.replica().alarms();
+    alarms.set(barque_replica::AlarmKind::BackupFailed, Some("a backup has failed".to_owned()));
+
+    let has_failure = |status: &Value| !status["failureCount"].is_null();
+    fixture
+        .until("the loss is recorded", || fixture.rows("events:target-status").iter().any(has_failure))
+        .await;
 }
