@@ -46,8 +46,12 @@ pub(super) async fn check(host: &Host, path: &Path, config: &ServerConfig) -> Ve
             let (found, probes) = peer::check(&others, &security, "masters", config.masters.len() / 2).await;
             findings.extend(found);
             let addresses: Vec<&str> = std::iter::once(config.control_addr.as_str()).chain(others).collect();
-            findings.extend(alarm::check(&addresses, &security).await);
-            findings.extend(production::check(config, &addresses, &security).await);
+            let alarms = alarm::check(&addresses, &security).await;
+            let is_running = !alarms.is_empty();
+            findings.extend(alarms);
+            if is_running {
+                findings.extend(production::check(config, &addresses, &security).await);
+            }
             findings
                 .extend(check_round_trip(config.timing, probes.iter().map(|probe| probe.round_trip).max()));
         }

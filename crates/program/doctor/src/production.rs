@@ -11,8 +11,9 @@ use barque_proto::control::v1::GetStatusRequest;
 use barque_proto::control::v1::masters_client::MastersClient;
 use barque_proto::peer::v1::GetSettingsRequest;
 use barque_proto::peer::v1::settings_service_client::SettingsServiceClient;
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream, ToSocketAddrs};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
+use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 const CHECKLIST: &str = "deploy/docs/how-to/go-to-production.md";
@@ -20,26 +21,43 @@ const CHECKLIST: &str = "deploy/docs/how-to/go-to-production.md";
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Checks backups, notifications and encryption through the first of `masters` that responds. Returns nothing if none
-/// does, which is normal before the first start and is reported by other checks after it.
+/// Checks backups, notifications and encryption through the first of `masters` that responds.
 pub(super) async fn check(config: &ServerConfig, masters: &[&str], security: &Security) -> Vec<Finding> {
     let masters: Vec<String> = masters.iter().map(ToString::to_string).collect();
     let call = async |channel| SettingsServiceClient::new(channel).get_settings(GetSettingsRequest {}).await;
-    let Ok(response) = call_any(&masters, security, call).await else { return Vec::new() };
-    let settings: toml::Table = response.settings.parse().unwrap_or_default();
-    let mut findings = vec![backups(settings.contains_key("backup"))];
+    let settings = call_any(&masters, security, call).await;
+    let settings = settings.map(|response| response.settings.parse::<toml::Table>().unwrap_or_default());
 
-    let Ok(operator) = operator(config) else { return findings };
-    let call = async |channel| MastersClient::new(channel).get_status(GetStatusRequest::default()).await;
-    findings
-        .extend(call_any(&masters, &operator, call).await.map(|status| encryption(status.network_encrypted)));
+    let operator = operator(config);
+    let query = async |channel| MastersClient::new(channel).get_status(GetStatusRequest::default()).await;
+    let status = call_as(&masters, &operator, query).await;
 
-    let call = async |channel| {
+    let query = async |channel| {
         let subscribers = barque_cli::health_alarm_subscribers(channel).await;
         subscribers.map(Response::new).map_err(|error| Status::unavailable(error.to_string()))
     };
-    findings.extend(call_any(&masters, &operator, call).await.map(|subscribers| notifications(&subscribers)));
-    findings
+    let subscribers = call_as(&masters, &operator, query).await;
+
+    vec![
+        settings.map_or_else(unchecked("backups"), |settings| backups(settings.contains_key("backup"))),
+        status.map_or_else(unchecked("encryption"), |status| encryption(status.network_encrypted)),
+        subscribers.map_or_else(unchecked("notifications"), |subscribers| notifications(&subscribers)),
+    ]
+}
+
+async fn call_as<T>(
+    masters: &[String],
+    operator: &Result<Security, Error>,
+    call: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+) -> Result<T, Error> {
+    call_any(masters, operator.as_ref().map_err(ToString::to_string)?, call).await
+}
+
+fn unchecked(check_name: &'static str) -> impl Fn(Error) -> Finding {
+    move |error| {
+        let advice = "repeat the check as root while the masters have a quorum";
+        Finding::warning(check_name, format!("failed to query the masters: {error}"), advice.into())
+    }
 }
 
 fn operator(config: &ServerConfig) -> Result<Security, Error> {
@@ -94,11 +112,11 @@ fn notifications(subscribers: &[(String, Option<String>)]) -> Finding {
 pub(super) async fn check_firewall(addresses: &[String]) -> Option<Finding> {
     let check_name = "control ports";
     let resolved = addresses.iter().filter_map(|address| address.to_socket_addrs().ok()).flatten();
-    let listeners: Vec<SocketAddrV4> = resolved
+    let listeners: Vec<SocketAddr> = resolved
         .filter(|address| {
             !address.ip().is_loopback() && TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok()
         })
-        .filter_map(to_ipv4)
+        .flat_map(with_ipv4)
         .collect();
     if listeners.is_empty() {
         return None;
@@ -106,7 +124,7 @@ pub(super) async fn check_firewall(addresses: &[String]) -> Option<Finding> {
 
     Some(match open_to_public(listeners).await {
         Ok(open) if open.is_empty() => {
-            Finding::ok(check_name, "the host's firewall closes them to unknown IPv4 addresses")
+            Finding::ok(check_name, "the host's firewall closes them to unknown addresses")
         }
         Ok(open) => {
             let open: Vec<String> = open.iter().map(ToString::to_string).collect();
@@ -122,12 +140,9 @@ pub(super) async fn check_firewall(addresses: &[String]) -> Option<Finding> {
     })
 }
 
-/// Returns the address at which a listener accepts IPv4 clients, if it does.
-fn to_ipv4(address: SocketAddr) -> Option<SocketAddrV4> {
-    match address {
-        SocketAddr::V4(address) => Some(address),
-        SocketAddr::V6(_) => {
-            address.ip().is_unspecified().then(|| SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, address.port()))
-        }
-    }
+/// Returns the addresses at which a listener accepts clients. One on `::` also accepts those of IPv4.
+fn with_ipv4(address: SocketAddr) -> impl Iterator<Item = SocketAddr> {
+    let is_dual_stack = address.is_ipv6() && address.ip().is_unspecified();
+    let ipv4 = is_dual_stack.then(|| SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())));
+    ipv4.into_iter().chain([address])
 }
