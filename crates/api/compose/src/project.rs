@@ -191,6 +191,15 @@ pub struct Site {
     pub health_path: Option<String>,
 }
 
+impl Site {
+    /// The port that redirects to HTTPS.
+    pub const HTTP_PORT: u16 = 80;
+    /// The port that serves the site.
+    pub const HTTPS_PORT: u16 = 443;
+    /// The number of values that Elastic Load Balancing allows in a rule.
+    pub const DOMAINS_MAX: usize = 5;
+}
+
 /// The protocol of a published port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]

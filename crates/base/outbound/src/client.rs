@@ -6,7 +6,7 @@ use std::time::Duration;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{AUTHORIZATION, HeaderMap, LOCATION};
 use reqwest::{ClientBuilder, Method, RequestBuilder, Response, Url, redirect};
-use rustls::RootCertStore;
+use rustls::{ClientConfig, RootCertStore};
 
 use crate::policy::{is_loopback, literal};
 use crate::{AddressPolicy, Error, Forbidden, Proxies};
@@ -141,6 +141,16 @@ pub fn system_roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     roots
+}
+
+/// Returns the TLS settings of a client that trusts `roots`, which may be empty, and presents no certificate.
+///
+/// # Errors
+///
+/// Returns an error if the cryptographic provider lacks the default protocol versions.
+pub fn tls_config(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    Ok(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth())
 }
 
 #[cfg(test)]

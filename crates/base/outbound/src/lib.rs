@@ -19,7 +19,7 @@ mod policy;
 mod proxies;
 mod repository;
 
-pub use client::{Client, read, system_roots};
+pub use client::{Client, read, system_roots, tls_config};
 pub use error::{Error, Forbidden};
 pub use ipnet::IpNet;
 pub use policy::{AddressPolicy, METADATA_NETWORKS, RELAY_HOST};

@@ -7,10 +7,6 @@ use crate::project::{Mode, NetworkMode, Port, Protocol, Service, Site};
 use std::collections::{BTreeMap, BTreeSet};
 
 const KEY: &str = "x-barque-site";
-/// The number of values that Elastic Load Balancing allows in a rule.
-const DOMAINS_MAX: usize = 5;
-const HTTP_PORT: u16 = 80;
-const HTTPS_PORT: u16 = 443;
 
 impl Translator<'_> {
     /// Must follow the translation of the service's ports.
@@ -23,10 +19,11 @@ impl Translator<'_> {
         let health_path: Option<String> = node.read("health_path", self.report);
         self.report.reject_rest(node);
 
-        let Some(target) = target.filter(|port| *port > 0 && (1..=DOMAINS_MAX).contains(&items.len())) else {
+        let Some(target) = target.filter(|port| *port > 0 && (1..=Site::DOMAINS_MAX).contains(&items.len()))
+        else {
             return self.report.fail(
                 &origin,
-                format!("a site needs 1 to {DOMAINS_MAX} `domains`, and the container's `port`"),
+                format!("a site needs 1 to {} `domains`, and the container's `port`", Site::DOMAINS_MAX),
             );
         };
         if service.mode == Mode::Job || matches!(service.network_mode, NetworkMode::Host | NetworkMode::None)
@@ -43,7 +40,7 @@ impl Translator<'_> {
         let identity = serde_json::json!([service.name, target, "HTTP", health_path]);
         service.ports.push(Port {
             location: origin.location,
-            published: HTTPS_PORT,
+            published: Site::HTTPS_PORT,
             target,
             protocol: Protocol::Tcp,
             is_loopback: false,
@@ -74,7 +71,7 @@ pub(super) fn check_conflicts(services: &[Service], report: &mut Report) {
     let taken = ports().find(|(_, port)| {
         port.site.is_none()
             && port.protocol != Protocol::Udp
-            && [HTTP_PORT, HTTPS_PORT].contains(&port.published)
+            && [Site::HTTP_PORT, Site::HTTPS_PORT].contains(&port.published)
     });
 
     let mut domains = BTreeMap::new();

@@ -1,10 +1,9 @@
 //! The connection to the CA, and the installation's account there.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use barque_context::MasterContext;
-use barque_outbound::{AddressPolicy, Client, Proxies, system_roots};
+use barque_outbound::{AddressPolicy, Client, Proxies, system_roots, tls_config};
 use barque_routing::elb::AcmeAccount;
 use barque_service_kit::Resource;
 use bytes::Bytes;
@@ -48,12 +47,11 @@ pub(super) async fn connect(master: &MasterContext, directory: &str) -> Result<A
 
 /// Reads the host's CA certificates, so it blocks.
 fn build_client() -> Result<Client, BoxError> {
-    let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(system_roots());
+    let tls = tls_config(system_roots())?;
 
     // The operator has chosen the CA.
     let client = Client::new(AddressPolicy::Unrestricted, &Proxies::from_env(), |builder| {
-        builder.tls_backend_preconfigured(tls.with_no_client_auth()).timeout(REQUEST_TIMEOUT)
+        builder.tls_backend_preconfigured(tls).timeout(REQUEST_TIMEOUT)
     });
     Ok(client?.requiring_tls())
 }

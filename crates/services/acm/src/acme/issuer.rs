@@ -1,7 +1,7 @@
 //! The leader's loop that decides when a requested certificate needs an attempt, and records the outcome.
 
 use barque_context::{Consistency, MasterContext};
-use barque_routing::elb::{Certificate, CertificateRequest, Listener};
+use barque_routing::elb::{Certificate, CertificateRequest, Listener, SITE_TAG};
 use barque_service_kit::control::{self, Event, Leader, PassResult, Reconciler, State, Timestamp};
 use barque_service_kit::{Error, Key, Resource, StoreError, StoreRejection, Stored, Transaction, View, read};
 use tokio::sync::Semaphore;
@@ -14,9 +14,6 @@ use crate::pem::{self, Bundle};
 const VALIDATION_TIMEOUT_MS: u64 = 72 * 3_600_000;
 /// The longest time between passes, after which changed settings and removed listeners take effect.
 const POLL_INTERVAL_MS: u64 = 60_000;
-/// The tag of the certificates that `barque service create --domain` and Compose request. They are deleted instead of
-/// renewed once no listener uses them.
-const SITE_TAG: &str = "barque:site";
 /// Maximum number of concurrent attempts for new certificates, and for renewals.
 const ATTEMPTS_MAX: usize = 16;
 const FINDINGS_MAX: usize = 20;

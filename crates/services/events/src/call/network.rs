@@ -1,10 +1,9 @@
 //! The addresses that API destinations and subscriptions may connect to.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use barque_context::MasterContext;
-use barque_outbound::{AddressPolicy, Client, Proxies, system_roots};
+use barque_outbound::{AddressPolicy, Client, Proxies, system_roots, tls_config};
 use barque_service_kit::Error;
 use ipnet::IpNet;
 use reqwest::{Method, RequestBuilder, Url};
@@ -102,8 +101,7 @@ async fn start(
 
 fn build(policy: AddressPolicy, uses_tls: bool) -> Result<Client, Box<dyn std::error::Error + Send + Sync>> {
     let roots = if uses_tls { system_roots() } else { rustls::RootCertStore::empty() };
-    let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
+    let tls = tls_config(roots)?;
     Ok(Client::new(policy, &Proxies::default(), |builder| {
         builder
             .tls_backend_preconfigured(tls)

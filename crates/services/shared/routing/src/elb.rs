@@ -20,7 +20,7 @@ mod stored {
 pub use arn::Arn;
 pub use attribute::Attributes;
 pub use barque_reconcile::listeners::NODES_BY_PORT;
-pub use exposure::{ListenerChange, PortConflict};
+pub use exposure::{ListenerChange, PortConflict, SITE_TAG};
 pub use host::HostAddresses;
 pub use queries::{Status, users_of_security_group, users_of_subnet};
 pub use resources::{BY_NAME, NODES_BY_INSTANCE, WITH_CHALLENGES};

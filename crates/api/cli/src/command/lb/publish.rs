@@ -110,8 +110,11 @@ impl PublishArgs {
                 "--domain serves HTTP on ports 80 and 443: give --publish only the container port".into(),
             ));
         }
-        if self.domains.len() > site::DOMAINS_MAX {
-            return Err(Error::Input(format!("a service can have at most {} domains", site::DOMAINS_MAX)));
+        if self.domains.len() > barque_compose::Site::DOMAINS_MAX {
+            return Err(Error::Input(format!(
+                "a service can have at most {} domains",
+                barque_compose::Site::DOMAINS_MAX
+            )));
         }
         Ok(())
     }

@@ -14,10 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The ports of a site.
 pub(crate) const PORTS: [u16; 2] = [HTTP_PORT, HTTPS_PORT];
-const HTTP_PORT: u16 = 80;
-pub(crate) const HTTPS_PORT: u16 = 443;
-/// The number of values that Elastic Load Balancing allows in a rule.
-pub(crate) const DOMAINS_MAX: usize = 5;
+const HTTP_PORT: u16 = barque_compose::Site::HTTP_PORT;
+pub(crate) const HTTPS_PORT: u16 = barque_compose::Site::HTTPS_PORT;
 
 /// The domains of one service, with its target groups.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,8 +15,9 @@ use super::{Action, Exposure, Field, HostAddresses, Listener, LoadBalancer, Rule
 /// listeners of a load balancer together, but later, clients may depend on the shared addresses.
 const MOVABLE_AGE_MS_MAX: u64 = 5 * 60 * 1000;
 
-/// The tag of a listener that stays at the shared addresses, because the domains of its site lead there.
-const SITE_TAG: &str = "barque:site";
+/// The tag of the listeners and certificates of `barque service create --domain` and Compose. Such a listener stays at
+/// the shared addresses, where its domains lead. Such a certificate is deleted instead of renewed once it is unused.
+pub const SITE_TAG: &str = "barque:site";
 
 /// A listener cannot have its port. The message names the other user of the port, and the remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
