@@ -230,6 +230,21 @@ def test_no_fallback(first, second):
         on(2, "nft delete table ip closed")
 
 
+def test_failed_tunnel_raises_an_alarm(first, third):
+    def has_alarm():
+        return "host-3 lacks WireGuard" in shell("barque status 2>&1 || true")
+
+    processes["host-3"].send_signal(signal.SIGSTOP)
+    on(3, "ip link set wg-barque down")
+    with open_socket("/run/netns/host-3", socket.SOCK_DGRAM) as occupant:
+        occupant.bind(("0.0.0.0", 7060))
+        processes["host-3"].send_signal(signal.SIGCONT)
+        until("a host whose port is taken raises an alarm", has_alarm)
+
+    until("the alarm has ended", lambda: not has_alarm())
+    until("that host is reachable again", lambda: first.reaches(third))
+
+
 def test_without_agents_and_masters(first, second):
     for name in ["master", "host-1"]:
         processes[name].kill()
@@ -260,6 +275,7 @@ try:
     third = Task(3)
     test_packets_of_every_size([first, second, third])
     test_no_fallback(first, second)
+    test_failed_tunnel_raises_an_alarm(first, third)
     test_without_agents_and_masters(first, second)
     test_deregistered_host_loses_access(first, second)
 

@@ -2,6 +2,7 @@
 //! and systemd. `cargo xtask machines` runs these tests.
 
 mod compose;
+mod encryption;
 mod fargate;
 mod file_systems;
 mod forwarding;
@@ -9,6 +10,7 @@ mod incidents;
 mod lifecycle;
 mod maintenance;
 mod network;
+mod notifications;
 mod postgresql;
 mod public_site;
 mod routine;

@@ -1,16 +1,17 @@
 //! Sites on the public internet, for which Unbound, Pebble and aiosmtpd stand.
 
-use super::routine::{install, publish};
+use super::routine::install;
 use super::site::{Site, ZONES, assert_followed, master_token};
 use super::stable_address::Outsider;
 use super::stacks::equip_workstation;
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::machines::guide::Guide;
-use chaos_tests::machines::{Machine, Network, SHARED_DIR};
+use chaos_tests::machines::{Machine, SHARED_DIR};
 use chaos_tests::need::{self, Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
 use chaos_tests::{binary, image, report};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 use std::time::Instant;
@@ -22,6 +23,9 @@ const HOSTS: [&str; 3] = ["master-1", "master-2", "master-3"];
 const ADDRESSES: [&str; 3] = ["10.0.1.10", "10.0.2.10", "10.0.3.10"];
 const DOMAIN: &str = "www.example.com";
 const DIRECTORY: &str = "acme.directory=https://10.0.0.1:14000/dir";
+/// The settings of the mail relay.
+pub(super) const RELAY: &str =
+    "mail.relay=10.0.0.1:587 mail.from=barque@example.com mail.username=barque mail.password=hunter2";
 /// A renewal is due after 60 s, which leaves 30 s for a failover or an outage of the CA.
 const LIFETIME_S: u32 = 90;
 
@@ -36,7 +40,7 @@ fn read_line(process: &mut Outsider) -> String {
 }
 
 /// Starts the outside services, and makes `machines` use and trust them.
-fn start_internet(site: &Site, machines: &[&str], lifetime_s: u32, records: &str) -> Outsider {
+pub(super) fn start_internet(site: &Site, machines: &[&str], lifetime_s: u32, records: &str) -> Outsider {
     require(&[Need::AwsClients, Need::Programs(&["pebble", "unbound", "openssl"])]);
 
     let directory = site.shared_dir().display().to_string();
@@ -48,11 +52,17 @@ fn start_internet(site: &Site, machines: &[&str], lifetime_s: u32, records: &str
             "install -D -m 644 {SHARED_DIR}/trust.pem /etc/ssl/certs/ca-certificates.crt
             rm -f /etc/resolv.conf; echo nameserver 10.0.0.1 > /etc/resolv.conf; getent ahostsv4 {DOMAIN}"
         ));
+
+        // A master that started without CA certificates uses built-in ones.
+        if site[machine].try_run("systemctl is-active barque-server").is_ok() {
+            site[machine].run("systemctl restart barque-server");
+            site[machine].wait_until("barque status");
+        }
     }
     internet
 }
 
-fn wait_for_mail(machine: &Machine, pattern: &str) -> String {
+pub(super) fn wait_for_mail(machine: &Machine, pattern: &str) -> String {
     let mail = machine.wait_until(&format!("grep -m 1 -E '{pattern}' {SHARED_DIR}/mail.txt"));
     report::print(&format!("mail: {}", mail.trim()));
     mail
@@ -267,12 +277,8 @@ _acme-challenge.apps CNAME b7267c321485cbcfba575c90390a690c.acm.elb";
     equip_workstation(site);
 
     site["agent-1"].run("sed -i '1i ingress_dns_addr = \"10.0.1.20:53\"' /etc/barque/agent.toml; systemctl restart barque-agent");
-    // A master that started without CA certificates uses built-in ones.
-    master.run("systemctl restart barque-server");
-    master.wait_until("barque status");
     master.run(&format!(
-        "barque config set {DIRECTORY} acme.accept_terms=true load_balancer_domain=example.com \
-        mail.relay=10.0.0.1:587 mail.from=barque@example.com mail.username=barque mail.password=hunter2"
+        "barque config set {DIRECTORY} acme.accept_terms=true load_balancer_domain=example.com {RELAY}"
     ));
 
     let client = &site["client"];
@@ -294,56 +300,7 @@ _acme-challenge.apps CNAME b7267c321485cbcfba575c90390a690c.acm.elb";
     terraform("apply -auto-approve -var=days=7");
     wait_for_mail(master, r#"ALARM: "expiry""#);
 
-    site.run_python("notifications.py", &[]);
     terraform("destroy -auto-approve");
-}
-
-/// `cargo xtask wireguard` also runs this test on a kernel that has WireGuard.
-#[test]
-#[ignore = "ci: needs root and mmdebstrap"]
-fn init_encrypts_task_traffic_if_the_kernel_allows_it() {
-    let machine = Network::start().boot("master-1", ADDRESSES[0]);
-    machine.copy_in(binary::path(), "/usr/bin/barque");
-    let has_wireguard = machine.try_run("ip link add probe type wireguard; ip link delete probe").is_ok();
-
-    let output = machine.run("barque init --agent");
-    let status = machine.run("barque status | grep 'task traffic' || true");
-    report::print(status.trim());
-
-    assert_eq!(status.contains("encrypted (WireGuard)"), has_wireguard, "{status}");
-    assert_eq!(output.contains("will not be encrypted"), !has_wireguard, "{output}");
-    if has_wireguard {
-        machine.wait_until("ip link show wg-barque");
-        machine.run("barque uninstall; ! ip link show wg-barque && ! ip rule | grep 4789");
-    } else {
-        assert!(machine.try_run("barque network encrypt").unwrap_err().contains("master-1"));
-        machine.wait_until("barque network encrypt --force; barque status | grep 'master-1 lacks WireGuard'");
-    }
-}
-
-/// Without WireGuard, the forced setting still installs the rules that keep clear text off the network.
-#[test]
-#[ignore = "full/operations: slow"]
-fn host_that_must_encrypt_keeps_task_addresses_off_its_default_route() {
-    let site = &install(1, 1);
-    publish(site, &site.load_image());
-    let leader = &site["master-1"];
-    let agent = &site["agent-1"];
-
-    agent.run("systemctl stop barque-agent");
-    leader.wait_until("barque network encrypt 2>&1 | grep 'agent-1 is disconnected'");
-    agent.run("systemctl start barque-agent");
-    leader.wait_until("barque status | grep '1 connected'");
-
-    leader.run("barque network encrypt --force");
-    agent.wait_until("nft list ruleset | grep wg-barque; ip route | grep '^unreachable 10.178'");
-
-    if agent.try_run("ip link show wg-barque").is_err() {
-        leader.wait_until("barque run web 2>&1 | grep -e ATTRIBUTE -e wireguard-key");
-    }
-
-    leader.run("barque network encrypt --off");
-    agent.wait_until("! nft list ruleset | grep wg-barque && ! ip route | grep unreachable");
 }
 
 #[test]
@@ -380,7 +337,80 @@ fn sites_keep_their_address_their_key_and_their_listener() {
 
     assert!(compose_up(DOMAIN).unwrap_err().contains("Use a domain that no other load balancer has"));
     site["client"].run("for i in $(seq 20); do curl -sSf https://shop.example.com/; done");
+}
 
-    let hook = "https://user:secret@10.0.0.1:1/hook";
-    master.run(&format!("barque alarm notify {hook} || barque alarm notify --remove {hook}"));
+/// Waits until the only certificate's request satisfies `condition`, and returns it.
+fn wait_for_request(site: &Site, mut condition: impl FnMut(&Value) -> bool) -> Value {
+    let mut request = Value::Null;
+    let is_satisfied = wait::blocking(TIMEOUT, || {
+        let listed = site.json("master-1", "get acm:certificate-request");
+        request = serde_json::from_str(listed["resources"][0]["json"].as_str().unwrap()).unwrap();
+        condition(&request)
+    });
+
+    assert!(is_satisfied, "{request}");
+    request
+}
+
+#[test]
+#[ignore = "full/operations: slow"]
+fn challenges_leave_port_80_to_tasks() {
+    let site = &install(1, 1);
+    let master = &site["master-1"];
+    let client = &site["client"];
+    let _internet = start_internet(site, &["master-1"], 86_400, "www A 10.0.1.20\n*.wrong A 10.0.9.10");
+    master.run(&format!("barque config set {DIRECTORY} acme.accept_terms=true"));
+    let image = site.load_image();
+
+    site.run_python("request_certificate.py", &["absent.example.com"]);
+    let request = wait_for_request(site, |request| request["challenges"][0].is_object());
+    assert!(request["challenges"][1].is_null(), "a name without an address needs no HTTP probe: {request}");
+
+    for (round, mode) in ["bridge", "host", "bridge"].into_iter().enumerate() {
+        let container = json!({"name": "main", "image": image, "memory": 32, "command": ["serve", "80", "1"],
+            "portMappings": [{"containerPort": 80, "hostPort": 80}]});
+        site.register(&json!({"family": "web", "networkMode": mode, "containerDefinitions": [container]}));
+
+        site.run_python("request_certificate.py", &[&format!("{round}.wrong.example.com")]);
+        client.wait_until("curl -si http://10.0.1.20/ | grep ' 404 '");
+        let task = site.json("master-1", "run web")["tasks"][0]["task"]["id"].take();
+
+        let has_stopped = || {
+            site.json("master-1", &format!("task show {task}"))["task"]["task"]["last_status"] == "STOPPED"
+        };
+        let is_serving = || client.try_run("curl -sSf http://10.0.1.20/ | grep hello").is_ok();
+        wait::blocking(TIMEOUT, || is_serving() || has_stopped());
+        assert!(is_serving(), "{}", master.run(&format!("barque task show {task}")));
+        master.run(&format!("barque task stop {task} --wait"));
+    }
+}
+
+#[test]
+#[ignore = "full/operations: slow"]
+fn attempts_back_off_while_the_ca_is_down() {
+    let site = &install(1, 1);
+    let master = &site["master-1"];
+    let _internet = start_internet(site, &["master-1"], 86_400, "www A 10.0.1.20");
+    master.run(&format!("barque config set {DIRECTORY} acme.accept_terms=true"));
+
+    refuse_connections_to_ca(site);
+    site.run_python("request_certificate.py", &[DOMAIN]);
+
+    let mut backoffs_ms = BTreeMap::new();
+    wait_for_request(site, |request| {
+        let number = |name: &str| request[name].to_string().trim_matches('"').parse::<u64>().unwrap();
+        if request["failedStep"] == "connection" {
+            backoffs_ms.insert(number("failureCount"), number("retryAtMs") - number("attemptedAtMs"));
+        }
+        backoffs_ms.len() == 3
+    });
+
+    // A backoff doubles, and is shortened by up to a quarter.
+    assert!(
+        backoffs_ms.values().is_sorted_by(|earlier, later| 2 * *later >= 3 * *earlier),
+        "{backoffs_ms:?}"
+    );
+
+    filter_outside(site, "delete table ip outage");
+    master.wait_until("barque certificate ls | grep ISSUED");
 }

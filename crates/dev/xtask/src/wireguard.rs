@@ -6,7 +6,7 @@ use cargo_metadata::Message;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The test of `barque init`, in the suite of `chaos-tests`.
+/// The test of `barque init` and `join`, in the suite of `chaos-tests`.
 const INIT_TEST: &str = "init_encrypts_task_traffic_if_the_kernel_allows_it";
 
 /// Builds `barque`, unless `BARQUE_TEST_BINARY` names one, and runs the tests.
@@ -35,7 +35,7 @@ pub fn run(root: &Path) -> anyhow::Result<()> {
         BARQUE_TEST_BINARY=$1 '{quoted}' --ignored {INIT_TEST} && echo 'guest: init passed'"#
     );
     let console = cgroup_v2::run_in_guest(root, &script, 2)?;
-    for expected in ["guest: traffic passed", "encrypted (WireGuard)", "guest: init passed"] {
+    for expected in ["guest: traffic passed", "responds through WireGuard", "guest: init passed"] {
         ensure!(console.iter().any(|line| line.ends_with(expected)), "a test failed; see the console above");
     }
     Ok(())
