@@ -150,7 +150,7 @@ impl MasterContext {
     #[must_use]
     pub fn health(&self) -> Health {
         let mut health = self.replica.health();
-        let alarm = |message| HealthAlarm { kind: AlarmKind::DuplicateAgent, master: String::new(), message };
+        let alarm = |message| HealthAlarm::new(AlarmKind::DuplicateAgent, "", message);
         health.alarms.extend(self.streams.alarms().into_iter().map(alarm));
         health
     }

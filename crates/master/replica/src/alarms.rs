@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 const REMOTE_TTL: Duration = Duration::from_secs(10);
 /// How long the alarm about an incident lasts, so that alert rules and periodic checks see it.
 const INCIDENT_TTL: Duration = Duration::from_secs(15 * 60);
+/// Maximum number of objects that the message of an alarm names.
+pub(crate) const NAMES_MAX: usize = 5;
+const OBJECTS_MAX: usize = 100;
 
 /// The kind of an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,10 +162,27 @@ pub struct HealthAlarm {
     pub master: String,
     /// Human-readable description.
     pub message: String,
+    /// The names of at most 100 affected instances, services or other resources. Only the master that has detected the
+    /// alarm knows them.
+    pub objects: Vec<String>,
+}
+
+impl HealthAlarm {
+    /// Returns an alarm without objects.
+    #[must_use]
+    pub fn new(kind: AlarmKind, master: &str, message: String) -> Self {
+        Self { kind, master: master.to_owned(), message, objects: Vec::new() }
+    }
+
+    /// Sets the affected objects.
+    #[must_use]
+    pub fn with_objects(self, names: impl IntoIterator<Item = impl ToString>) -> Self {
+        Self { objects: names.into_iter().take(OBJECTS_MAX).map(|name| name.to_string()).collect(), ..self }
+    }
 }
 
 impl From<HealthAlarm> for wire::HealthAlarm {
-    fn from(HealthAlarm { kind, master, message }: HealthAlarm) -> Self {
+    fn from(HealthAlarm { kind, master, message, .. }: HealthAlarm) -> Self {
         Self { kind: kind.as_str().to_owned(), master, message }
     }
 }
@@ -170,7 +190,7 @@ impl From<HealthAlarm> for wire::HealthAlarm {
 impl From<wire::HealthAlarm> for HealthAlarm {
     fn from(wire::HealthAlarm { kind, master, message }: wire::HealthAlarm) -> Self {
         let kind = AlarmKind::ALL.into_iter().find(|known| known.as_str() == kind);
-        Self { kind: kind.unwrap_or(AlarmKind::Other), master, message }
+        Self::new(kind.unwrap_or(AlarmKind::Other), &master, message)
     }
 }
 
@@ -179,8 +199,8 @@ impl From<wire::HealthAlarm> for HealthAlarm {
 pub struct Alarms {
     master: String,
     disks: Arc<Disks>,
-    /// Each message, with the time at which the alarm ends by itself.
-    local: Mutex<BTreeMap<AlarmKind, (String, Option<Instant>)>>,
+    /// Each alarm, with the time at which it ends by itself.
+    local: Mutex<BTreeMap<AlarmKind, (HealthAlarm, Option<Instant>)>>,
     /// By the node ID of the sender.
     remote: Mutex<BTreeMap<u64, (Instant, Vec<HealthAlarm>)>>,
 }
@@ -194,14 +214,31 @@ impl Alarms {
     pub fn set(&self, kind: AlarmKind, message: Option<String>) {
         let mut local = self.local.lock();
         match message {
-            Some(message) => drop(local.insert(kind, (message, None))),
+            Some(message) => drop(local.insert(kind, (HealthAlarm::new(kind, &self.master, message), None))),
             None => drop(local.remove(&kind)),
         }
     }
 
+    /// Like [`Self::set`], for the name and the message of each affected object, the most urgent first.
+    pub fn set_for_objects(&self, kind: AlarmKind, affected: &[(String, String)]) {
+        if affected.is_empty() {
+            return self.set(kind, None);
+        }
+
+        let mut messages: Vec<_> =
+            affected.iter().take(NAMES_MAX).map(|(_, message)| message.clone()).collect();
+        messages.extend(
+            (affected.len() > NAMES_MAX).then(|| format!("{} are affected in total", affected.len())),
+        );
+
+        let alarm = HealthAlarm::new(kind, &self.master, messages.join("; "));
+        self.local.lock().insert(kind, (alarm.with_objects(affected.iter().map(|(name, _)| name)), None));
+    }
+
     /// Raises this master's alarm about an incident, such as an eviction. It ends 15 minutes after the last call.
     pub fn record_incident(&self, kind: AlarmKind, message: String) {
-        self.local.lock().insert(kind, (message, Some(Instant::now() + INCIDENT_TTL)));
+        let alarm = HealthAlarm::new(kind, &self.master, message);
+        self.local.lock().insert(kind, (alarm, Some(Instant::now() + INCIDENT_TTL)));
     }
 
     /// Returns the alarms that this master has raised.
@@ -212,15 +249,9 @@ impl Alarms {
             self.disks.is_stalled().then(|| format!("the disk of {} does not respond", self.master));
         self.set(AlarmKind::DiskStalled, stalled);
 
-        let alarm = |(kind, (message, _)): (&AlarmKind, &(String, _))| HealthAlarm {
-            kind: *kind,
-            master: self.master.clone(),
-            message: message.clone(),
-        };
-
         let mut local = self.local.lock();
         local.retain(|_, (_, ends_at)| ends_at.is_none_or(|at| Instant::now() < at));
-        local.iter().map(alarm).collect()
+        local.values().map(|(alarm, _)| alarm.clone()).collect()
     }
 
     /// Returns the alarms of all masters, one per kind and master.

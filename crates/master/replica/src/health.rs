@@ -41,20 +41,15 @@ impl Replica {
         let members = consensus.member_health();
         let readiness = consensus.readiness();
         let mut alarms = self.alarms().all();
-        let mut raise = |kind, master: &str, message| {
-            alarms.push(HealthAlarm { kind, master: master.to_owned(), message })
-        };
-        match readiness {
-            Err(cause) => {
-                let name = consensus.name().unwrap_or_else(|| "this master".to_owned());
-                raise(AlarmKind::NoQuorum, &name, format!("no quorum: {name} cannot serve because {cause}"));
-            }
-            Ok(()) => {
-                let now = self.now();
-                for (kind, message) in self.with_state(|state| instances::alarms(state, now)) {
-                    raise(kind, "", message);
-                }
-            }
+        if readiness.is_ok() {
+            let now = self.now();
+            alarms.extend(self.with_state(|state| instances::alarms(state, now)));
+        }
+
+        let mut raise = |kind, master: &str, message| alarms.push(HealthAlarm::new(kind, master, message));
+        if let Err(cause) = readiness {
+            let name = consensus.name().unwrap_or_else(|| "this master".to_owned());
+            raise(AlarmKind::NoQuorum, &name, format!("no quorum: {name} cannot serve because {cause}"));
         }
         for (id, node) in &status.members {
             let (Some(member), name) = (members.get(id), &node.name) else { continue };
@@ -107,11 +102,7 @@ fn fault_of(master: &str, lacks_blobs: bool, alarms: &mut Vec<HealthAlarm>) -> O
     // The master's own alarm takes seconds to arrive, and its absence must not count as a confirmation.
     let message =
         lacks_blobs.then(|| format!("master {master} has not confirmed that it holds the blobs"))?;
-    alarms.push(HealthAlarm {
-        kind: AlarmKind::BlobsDegraded,
-        master: master.to_owned(),
-        message: message.clone(),
-    });
+    alarms.push(HealthAlarm::new(AlarmKind::BlobsDegraded, master, message.clone()));
     Some(message)
 }
 

@@ -1,10 +1,11 @@
 //! The alarm and the metric about certificates that expire.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use barque_context::{Consistency, MasterContext};
 use barque_monitoring::{Metric, Point};
-use barque_routing::elb::{Arn, Certificate, CertificateRequest};
+use barque_routing::elb::{Arn, Certificate, CertificateRequest, Listener};
 use barque_service_kit::control::{Leader, Periodic, ProviderError};
 use barque_service_kit::{Resource, StoreError, View, read};
 
@@ -17,6 +18,8 @@ const IMPORTED_WARNING_MS: u64 = 14 * DAY_MS;
 /// A certificate that expires soon, or has expired.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ExpiringCertificate {
+    /// Whether no listener uses it.
+    pub is_unused: bool,
     /// The end of its validity.
     pub expires_at: SystemTime,
     /// Its ID.
@@ -34,10 +37,10 @@ fn expiries<'a>(view: &'a View<'_>) -> impl Iterator<Item = (Certificate, u64)> 
     })
 }
 
-/// Returns the first of the imported certificates that expire within two weeks, and of the issued ones whose renewal
-/// has failed for half of the time that it had.
+/// Returns the imported certificates that expire within two weeks, and the issued ones whose renewal has failed for
+/// half of the time that it had. Those in use come first, in the order of their expiry.
 #[must_use]
-pub fn first_expiring_certificate(view: &View<'_>) -> Option<ExpiringCertificate> {
+pub fn expiring_certificates(view: &View<'_>) -> BTreeSet<ExpiringCertificate> {
     let expiring = expiries(view).filter_map(|(certificate, expiry_ms)| {
         let id = certificate.uuid;
         let (warning_ms, advice) = match view.get::<CertificateRequest>(&id).ok()? {
@@ -49,9 +52,15 @@ pub fn first_expiring_certificate(view: &View<'_>) -> Option<ExpiringCertificate
         };
 
         let expires_at = UNIX_EPOCH + Duration::from_millis(expiry_ms);
-        (view.now().0 + warning_ms > expiry_ms).then_some(ExpiringCertificate { expires_at, id, advice })
+        let is_unused = view.referrers::<Listener>(&Certificate::key(&id), None).next().is_none();
+        (view.now().0 + warning_ms > expiry_ms).then_some(ExpiringCertificate {
+            is_unused,
+            expires_at,
+            id,
+            advice,
+        })
     });
-    expiring.min()
+    expiring.collect()
 }
 
 /// Publishes `DaysToExpiry` for CloudWatch alarms.

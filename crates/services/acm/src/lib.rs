@@ -21,7 +21,7 @@ mod request;
 mod shapes;
 
 pub use acme::{Settings, configure};
-pub use expiry::{ExpiringCertificate, first_expiring_certificate};
+pub use expiry::{ExpiringCertificate, expiring_certificates};
 
 use barque_routing::elb::{AcmeAccount, Certificate, CertificateRequest, DESCRIPTORS};
 use barque_service_kit::{Kind, Service, code as generic};

@@ -7,11 +7,11 @@
 //! # Not here
 //! HTTP and request signatures (`barque-gateway`).
 
-pub use barque_acm::{Settings as AcmeSettings, configure as configure_acme, first_expiring_certificate};
+pub use barque_acm::{Settings as AcmeSettings, configure as configure_acme, expiring_certificates};
 pub use barque_cloud_map::ZoneServer;
 pub use barque_efs::{Settings as EfsSettings, configure as configure_efs};
 pub use barque_eks::{Settings as KubernetesSettings, configure as configure_kubernetes};
-pub use barque_elb::first_impaired_load_balancer;
+pub use barque_elb::impaired_load_balancers;
 pub use barque_events::{
     IpNet, MailRelay, MailTls, allow_networks as allow_api_destination_networks, configure_mail,
 };

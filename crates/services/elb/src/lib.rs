@@ -18,6 +18,8 @@ mod targets;
 mod tls;
 mod v2;
 
+use std::collections::BTreeSet;
+
 use barque_aws_protocol::protocol::shorten;
 use barque_routing::elb::{LoadBalancer, Node, TargetGroup};
 use barque_service_kit::{Error, Service, View};
@@ -37,11 +39,13 @@ pub fn classic_service() -> Service {
     classic::service()
 }
 
-/// Returns the name of a load balancer in the state `active_impaired`, if there is one.
+/// Returns the names of the load balancers in the state `active_impaired`.
 #[must_use]
-pub fn first_impaired_load_balancer(view: &View<'_>) -> Option<String> {
-    let mut impaired = view.list::<Node>("", None).flatten().filter(|node| !node.errors.is_empty());
-    impaired.find_map(|node| Some(view.get::<LoadBalancer>(&node.load_balancer).ok()??.value.name))
+pub fn impaired_load_balancers(view: &View<'_>) -> BTreeSet<String> {
+    let impaired = view.list::<Node>("", None).flatten().filter(|node| !node.errors.is_empty());
+    impaired
+        .filter_map(|node| Some(view.get::<LoadBalancer>(&node.load_balancer).ok()??.value.name))
+        .collect()
 }
 
 /// Checks a path that becomes the request target of health checks.

@@ -1,6 +1,6 @@
 //! The alarms about container instances, which follow from the replicated state.
 
-use crate::alarms::AlarmKind;
+use crate::alarms::{AlarmKind, HealthAlarm, NAMES_MAX};
 use barque_model::attribute::LOW_RESOURCES;
 use barque_model::id::ServiceKey;
 use barque_model::{
@@ -10,21 +10,21 @@ use barque_reconcile::{mass_loss, misfit};
 use barque_state::State;
 use std::sync::Arc;
 
-/// Maximum number of instances that an alarm names.
-const NAMES_MAX: usize = 5;
-
-/// Returns the kind and the message of each active alarm.
-pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<(AlarmKind, String)> {
-    let disconnected = describe(state, "agent", "disconnected", |instance| !instance.connected);
-    let full =
-        describe(state, "disk", "nearly full", |instance| instance.connected && instance.has_full_disk());
+/// Returns the active alarms.
+pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<HealthAlarm> {
+    let disconnected = describe(state, AlarmKind::AgentsDisconnected, "agent", "disconnected", |instance| {
+        !instance.connected
+    });
+    let is_full = |instance: &ContainerInstance| instance.connected && instance.has_full_disk();
+    let full = describe(state, AlarmKind::InstanceDiskFull, "disk", "nearly full", is_full);
     let pool = fargate::pool();
     let hosts = state.clusters().map(|cluster| &cluster.name).chain([&pool]);
     let held = hosts.filter_map(|name| held_replacements(state, name, now));
 
-    let mut alarms: Vec<_> = held.map(|message| (AlarmKind::ReplacementsHeld, message)).collect();
-    alarms.extend(disconnected.map(|message| (AlarmKind::AgentsDisconnected, message)));
-    alarms.extend(full.map(|message| (AlarmKind::InstanceDiskFull, message)));
+    let mut alarms: Vec<_> =
+        held.map(|message| HealthAlarm::new(AlarmKind::ReplacementsHeld, "", message)).collect();
+    alarms.extend(disconnected);
+    alarms.extend(full);
     alarms.extend(state.instances().filter_map(low_resources).take(NAMES_MAX));
     if state.is_network_encrypted() {
         alarms.extend(state.instances_without_wireguard().map(lacks_wireguard).take(NAMES_MAX));
@@ -33,7 +33,7 @@ pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<(AlarmKind, String)> 
     alarms
 }
 
-fn unplaceable(state: &State, service: &Service) -> Option<(AlarmKind, String)> {
+fn unplaceable(state: &State, service: &Service) -> Option<HealthAlarm> {
     let failure = misfit(state, service)?;
     let ServiceKey { cluster, name } = &service.key;
 
@@ -43,36 +43,37 @@ fn unplaceable(state: &State, service: &Service) -> Option<(AlarmKind, String)> 
     } else {
         failure.explain()
     };
-    Some((
-        AlarmKind::ServiceLacksTasks,
-        format!("no instance can run service {name} of cluster {cluster}: {cause}"),
-    ))
-}
-
-fn lacks_wireguard(instance: &Arc<ContainerInstance>) -> (AlarmKind, String) {
-    let name = &instance.name;
-    (
-        AlarmKind::WireGuardMissing,
-        format!(
-            "instance {name} lacks WireGuard or cannot set up its tunnel, so it is cut off from the awsvpc tasks of other \
-             hosts; its agent's log has the cause"
-        ),
+    let message = format!("no instance can run service {name} of cluster {cluster}: {cause}");
+    Some(
+        HealthAlarm::new(AlarmKind::ServiceLacksTasks, "", message)
+            .with_objects([format!("{cluster}/{name}")]),
     )
 }
 
-fn low_resources(instance: &Arc<ContainerInstance>) -> Option<(AlarmKind, String)> {
+fn lacks_wireguard(instance: &Arc<ContainerInstance>) -> HealthAlarm {
+    let name = &instance.name;
+    let message = format!(
+        "instance {name} lacks WireGuard or cannot set up its tunnel, so it is cut off from the awsvpc tasks of other \
+         hosts; its agent's log has the cause"
+    );
+    HealthAlarm::new(AlarmKind::WireGuardMissing, "", message).with_objects([name])
+}
+
+fn low_resources(instance: &Arc<ContainerInstance>) -> Option<HealthAlarm> {
     let names = instance.attribute(LOW_RESOURCES).filter(|_| instance.connected)?;
-    Some((AlarmKind::InstanceResourcesLow, format!("instance {} is running out of: {names}", instance.name)))
+    let message = format!("instance {} is running out of: {names}", instance.name);
+    Some(HealthAlarm::new(AlarmKind::InstanceResourcesLow, "", message).with_objects([&instance.name]))
 }
 
 /// Describes the ACTIVE instances whose `part` has a `fault`. An operator drains an instance before maintenance,
 /// so a DRAINING one raises no alarm.
 fn describe(
     state: &State,
+    kind: AlarmKind,
     part: &str,
     fault: &str,
     is_affected: fn(&ContainerInstance) -> bool,
-) -> Option<String> {
+) -> Option<HealthAlarm> {
     let affected = state
         .instances()
         .filter(|instance| instance.status == InstanceStatus::Active && is_affected(instance));
@@ -80,12 +81,13 @@ fn describe(
     names.sort_unstable();
 
     let listed = names.iter().take(NAMES_MAX).copied().collect::<Vec<_>>().join(", ");
-    match names.len() {
-        0 => None,
-        1 => Some(format!("the {part} of instance {listed} is {fault}")),
-        count if count <= NAMES_MAX => Some(format!("the {part}s of instances {listed} are {fault}")),
-        count => Some(format!("the {part}s of {count} instances are {fault}, including {listed}")),
-    }
+    let message = match names.len() {
+        0 => return None,
+        1 => format!("the {part} of instance {listed} is {fault}"),
+        count if count <= NAMES_MAX => format!("the {part}s of instances {listed} are {fault}"),
+        count => format!("the {part}s of {count} instances are {fault}, including {listed}"),
+    };
+    Some(HealthAlarm::new(kind, "", message).with_objects(names))
 }
 
 fn held_replacements(state: &State, cluster: &ClusterName, now: Timestamp) -> Option<String> {
@@ -128,8 +130,8 @@ mod tests {
         registration.attributes.push(Attribute { name: FULL_DISK.to_owned(), value: None });
         cluster.accept(Command::RegisterInstance(registration));
 
-        let expected =
-            (AlarmKind::InstanceDiskFull, "the disk of instance agent-1 is nearly full".to_owned());
+        let message = "the disk of instance agent-1 is nearly full".to_owned();
+        let expected = HealthAlarm::new(AlarmKind::InstanceDiskFull, "", message).with_objects(["agent-1"]);
         assert_eq!(alarms(cluster.state(), cluster.now()), [expected]);
     }
 }

@@ -155,8 +155,7 @@ mod tests {
     fn events(timeline: &str) -> String {
         let mut tracker = Tracker::default();
         let start = Instant::now();
-        let alarm =
-            HealthAlarm { kind: AlarmKind::MasterUnreachable, master: "m".into(), message: "x".into() };
+        let alarm = HealthAlarm::new(AlarmKind::MasterUnreachable, "m", "x".into());
         let step = |(second, letter)| {
             let alarms = Vec::from_iter((letter == 'x').then(|| alarm.clone()));
             match tracker.update(&alarms, start + Duration::from_secs(second)).as_slice() {

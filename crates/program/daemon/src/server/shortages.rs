@@ -45,33 +45,41 @@ pub(super) async fn run(config: &ServerConfig, operations: &Operations, blobs: &
         let is_leader = replica.consensus().leader_token().is_some();
         let now = replica.now();
         let services = replica.with_state(|state| shortfalls.update(state, now));
-        alarms.set(AlarmKind::ServiceLacksTasks, services.filter(|_| is_leader));
+        alarms.set_for_objects(AlarmKind::ServiceLacksTasks, if is_leader { &services } else { &[] });
 
-        let balancer = if is_leader { impaired_load_balancer(operations).await } else { None };
-        alarms.set(AlarmKind::LoadBalancerImpaired, balancer);
+        let balancers = if is_leader { impaired_load_balancers(operations).await } else { Vec::new() };
+        alarms.set_for_objects(AlarmKind::LoadBalancerImpaired, &balancers);
 
-        let certificate = if is_leader { expiring_certificate(operations).await } else { None };
-        alarms.set(AlarmKind::AcmCertificateExpiring, certificate);
+        let certificates = if is_leader { expiring_certificates(operations).await } else { Vec::new() };
+        alarms.set_for_objects(AlarmKind::AcmCertificateExpiring, &certificates);
     }
 }
 
-async fn impaired_load_balancer(operations: &Operations) -> Option<String> {
-    let find = |view: &View<'_>| Ok::<_, StoreError>(barque_services::first_impaired_load_balancer(view));
-    let name = barque_service_kit::read(operations, Consistency::Stale, find).await.ok()??;
+/// The name of each object that an alarm affects, with its message.
+type Affected = Vec<(String, String)>;
 
-    Some(format!("load balancer {name} is impaired; see `barque lb show {name}`"))
+async fn impaired_load_balancers(operations: &Operations) -> Affected {
+    let find = |view: &View<'_>| Ok::<_, StoreError>(barque_services::impaired_load_balancers(view));
+    let names = barque_service_kit::read(operations, Consistency::Stale, find).await.unwrap_or_default();
+
+    let describe = |name: String| {
+        let message = format!("load balancer {name} is impaired; see `barque lb show {name}`");
+        (name, message)
+    };
+    names.into_iter().map(describe).collect()
 }
 
-async fn expiring_certificate(operations: &Operations) -> Option<String> {
-    let find = |view: &View<'_>| Ok::<_, StoreError>(barque_services::first_expiring_certificate(view));
-    let first = barque_service_kit::read(operations, Consistency::Stale, find).await.ok()??;
+async fn expiring_certificates(operations: &Operations) -> Affected {
+    let find = |view: &View<'_>| Ok::<_, StoreError>(barque_services::expiring_certificates(view));
+    let certificates =
+        barque_service_kit::read(operations, Consistency::Stale, find).await.unwrap_or_default();
 
-    let expiry = expiry_alarm(
-        &format!("the ACM certificate {}", first.id),
-        first.expires_at,
-        std::time::Duration::MAX,
-    )?;
-    Some(format!("{expiry}: {}", first.advice))
+    let affected = certificates.into_iter().filter_map(|certificate| {
+        let subject = format!("the ACM certificate {}", certificate.id);
+        let expiry = expiry_alarm(&subject, certificate.expires_at, std::time::Duration::MAX)?;
+        Some((certificate.id, format!("{expiry}: {}", certificate.advice)))
+    });
+    affected.collect()
 }
 
 /// Since when each service has had fewer healthy tasks than desired.
@@ -79,8 +87,8 @@ async fn expiring_certificate(operations: &Operations) -> Option<String> {
 struct Shortfalls(BTreeMap<ServiceKey, Timestamp>);
 
 impl Shortfalls {
-    /// Returns the message of the alarm, if it is due.
-    fn update(&mut self, state: &State, now: Timestamp) -> Option<String> {
+    /// Returns the services whose alarm is due.
+    fn update(&mut self, state: &State, now: Timestamp) -> Affected {
         // A service with task sets has no deployment, and runs any share of its desired count.
         let lacks_tasks = |service: &&Arc<Service>| {
             service.status == ServiceStatus::Active
@@ -91,11 +99,14 @@ impl Shortfalls {
         let keys = state.services().filter(lacks_tasks).map(|service| &service.key);
         self.0 = keys.map(|key| (key.clone(), self.0.get(key).copied().unwrap_or(now))).collect();
 
-        let (key, _) = self.0.iter().find(|(_, since)| now.since_ms(**since) >= SHORTFALL_MS_MAX)?;
-        Some(format!(
-            "service {} of cluster {} has fewer healthy tasks than desired; see `barque service show`",
-            key.name, key.cluster
-        ))
+        let due = self.0.iter().filter(|(_, since)| now.since_ms(**since) >= SHORTFALL_MS_MAX);
+        let affected = due.map(|(ServiceKey { cluster, name }, _)| {
+            let message = format!(
+                "service {name} of cluster {cluster} has fewer healthy tasks than desired; see `barque service show`"
+            );
+            (format!("{cluster}/{name}"), message)
+        });
+        affected.collect()
     }
 }
 
@@ -125,14 +136,14 @@ mod tests {
         let start = cluster.now();
         let later = start.plus_ms(SHORTFALL_MS_MAX);
         let mut shortfalls = Shortfalls::default();
-        assert_eq!(shortfalls.update(cluster.state(), start), None);
-        assert!(shortfalls.update(cluster.state(), later).unwrap().starts_with("service web "));
+        assert_eq!(shortfalls.update(cluster.state(), start), []);
+        assert!(shortfalls.update(cluster.state(), later)[0].1.starts_with("service web "));
 
         let instance = cluster.instance(1, "a", 1024, 1024);
         let task = cluster.service_task(1, "web", instance);
-        assert!(shortfalls.update(cluster.state(), later).is_some(), "a PENDING task does not serve");
+        assert_eq!(shortfalls.update(cluster.state(), later).len(), 1, "a PENDING task does not serve");
 
         cluster.report(task, TaskStatus::Running);
-        assert_eq!(shortfalls.update(cluster.state(), later), None);
+        assert_eq!(shortfalls.update(cluster.state(), later), []);
     }
 }

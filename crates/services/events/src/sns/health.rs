@@ -12,7 +12,8 @@ use barque_service_kit::{Resource, StoreError, Transaction, View, read};
 use serde_json::json;
 
 use super::message::{Attribute, DEFAULT, Message};
-use super::{publish, subscription};
+use super::publish::{self, FullQueues};
+use super::subscription;
 use crate::stored::{AnnouncedAlarm, Topic};
 use crate::worker::commit;
 
@@ -23,26 +24,36 @@ const START_AFTER_MS: u64 = 10_000;
 /// How long an alarm has been absent before its end is announced. A new leader detects alarms within this time.
 const END_AFTER_MS: u64 = 25_000;
 const REMINDER_INTERVAL_MS: u64 = 24 * 3_600_000;
-/// The kinds whose messages change only with the affected instances. Such a change is announced.
-const INSTANCE_KINDS: [AlarmKind; 4] = [
-    AlarmKind::AgentsDisconnected,
-    AlarmKind::InstanceDiskFull,
-    AlarmKind::InstanceResourcesLow,
-    AlarmKind::WireGuardMissing,
-];
-/// The least time between an announcement and that of such a change.
+/// The least time between an announcement and the next one about further objects.
 const UPDATE_INTERVAL_MS: u64 = 60_000;
 const REASON_BYTES_MAX: usize = 2000;
 
 pub(super) struct Announcer(pub(super) MasterContext);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AlarmState {
+    Alarm,
+    Ok,
+}
+
+impl AlarmState {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Alarm => "ALARM",
+            Self::Ok => "OK",
+        }
+    }
+}
 
 /// What the leader has observed in its term.
 #[derive(Default)]
 pub(super) struct Observations {
     /// When each active alarm was first seen, by its kind and master.
     active_since_ms: BTreeMap<(AlarmKind, String), u64>,
-    /// The messages of each active kind of alarm, and when they were first seen.
-    reasons: BTreeMap<AlarmKind, (String, u64)>,
+    /// When each affected object was first seen, by the kind of its alarm and its name.
+    affected_since_ms: BTreeMap<(AlarmKind, String), u64>,
+    /// The time of the first observation.
+    started_at_ms: Option<u64>,
     /// When each announced kind of alarm was first missing.
     absent_since_ms: BTreeMap<String, u64>,
 }
@@ -76,15 +87,15 @@ impl Periodic for Announcer {
         for kind in observations.lasting_kinds(now_ms) {
             for topic in &topics {
                 let old = announced.iter().find(|old| old.topic == *topic && old.kind == kind.as_str());
-                let Some(new) = observations.announcement(topic, kind, old, now_ms) else {
+                let Some(new) = observations.announcement(topic, kind, &alarms, old, now_ms) else {
                     continue;
                 };
-                self.announce(old, &new, "ALARM").await?;
+                self.announce(old, &new, AlarmState::Alarm).await?;
             }
         }
 
         for old in announced.iter().filter(|old| observations.has_ended(old, now_ms)) {
-            self.announce(Some(old), old, "OK").await?;
+            self.announce(Some(old), old, AlarmState::Ok).await?;
         }
         Ok(())
     }
@@ -95,7 +106,7 @@ impl Announcer {
         &self,
         old: Option<&AnnouncedAlarm>,
         alarm: &AnnouncedAlarm,
-        state: &str,
+        state: AlarmState,
     ) -> Result<(), StoreError> {
         let full_queues = commit(&self.0, |tx| replace(tx, old, alarm, state)).await?;
         publish::report_dropped(&self.0, &full_queues);
@@ -105,16 +116,14 @@ impl Announcer {
 
 impl Observations {
     fn update(&mut self, alarms: &[HealthAlarm], announced: &[AnnouncedAlarm], now_ms: u64) {
-        let active = alarms.iter().map(|alarm| (alarm.kind, alarm.master.clone()));
-        let since = |key| (self.active_since_ms.get(&key).copied().unwrap_or(now_ms), key);
-        self.active_since_ms = active.map(since).map(|(since_ms, key)| (key, since_ms)).collect();
+        self.started_at_ms.get_or_insert(now_ms);
 
-        let observe = |kind| {
-            let reason = describe(kind, alarms);
-            let unchanged = self.reasons.get(&kind).filter(|(old, _)| *old == reason);
-            (kind, unchanged.cloned().unwrap_or((reason, now_ms)))
-        };
-        self.reasons = alarms.iter().map(|alarm| alarm.kind).map(observe).collect();
+        let active = alarms.iter().map(|alarm| (alarm.kind, alarm.master.clone()));
+        self.active_since_ms = first_seen(&self.active_since_ms, active, now_ms);
+
+        let affected =
+            alarms.iter().flat_map(|alarm| alarm.objects.iter().map(|name| (alarm.kind, name.clone())));
+        self.affected_since_ms = first_seen(&self.affected_since_ms, affected, now_ms);
 
         // An unreachable master does not report its alarms, which does not mean that they have ended.
         let is_possible = |old: &AnnouncedAlarm, alarm: &HealthAlarm| {
@@ -122,9 +131,7 @@ impl Observations {
                 || alarm.kind == AlarmKind::MasterUnreachable && old.masters.contains(&alarm.master)
         };
         let absent = announced.iter().filter(|old| !alarms.iter().any(|alarm| is_possible(old, alarm)));
-        let since =
-            |old: &AnnouncedAlarm| (old.id(), self.absent_since_ms.get(&old.id()).copied().unwrap_or(now_ms));
-        self.absent_since_ms = absent.map(since).collect();
+        self.absent_since_ms = first_seen(&self.absent_since_ms, absent.map(Resource::id), now_ms);
     }
 
     fn lasting(&self, now_ms: u64) -> impl Iterator<Item = &(AlarmKind, String)> {
@@ -138,40 +145,67 @@ impl Observations {
         self.lasting(now_ms).map(|(kind, _)| *kind).collect()
     }
 
-    /// Returns the announcement that is due, if the alarm is new, affects another master or other instances, or has lasted another day.
+    /// Returns the announcement that is due: for a new alarm, a further master or object, or after another day.
     fn announcement(
         &self,
         topic: &str,
         kind: AlarmKind,
+        alarms: &[HealthAlarm],
         old: Option<&AnnouncedAlarm>,
         now_ms: u64,
     ) -> Option<AnnouncedAlarm> {
         let lasting = self.lasting(now_ms).filter(|(other, _)| *other == kind);
         let masters: Vec<String> = lasting.map(|(_, master)| master.clone()).collect();
-        let (reason, reason_since_ms) = self.reasons.get(&kind)?.clone();
 
         let is_due = |old: &AnnouncedAlarm| {
             let age_ms = now_ms.saturating_sub(old.announced_at_ms);
-            let has_other_master = masters.iter().any(|master| !old.masters.contains(master));
-            let has_other_instances = INSTANCE_KINDS.contains(&kind)
-                && reason != old.reason
-                && now_ms >= reason_since_ms + START_AFTER_MS;
 
-            has_other_master
-                || has_other_instances && age_ms >= UPDATE_INTERVAL_MS
+            masters.iter().any(|master| !old.masters.contains(master))
+                || age_ms >= UPDATE_INTERVAL_MS && self.has_further_object(kind, old, now_ms)
                 || age_ms >= REMINDER_INTERVAL_MS
         };
-        if !old.is_none_or(is_due) {
-            return None;
-        }
+        old.is_none_or(is_due).then(|| AnnouncedAlarm {
+            topic: topic.to_owned(),
+            kind: kind.as_str().to_owned(),
+            masters,
+            objects: self.objects(kind).map(|(name, _)| name.clone()).collect(),
+            reason: describe(kind, alarms),
+            announced_at_ms: now_ms,
+        })
+    }
 
-        let kind = kind.as_str().to_owned();
-        Some(AnnouncedAlarm { topic: topic.to_owned(), kind, masters, reason, announced_at_ms: now_ms })
+    /// Returns the objects that a kind of alarm affects, with the time since when it has.
+    fn objects(&self, kind: AlarmKind) -> impl Iterator<Item = (&String, u64)> {
+        let of_kind = self.affected_since_ms.iter().filter(move |((other, _), _)| *other == kind);
+        of_kind.map(|((_, name), since_ms)| (name, *since_ms))
+    }
+
+    /// Returns whether an object is affected that `old` does not cover, or that has recovered in between.
+    fn has_further_object(&self, kind: AlarmKind, old: &AnnouncedAlarm, now_ms: u64) -> bool {
+        // What a new leader detects at first may have been affected all along.
+        let settled_at_ms = self.started_at_ms.unwrap_or(now_ms) + END_AFTER_MS;
+        let known_until_ms = old.announced_at_ms.max(settled_at_ms);
+
+        let mut lasting = self.objects(kind).filter(|(_, since_ms)| now_ms >= since_ms + START_AFTER_MS);
+        lasting.any(|(name, since_ms)| !old.objects.contains(name) || since_ms > known_until_ms)
     }
 
     fn has_ended(&self, old: &AnnouncedAlarm, now_ms: u64) -> bool {
         self.absent_since_ms.get(&old.id()).is_some_and(|since_ms| now_ms >= since_ms + END_AFTER_MS)
     }
+}
+
+/// Returns when each of the `current` keys was first seen, given the result for the previous keys.
+fn first_seen<K: Ord>(
+    previous: &BTreeMap<K, u64>,
+    current: impl Iterator<Item = K>,
+    now_ms: u64,
+) -> BTreeMap<K, u64> {
+    let with_time = current.map(|key| {
+        let since_ms = previous.get(&key).copied().unwrap_or(now_ms);
+        (key, since_ms)
+    });
+    with_time.collect()
 }
 
 /// Joins the messages of the alarms of one kind.
@@ -189,33 +223,40 @@ fn topics(view: &View<'_>) -> Vec<String> {
     topics.filter(|topic| topic.tags.iter().any(|tag| tag.key == TAG)).map(|topic| topic.value.name).collect()
 }
 
-/// Announces that `alarm` is in the state `ALARM` or `OK`, unless its row is no longer `old`. Returns the full queues.
+/// Announces that `alarm` is in `state`, unless its row is no longer `old`.
 fn replace(
     tx: &mut Transaction<'_>,
     old: Option<&AnnouncedAlarm>,
     alarm: &AnnouncedAlarm,
-    state: &str,
-) -> Result<Vec<String>, StoreError> {
+    state: AlarmState,
+) -> Result<FullQueues, StoreError> {
     if tx.get::<AnnouncedAlarm>(&alarm.id())?.as_deref() != old {
         return Ok(Vec::new());
     }
 
-    if state == "OK" {
+    if state == AlarmState::Ok {
         tx.delete::<AnnouncedAlarm>(&alarm.id())?;
     } else {
         tx.put(alarm)?;
     }
 
-    let message = to_message(tx, alarm, state, if old.is_some() { "ALARM" } else { "OK" });
+    let message =
+        to_message(tx, alarm, state, if old.is_some() { AlarmState::Alarm } else { AlarmState::Ok });
     let subscriptions = subscription::of_topic(tx, &alarm.topic);
     let recipients = subscriptions.iter().map(|stored| &stored.value).filter(|it| message.is_for(it));
     publish::queue_inline(tx, recipients, &message)
 }
 
 /// Returns a message with the members of a CloudWatch alarm's, so that the same receivers understand it.
-fn to_message(tx: &mut Transaction<'_>, alarm: &AnnouncedAlarm, state: &str, old_state: &str) -> Message {
+fn to_message(
+    tx: &mut Transaction<'_>,
+    alarm: &AnnouncedAlarm,
+    state: AlarmState,
+    old_state: AlarmState,
+) -> Message {
     let AnnouncedAlarm { kind, reason, .. } = alarm;
-    let reason = if state == "OK" { format!("This has ended: {reason}") } else { reason.clone() };
+    let reason = if state == AlarmState::Ok { format!("This has ended: {reason}") } else { reason.clone() };
+    let state = state.as_str();
     let time = format_time(tx.now().0);
     let address = tx.registry_address();
 
@@ -225,7 +266,7 @@ fn to_message(tx: &mut Transaction<'_>, alarm: &AnnouncedAlarm, state: &str, old
         "AWSAccountId": tx.scope().account,
         "NewStateValue": state,
         "NewStateReason": reason,
-        "OldStateValue": old_state,
+        "OldStateValue": old_state.as_str(),
         "Region": tx.scope().region,
         "StateChangeTime": time,
     });

@@ -24,6 +24,9 @@ const SUBJECT_LENGTH_MAX: usize = 100;
 /// Retries last for a day, at the dispatcher's longest backoff.
 const RETRY: Retry = Retry { attempts_max: 600, age_ms_max: 24 * 3_600_000, function_errors_max: 2 };
 
+/// The names of the queues that had no room for a message.
+pub(super) type FullQueues = Vec<String>;
+
 pub(super) struct Publish;
 
 fn topic_arn(input: &PublishInput) -> Result<&str, Error> {
@@ -82,12 +85,12 @@ pub(super) fn report_dropped(master: &MasterContext, full_queues: &[String]) {
     full_queues.iter().for_each(|queue| Reporter::record(master, queue, Outcome::Failed(cause)));
 }
 
-/// Queues a delivery for each subscription whose queue has room, and returns the names of the other queues.
+/// Queues a delivery for each subscription whose queue has room.
 fn queue<'a>(
     tx: &mut Transaction<'_>,
     subscriptions: impl IntoIterator<Item = &'a Subscription>,
     payload: &Payload,
-) -> Result<Vec<String>, StoreError> {
+) -> Result<FullQueues, StoreError> {
     let mut full_queues = Vec::new();
     for subscription in subscriptions {
         let target = Target {
@@ -110,7 +113,7 @@ pub(super) fn queue_inline<'a>(
     tx: &mut Transaction<'_>,
     subscriptions: impl IntoIterator<Item = &'a Subscription>,
     message: &Message,
-) -> Result<Vec<String>, StoreError> {
+) -> Result<FullQueues, StoreError> {
     let payload = serde_json::to_vec(message).ok().and_then(Payload::inline);
     payload.map_or(Ok(Vec::new()), |payload| queue(tx, subscriptions, &payload))
 }
