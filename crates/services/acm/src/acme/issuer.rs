@@ -12,6 +12,8 @@ use crate::pem::{self, Bundle};
 
 /// How long AWS waits for the validation of a new certificate.
 const VALIDATION_TIMEOUT_MS: u64 = 72 * 3_600_000;
+/// How long a site has to use the certificate that it has requested. One that was refused or deleted never does.
+const SITE_GRACE_MS: u64 = 60_000;
 /// The longest time between passes, after which changed settings and removed listeners take effect.
 const POLL_INTERVAL_MS: u64 = 60_000;
 /// Maximum number of concurrent attempts for new certificates, and for renewals.
@@ -128,23 +130,23 @@ fn need(view: &View<'_>, id: &str, settings: &Settings) -> Result<Need, Error> {
         return Ok(Need::Nothing);
     }
 
+    let now_ms = view.now().0;
+    let timeout_ms = if is_of_site(&certificate) { SITE_GRACE_MS } else { VALIDATION_TIMEOUT_MS };
+    if certificate.is_pending() && now_ms >= certificate.created_at_ms + timeout_ms && !is_used(view, id) {
+        return Ok(Need::Retirement);
+    }
+
     // A certificate from a staging CA is replaced as soon as the settings name another.
     let has_other_issuer = settings.accepts_terms && request.issuer_directory != settings.directory();
     let is_due = certificate.is_pending() || has_other_issuer || !request.challenges.is_empty();
     let due_at_ms = if is_due { 0 } else { certificate.imported_at_ms + lifetime_ms(&certificate) / 3 * 2 };
-    let now_ms = view.now().0;
     let retry_at_ms =
         if request.attempted_directory == settings.directory() { request.retry_at_ms } else { 0 };
     if now_ms < due_at_ms.max(retry_at_ms) {
         return Ok(Need::Wait(due_at_ms.max(retry_at_ms)));
     }
 
-    let can_retire = if certificate.is_pending() {
-        now_ms >= certificate.created_at_ms + VALIDATION_TIMEOUT_MS
-    } else {
-        is_of_site(&certificate)
-    };
-    if can_retire && !is_used(view, id) {
+    if !certificate.is_pending() && is_of_site(&certificate) && !is_used(view, id) {
         return Ok(Need::Retirement);
     }
     Ok(Need::Attempt(Box::new((certificate.value, request.value))))

@@ -4,7 +4,7 @@
 //! all send the same redirect.
 
 use super::balancer::pages;
-use super::{elb, items};
+use super::{elb, items, unpublish};
 use crate::command::certificate;
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
@@ -175,8 +175,12 @@ impl Sites {
 
         let mut default = default.first().map_or_else(|| wanted[0].clone(), |certificate| arn(certificate));
         if !wanted.contains(&default) {
-            default.clone_from(&wanted[0]);
-            update("ModifyListener", &default).await?;
+            // The listener keeps an issued certificate for as long as all wanted ones are pending.
+            if unpublish::optional(update("ModifyListener", &wanted[0]).await, "CertificateNotFound")?
+                .is_some()
+            {
+                default.clone_from(&wanted[0]);
+            }
         }
 
         let further: Vec<String> = further.into_iter().map(arn).collect();
