@@ -81,15 +81,8 @@ impl Agent {
         let _stops_on_drop = stop.clone().drop_guard();
         let listener = OptionFuture::from(config.introspection.map(introspection::bind)).await.transpose()?;
         let checkpoint = Checkpoint::open(&config.state).await?;
-        let RestoredState {
-            identity,
-            tasks,
-            last_contact,
-            log_positions,
-            metadata_endpoint,
-            ssm_commands,
-            task_network,
-        } = checkpoint.read()?;
+        let stored = checkpoint.read()?;
+        let RestoredState { identity, tasks, last_contact, log_positions, metadata_endpoint, .. } = stored;
         let restored =
             (naming::scope(&identity), LastContact::resume(last_contact), LogDeliveries::new(log_positions));
         let dns = names::Sockets::inherit(&config).await;
@@ -103,7 +96,7 @@ impl Agent {
         let client = TaskClient { connections: connected.clone(), session: Arc::clone(&view) };
         let shared = Shared::new(&config, runtime, checkpoint, restored, metadata, client, stop.clone());
         let shared = Arc::new(shared);
-        task_network::restore(&shared, task_network.as_ref()).await;
+        task_network::restore(&shared, stored.task_network.as_ref()).await;
         let (origin, incarnation) = resume(&config, &identity, &shared).await;
         let generations = tasks.iter().map(|(id, memory)| (*id, memory.generation)).collect();
         let mut fence = Fence::new(identity.generation, identity.recovered_at, generations);
@@ -114,7 +107,7 @@ impl Agent {
         fence.observe_container_generation(supervisor.newest_generation);
         let cleaner =
             Arc::new(GarbageCollector::new(shared.clone(), config.cleanup.clone(), commands.clone()));
-        let streams = Streams::new(&shared, &config, &cleaner, &view, ssm_commands);
+        let streams = Streams::new(&shared, &config, &cleaner, &view, stored.ssm_commands);
         let session = Session {
             hello,
             masters: master_list(&config, &identity.masters),

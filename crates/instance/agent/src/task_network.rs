@@ -47,7 +47,7 @@ pub(crate) async fn restore(shared: &Shared, stored: Option<&wire::TaskNetwork>)
     shared.task_network.send_replace(Some(network));
 }
 
-/// Returns whether the runtime has applied the network.
+/// Applies a network to the runtime, and returns whether that has succeeded. A failure is logged.
 async fn join(shared: &Shared, network: &TaskNetwork) -> bool {
     let joined = shared.runtime.join_network(network).await;
     joined.inspect_err(|error| tracing::warn!(%error, "failed to join the task network; retrying")).is_ok()
@@ -65,7 +65,8 @@ pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentErro
             failure_count = if join(&shared, &network).await { 0 } else { failure_count.saturating_add(1) };
         }
 
-        if !(1..FAILURES_MAX).contains(&failure_count) {
+        let may_be_transient = (1..FAILURES_MAX).contains(&failure_count);
+        if !may_be_transient {
             let key = shared.runtime.wireguard_key();
             shared.wireguard_key.send_if_modified(|current| std::mem::replace(current, key) != key);
         }

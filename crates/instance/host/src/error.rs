@@ -109,12 +109,14 @@ pub enum NetworkError {
     /// The kernel rejected a request to its WireGuard interface.
     #[error("failed to configure WireGuard: {0}")]
     WireGuard(#[source] io::Error),
-    /// The installation requires encryption, and this host cannot provide it.
-    #[error(
-        "task traffic must be encrypted, but this host cannot use WireGuard ({0}); check that it has the kernel module \
-         `wireguard` and that UDP port 7060 is free, and restart the agent"
-    )]
+    /// The host could not create a WireGuard interface when the agent started.
+    #[error("WireGuard is not available ({0}); load the kernel module `wireguard`, and restart the agent")]
     MissingWireGuard(#[source] Arc<Self>),
+    /// The installation requires encryption, and this host has failed to set it up.
+    #[error(
+        "task traffic must be encrypted, but this host failed to set up its tunnel on UDP port 7060: {0}"
+    )]
+    TunnelUnavailable(#[source] Arc<Self>),
     /// The kernel lacks the module that passes bridged packets to nftables.
     #[error("the kernel module br_netfilter is not available")]
     MissingBridgeNetfilter,

@@ -18,6 +18,8 @@ pub(crate) fn announce(inner: &Inner) {
     let mut last_update = inner.task_network.lock();
     let hosts = network.machines.len() + network.peers.len();
     let interval = UPDATE_INTERVAL_PER_HOST * u32::try_from(hosts).unwrap_or(u32::MAX);
+
+    // The index alone is no change, but new sessions get the latest one at which the content was current.
     let previous_index = std::mem::replace(&mut last_update.network.applied_index, network.applied_index);
     if network == last_update.network {
         return;

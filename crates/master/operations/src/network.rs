@@ -86,9 +86,9 @@ impl Operations {
         }
 
         let check = |state: &State| {
-            let mut silent =
+            let mut disconnected =
                 state.instances().filter(|it| !it.connected && it.attribute(attribute::ADDRESS).is_some());
-            if let Some(first) = silent.next() {
+            if let Some(first) = disconnected.next() {
                 return Err(OperationError::invalid(format!(
                     "The instance {} is disconnected, so it would go on sending clear text. Start its agent, or \
                      deregister it.",

@@ -281,9 +281,9 @@ impl Bridge {
     }
 }
 
-pub(super) async fn with_timeout(
-    work: impl Future<Output = Result<(), NetworkError>>,
-) -> Result<(), NetworkError> {
+pub(super) async fn with_timeout<T>(
+    work: impl Future<Output = Result<T, NetworkError>>,
+) -> Result<T, NetworkError> {
     let result = tokio::time::timeout(NETLINK_TIMEOUT, work).await;
     result.unwrap_or(Err(NetworkError::Timeout(NETLINK_TIMEOUT)))
 }

@@ -22,7 +22,9 @@ const IPV4: [Ipv4Addr; 2] = [Ipv4Addr::new(192, 88, 99, 1), Ipv4Addr::new(192, 8
 /// Like [`IPV4`], from the block for benchmarks (RFC 5180).
 const IPV6: [Ipv6Addr; 2] =
     [Ipv6Addr::new(0x2001, 2, 0, 0, 0, 0, 0, 1), Ipv6Addr::new(0x2001, 2, 0, 0, 0, 0, 0, 2)];
+/// The index of the host's end of the link in [`IPV4`] and [`IPV6`].
 const HOST: usize = 0;
+/// The index of the other end.
 const CLIENT: usize = 1;
 /// Long enough for one retransmission, in case the new link drops the first packet.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -66,7 +68,7 @@ async fn connect(interface: String, listeners: Vec<SocketAddr>) -> Result<Vec<So
         let address = match listener.ip() {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => IPV4[HOST].into(),
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => IPV6[HOST].into(),
-            address => address,
+            address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address,
         };
         let connected =
             tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect((address, listener.port()))).await;

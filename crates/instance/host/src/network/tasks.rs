@@ -139,20 +139,25 @@ impl TaskNetworks {
         let is_encrypted = network.keys.is_some();
         // A loopback-only installation reports no host addresses. It must not clear the peer list of
         // another installation on the same host.
-        let is_on_loopback =
-            hosts.is_empty() && !is_encrypted && *self.peers.lock() == OverlayPeers::default();
+        let is_on_loopback = hosts.is_empty()
+            && !is_encrypted
+            && self.encryption.is_off()
+            && *self.peers.lock() == OverlayPeers::default();
         if !is_on_loopback {
             // Install the filter first, so that the port is never open without it.
             let senders = Senders { hosts: hosts.clone(), is_encrypted };
             let filtered = firewall::peers::update(self.config.clone(), subnet, senders).await;
             let tunneled = with_timeout(self.encryption.apply(network, subnet)).await;
-            match filtered {
-                Err(error) if self.is_filtering || is_encrypted => return Err(error),
+            let outcome = match filtered {
+                Err(error) if self.is_filtering || is_encrypted => Err(error),
                 // This host does not enforce security groups, so unfiltered packets cannot bypass any.
-                Err(error) => tracing::warn!(%error, "the VXLAN port accepts packets from any sender"),
-                Ok(()) => {}
-            }
-            tunneled?;
+                Err(error) => {
+                    tracing::warn!(%error, "the VXLAN port accepts packets from any sender");
+                    tunneled
+                }
+                Ok(()) => tunneled,
+            };
+            self.encryption.record(is_encrypted, outcome)?;
         }
 
         let local_addresses = addresses(&netlink()?).await?;

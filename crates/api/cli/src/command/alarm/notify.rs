@@ -104,7 +104,7 @@ async fn subscribe(invoker: &Invoker, address: &str, is_quiet: bool) -> Result<(
 fn normalize(address: &str) -> String {
     let Ok(mut url) = Url::parse(address) else { return address.to_owned() };
     if url.password().is_some() {
-        // A URL that has a password can have another.
+        // This fails only for a URL without a host, which cannot have a password.
         let _ = url.set_password(Some("****"));
     }
     url.into()

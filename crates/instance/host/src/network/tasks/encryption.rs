@@ -24,7 +24,7 @@ enum Status {
     /// Required, but this host has not been able to set it up.
     Unavailable(Arc<NetworkError>),
     On {
-        task_mtu_bytes: u32,
+        task_mtu_bytes: Option<u32>,
     },
 }
 
@@ -39,22 +39,41 @@ impl Encryption {
         Some(self.tunnel.as_ref().ok()?.public_key)
     }
 
-    /// Sets up the tunnel to the hosts of an encrypted network, or else removes it.
-    pub(super) async fn apply(&self, network: &TaskNetwork, range: Ipv4Net) -> Result<(), NetworkError> {
+    pub(super) fn is_off(&self) -> bool {
+        matches!(*self.status.lock(), Status::Off)
+    }
+
+    /// Sets up the tunnel to the hosts of an encrypted network, or else removes it. Returns the MTU for new tasks.
+    pub(super) async fn apply(
+        &self,
+        network: &TaskNetwork,
+        range: Ipv4Net,
+    ) -> Result<Option<u32>, NetworkError> {
         let handle = netlink()?;
-        let Some(keys) = &network.keys else {
-            *self.status.lock() = Status::Off;
-            return tunnel::remove(&handle).await;
-        };
+        let Some(keys) = &network.keys else { return tunnel::remove(&handle).await.map(|()| None) };
 
         tunnel::confine(&handle, confined_range(network, range)).await?;
 
-        let configured = match &self.tunnel {
-            Ok(tunnel) => tunnel.configure(keys).await.map_err(Arc::new),
-            Err(reason) => Err(Arc::clone(reason)),
+        let tunnel =
+            self.tunnel.as_ref().map_err(|reason| NetworkError::MissingWireGuard(Arc::clone(reason)))?;
+        tunnel.configure(keys).await.map(Some)
+    }
+
+    /// Records the outcome of [`Self::apply`] and of the firewall's rules for it, and returns its error.
+    pub(super) fn record(
+        &self,
+        is_encrypted: bool,
+        outcome: Result<Option<u32>, NetworkError>,
+    ) -> Result<(), NetworkError> {
+        if !is_encrypted {
+            *self.status.lock() = Status::Off;
+            return outcome.map(drop);
+        }
+
+        *self.status.lock() = match outcome {
+            Ok(task_mtu_bytes) => Status::On { task_mtu_bytes },
+            Err(error) => Status::Unavailable(Arc::new(error)),
         };
-        *self.status.lock() =
-            configured.map_or_else(Status::Unavailable, |task_mtu_bytes| Status::On { task_mtu_bytes });
         self.task_mtu_bytes().map(drop)
     }
 
@@ -66,8 +85,8 @@ impl Encryption {
     pub(super) fn task_mtu_bytes(&self) -> Result<Option<u32>, NetworkError> {
         match self.status.lock().clone() {
             Status::Off => Ok(None),
-            Status::Unavailable(reason) => Err(NetworkError::MissingWireGuard(reason)),
-            Status::On { task_mtu_bytes } => Ok(Some(task_mtu_bytes)),
+            Status::Unavailable(reason) => Err(NetworkError::TunnelUnavailable(reason)),
+            Status::On { task_mtu_bytes } => Ok(task_mtu_bytes),
         }
     }
 }
