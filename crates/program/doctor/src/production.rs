@@ -28,7 +28,7 @@ pub(super) async fn check(config: &ServerConfig, masters: &[&str], security: &Se
     let settings = call_any(&masters, security, call).await;
     let settings = settings.map(|response| response.settings.parse::<toml::Table>().unwrap_or_default());
 
-    let operator = operator(config);
+    let operator = operator(config, security);
     let query = async |channel| MastersClient::new(channel).get_status(GetStatusRequest::default()).await;
     let status = call_as(&masters, &operator, query).await;
 
@@ -60,8 +60,11 @@ fn unchecked(check_name: &'static str) -> impl Fn(Error) -> Finding {
     }
 }
 
-fn operator(config: &ServerConfig) -> Result<Security, Error> {
-    let authority = authority::read(config.authority.as_deref().ok_or("the master has no CA")?)?;
+/// Returns the credentials of an operator. A master without a CA has none, and needs none.
+fn operator(config: &ServerConfig, security: &Security) -> Result<Security, Error> {
+    let Some(path) = &config.authority else { return Ok(security.clone()) };
+
+    let authority = authority::read(path)?;
     let credentials = authority.issue(&Identity::root("doctor")?, &[], CERTIFICATE_LIFETIME)?;
     Ok(Security::from_credentials(&credentials)?)
 }
