@@ -2,6 +2,7 @@
 //! and systemd. `cargo xtask machines` runs these tests.
 
 mod compose;
+mod doctor;
 mod encryption;
 mod fargate;
 mod file_systems;

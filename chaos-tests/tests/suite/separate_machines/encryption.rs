@@ -6,6 +6,9 @@ use chaos_tests::machines::{Machine, Network, SHARED_DIR};
 use chaos_tests::{binary, image, report};
 use serde_json::json;
 
+const IS_CONFINED: &str = "nft list ruleset | grep wg-barque; ip route | grep '^unreachable 10.178'";
+const IS_OPEN: &str = "! nft list ruleset | grep wg-barque && ! ip route | grep unreachable";
+
 fn boot(network: &Network, name: &str, address: &str) -> Machine {
     let machine = network.boot(name, address);
     machine.copy_in(binary::path(), "/usr/bin/barque");
@@ -72,14 +75,12 @@ fn assert_joined_host_uses_the_tunnel(network: &Network, master: &Machine) {
 #[test]
 #[ignore = "full/operations: slow"]
 fn host_that_must_encrypt_keeps_task_addresses_off_its_default_route() {
-    const IS_CONFINED: &str = "nft list ruleset | grep wg-barque; ip route | grep '^unreachable 10.178'";
-    const IS_OPEN: &str = "! nft list ruleset | grep wg-barque && ! ip route | grep unreachable";
-
     let site = &mut install(1, 1);
     publish(site, &site.load_image());
     let master = &site["master-1"];
     let agent = &site["agent-1"];
 
+    master.run("barque network encrypt --off");
     agent.run("systemctl stop barque-agent");
     master.wait_until("barque network encrypt 2>&1 | grep 'agent-1 is disconnected'");
     agent.run("systemctl start barque-agent");
@@ -101,4 +102,18 @@ fn host_that_must_encrypt_keeps_task_addresses_off_its_default_route() {
     site["master-1"].run("systemctl start barque-server");
     site["master-1"].wait_until("barque network encrypt --off");
     site["agent-1"].wait_until(IS_OPEN);
+}
+
+#[test]
+#[ignore = "full/operations: slow"]
+fn installation_on_loopback_turns_encryption_off_again() {
+    let machine = boot(&Network::start(), "laptop", "10.0.1.10");
+    machine.run("systemd-run --property Delegate=yes --setenv HOME=$HOME --working-directory /srv barque dev --masters 1 --agents 1 --runtime oci");
+    machine.wait_until("barque status | grep '1 connected'");
+
+    machine.run("barque network encrypt --force");
+    machine.wait_until("nft list ruleset | grep wg-barque");
+
+    machine.run("barque network encrypt --off");
+    machine.wait_until(IS_OPEN);
 }

@@ -2,6 +2,7 @@
 
 use super::public_site::{RELAY, start_internet, wait_for_mail};
 use super::routine::install;
+use serde_json::json;
 
 const MASTERS: [&str; 3] = ["master-1", "master-2", "master-3"];
 const RECORDS: &str = "www A 10.0.1.20";
@@ -54,35 +55,22 @@ fn url_is_unsubscribed_as_it_was_typed() {
 
 #[test]
 #[ignore = "full/operations: slow"]
-fn doctor_reports_ports_that_are_open_only_over_ipv6() {
+fn lasting_alarm_hides_no_further_service_or_certificate() {
     let site = &install(1, 0);
+    let _internet = start_internet(site, &["master-1"], 86_400, RECORDS);
     let master = &site["master-1"];
-    master.run(
-        r#"sed -i '1i listen = "::"' /etc/barque/server.toml; systemctl restart barque-server
-        nft 'table ip host { chain input { type filter hook input priority 0; ip saddr != { 10.0.0.0/8, 127.0.0.0/8 } drop; }; }'"#,
+    master.run(&format!("barque config set {RELAY}; barque alarm notify ops@example.com"));
+    site.register(
+        &json!({"family": "web", "containerDefinitions": [{"name": "web", "image": "web", "memory": 32}]}),
     );
-    master.wait_until("barque status");
 
-    let report = master.run("barque doctor || true");
-    let open = report.lines().find(|line| line.contains("open to all")).unwrap_or_default();
-    assert!(open.contains("[::]:7030") && !open.contains("0.0.0.0"), "{report}");
+    for (name, days) in [("first", "1"), ("second", "2")] {
+        master.run(&format!("barque service create {name} --taskdef web"));
+        site.run_python("planted_certificate.py", &[name, days]);
+        let id =
+            master.run(&format!("barque certificate show {name} | grep -oP 'certificate/\\K[-0-9a-f]+'"));
 
-    master.run("nft 'table ip6 host { chain input { type filter hook input priority 0; tcp dport 7000-7099 iif != lo drop; }; }'");
-    let report = master.run("barque doctor || true");
-    assert!(report.contains("closes them to unknown addresses"), "{report}");
-}
-
-#[test]
-#[ignore = "full/operations: slow"]
-fn doctor_reports_the_checks_that_it_cannot_make() {
-    let site = &install(3, 0);
-    for host in &MASTERS[1..] {
-        site[host].run("systemctl stop barque-server");
-    }
-
-    let report = site["master-1"]
-        .wait_until("report=$(barque doctor || true); grep -q quorum <<<$report; echo \"$report\"");
-    for check in ["backups", "encryption", "notifications"] {
-        assert!(report.contains(&format!("warning  {check} ")), "{report}");
+        wait_for_mail(master, &format!("ALARM: Barque service_lacks_tasks.*service {name} "));
+        wait_for_mail(master, &format!("ALARM: Barque acm_certificate_expiring.*certificate {}", id.trim()));
     }
 }

@@ -317,7 +317,7 @@ fn sites_keep_their_address_their_key_and_their_listener() {
     master.run(r#"sed -i '1i listen = "::"' /etc/barque/server.toml; systemctl restart barque-server"#);
     master.wait_until("barque status; barque doctor | grep 'open to all.*:7030'");
     master.run(&format!("barque config set {DIRECTORY} acme.accept_terms=true"));
-    site.run_python("planted_certificate.py", &[DOMAIN]);
+    site.run_python("planted_certificate.py", &[DOMAIN, "30"]);
 
     let image = site.load_image();
     let container = json!({"name": "main", "image": image, "memory": 32, "command": ["serve", "80", "1"], "portMappings": [{"containerPort": 80}]});
@@ -325,18 +325,26 @@ fn sites_keep_their_address_their_key_and_their_listener() {
     master.run(&format!("barque service create web --taskdef web --domain {DOMAIN} --wait"));
     site["client"].wait_until(&format!("curl -sSf https://{DOMAIN}/"));
 
-    let compose_up = |domain: &str| {
-        let service = json!({"image": image, "command": ["serve", "80", "1"], "x-barque-site": {"domains": [domain], "port": 80}});
+    let compose_up = |domains: &[&str]| {
+        let service = json!({"image": image, "command": ["serve", "80", "1"], "x-barque-site": {"domains": domains, "port": 80}});
         master.try_run(&format!(
             "echo '{}' > compose.yaml; barque compose up",
             json!({"name": "shop", "services": {"web": service}})
         ))
     };
-    compose_up("shop.example.com").unwrap();
+    compose_up(&["shop.example.com"]).unwrap();
     site["client"].wait_until("curl -sSf https://shop.example.com/");
 
-    assert!(compose_up(DOMAIN).unwrap_err().contains("Use a domain that no other load balancer has"));
+    assert!(compose_up(&[DOMAIN]).unwrap_err().contains("Use a domain that no other load balancer has"));
     site["client"].run("for i in $(seq 20); do curl -sSf https://shop.example.com/; done");
+
+    for domains in [&["shop.example.com", "absent.example.com"][..], &["absent.example.com"]] {
+        let output = compose_up(domains).unwrap_or_else(|failure| failure.to_string());
+        assert!(output.contains("absent.example.com does not lead to this installation"), "{output}");
+    }
+
+    master.run("barque compose down");
+    master.wait_until("certificates=$(barque certificate ls); ! grep absent <<<$certificates");
 }
 
 /// Waits until the only certificate's request satisfies `condition`, and returns it.
