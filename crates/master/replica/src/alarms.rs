@@ -17,6 +17,7 @@ const REMOTE_TTL: Duration = Duration::from_secs(10);
 const INCIDENT_TTL: Duration = Duration::from_secs(15 * 60);
 /// Maximum number of objects that the message of an alarm names.
 pub(crate) const NAMES_MAX: usize = 5;
+/// Maximum number of objects that an alarm lists.
 const OBJECTS_MAX: usize = 100;
 
 /// The kind of an alarm.
@@ -219,7 +220,8 @@ impl Alarms {
         }
     }
 
-    /// Like [`Self::set`], for the name and the message of each affected object, the most urgent first.
+    /// Like [`Self::set`], for the name and the message of each affected object, the most urgent first. The alarm
+    /// has the first five messages.
     pub fn set_for_objects(&self, kind: AlarmKind, affected: &[(String, String)]) {
         if affected.is_empty() {
             return self.set(kind, None);
@@ -228,7 +230,8 @@ impl Alarms {
         let mut messages: Vec<_> =
             affected.iter().take(NAMES_MAX).map(|(_, message)| message.clone()).collect();
         messages.extend(
-            (affected.len() > NAMES_MAX).then(|| format!("{} are affected in total", affected.len())),
+            (affected.len() > NAMES_MAX)
+                .then(|| format!("the alarm affects {} objects in total", affected.len())),
         );
 
         let alarm = HealthAlarm::new(kind, &self.master, messages.join("; "));

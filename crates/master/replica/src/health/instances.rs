@@ -25,12 +25,25 @@ pub(super) fn alarms(state: &State, now: Timestamp) -> Vec<HealthAlarm> {
         held.map(|message| HealthAlarm::new(AlarmKind::ReplacementsHeld, "", message)).collect();
     alarms.extend(disconnected);
     alarms.extend(full);
-    alarms.extend(state.instances().filter_map(low_resources).take(NAMES_MAX));
+    alarms.extend(shorten(state.instances().filter_map(low_resources)));
     if state.is_network_encrypted() {
-        alarms.extend(state.instances_without_wireguard().map(lacks_wireguard).take(NAMES_MAX));
+        alarms.extend(shorten(state.instances_without_wireguard().map(lacks_wireguard)));
     }
-    alarms.extend(state.services().filter_map(|service| unplaceable(state, service)).take(NAMES_MAX));
+    alarms.extend(shorten(state.services().filter_map(|service| unplaceable(state, service))));
     alarms
+}
+
+/// Keeps the first alarms of one kind, and replaces the others with one that only lists their objects.
+fn shorten(mut alarms: impl Iterator<Item = HealthAlarm>) -> Vec<HealthAlarm> {
+    let mut kept: Vec<_> = alarms.by_ref().take(NAMES_MAX).collect();
+    let Some(next) = alarms.next() else { return kept };
+
+    let objects = next.objects.into_iter().chain(alarms.flat_map(|alarm| alarm.objects));
+    let mut rest = HealthAlarm::new(next.kind, "", String::new()).with_objects(objects);
+    rest.message = format!("the alarm {} also affects {}", rest.kind.as_str(), rest.objects.join(", "));
+
+    kept.push(rest);
+    kept
 }
 
 fn unplaceable(state: &State, service: &Service) -> Option<HealthAlarm> {
@@ -62,7 +75,8 @@ fn lacks_wireguard(instance: &Arc<ContainerInstance>) -> HealthAlarm {
 fn low_resources(instance: &Arc<ContainerInstance>) -> Option<HealthAlarm> {
     let names = instance.attribute(LOW_RESOURCES).filter(|_| instance.connected)?;
     let message = format!("instance {} is running out of: {names}", instance.name);
-    Some(HealthAlarm::new(AlarmKind::InstanceResourcesLow, "", message).with_objects([&instance.name]))
+    let objects = names.split(' ').map(|resource| format!("{}/{resource}", instance.name));
+    Some(HealthAlarm::new(AlarmKind::InstanceResourcesLow, "", message).with_objects(objects))
 }
 
 /// Describes the ACTIVE instances whose `part` has a `fault`. An operator drains an instance before maintenance,
@@ -133,5 +147,23 @@ mod tests {
         let message = "the disk of instance agent-1 is nearly full".to_owned();
         let expected = HealthAlarm::new(AlarmKind::InstanceDiskFull, "", message).with_objects(["agent-1"]);
         assert_eq!(alarms(cluster.state(), cluster.now()), [expected]);
+    }
+
+    #[test]
+    fn alarms_list_every_low_resource_of_many_instances() {
+        let mut cluster = Builder::new("default");
+        for number in 1..=7 {
+            let Command::RegisterInstance(mut registration) = register_instance(number, 1024, 1024) else {
+                unreachable!()
+            };
+            registration
+                .attributes
+                .push(Attribute { name: LOW_RESOURCES.to_owned(), value: Some("inodes pids".into()) });
+            cluster.accept(Command::RegisterInstance(registration));
+        }
+
+        let alarms = alarms(cluster.state(), cluster.now());
+        assert_eq!(alarms.len(), NAMES_MAX + 1);
+        assert_eq!(alarms[NAMES_MAX].objects, ["i-6/inodes", "i-6/pids", "i-7/inodes", "i-7/pids"]);
     }
 }

@@ -3,6 +3,7 @@
 //! An announcement and the row that records it are one transaction, so a leader change loses none.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use barque_context::{Consistency, MasterContext};
 use barque_outbox::format_time;
@@ -50,8 +51,8 @@ impl AlarmState {
 pub(super) struct Observations {
     /// When each active alarm was first seen, by its kind and master.
     active_since_ms: BTreeMap<(AlarmKind, String), u64>,
-    /// When each affected object was first seen, by the kind of its alarm and its name.
-    affected_since_ms: BTreeMap<(AlarmKind, String), u64>,
+    /// When each affected object was first and last seen, by the kind of its alarm and its name.
+    affected_ms: BTreeMap<(AlarmKind, String), Range<u64>>,
     /// The time of the first observation.
     started_at_ms: Option<u64>,
     /// When each announced kind of alarm was first missing.
@@ -121,9 +122,13 @@ impl Observations {
         let active = alarms.iter().map(|alarm| (alarm.kind, alarm.master.clone()));
         self.active_since_ms = first_seen(&self.active_since_ms, active, now_ms);
 
-        let affected =
-            alarms.iter().flat_map(|alarm| alarm.objects.iter().map(|name| (alarm.kind, name.clone())));
-        self.affected_since_ms = first_seen(&self.affected_since_ms, affected, now_ms);
+        // An object that recovers only briefly stays affected, so that it is announced once.
+        self.affected_ms.retain(|_, seen_ms| now_ms < seen_ms.end + END_AFTER_MS);
+        for alarm in alarms {
+            for name in &alarm.objects {
+                self.affected_ms.entry((alarm.kind, name.clone())).or_insert(now_ms..now_ms).end = now_ms;
+            }
+        }
 
         // An unreachable master does not report its alarms, which does not mean that they have ended.
         let is_possible = |old: &AnnouncedAlarm, alarm: &HealthAlarm| {
@@ -174,10 +179,10 @@ impl Observations {
         })
     }
 
-    /// Returns the objects that a kind of alarm affects, with the time since when it has.
-    fn objects(&self, kind: AlarmKind) -> impl Iterator<Item = (&String, u64)> {
-        let of_kind = self.affected_since_ms.iter().filter(move |((other, _), _)| *other == kind);
-        of_kind.map(|((_, name), since_ms)| (name, *since_ms))
+    /// Returns the objects that a kind of alarm affects, each with the times at which it was first and last seen.
+    fn objects(&self, kind: AlarmKind) -> impl Iterator<Item = (&String, &Range<u64>)> {
+        let of_kind = self.affected_ms.iter().filter(move |((other, _), _)| *other == kind);
+        of_kind.map(|((_, name), seen_ms)| (name, seen_ms))
     }
 
     /// Returns whether an object is affected that `old` does not cover, or that has recovered in between.
@@ -186,8 +191,9 @@ impl Observations {
         let settled_at_ms = self.started_at_ms.unwrap_or(now_ms) + END_AFTER_MS;
         let known_until_ms = old.announced_at_ms.max(settled_at_ms);
 
-        let mut lasting = self.objects(kind).filter(|(_, since_ms)| now_ms >= since_ms + START_AFTER_MS);
-        lasting.any(|(name, since_ms)| !old.objects.contains(name) || since_ms > known_until_ms)
+        let mut lasting =
+            self.objects(kind).filter(|(_, seen_ms)| seen_ms.end >= seen_ms.start + START_AFTER_MS);
+        lasting.any(|(name, seen_ms)| !old.objects.contains(name) || seen_ms.start > known_until_ms)
     }
 
     fn has_ended(&self, old: &AnnouncedAlarm, now_ms: u64) -> bool {
@@ -286,5 +292,43 @@ fn to_message(
             ("alarm".to_owned(), attribute(kind)),
             ("state".to_owned(), attribute(state)),
         ]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes one letter per five seconds: `x` while a second instance is disconnected, and `L` for a new leader that
+    /// finds it so. Returns the number of announcements.
+    fn count_announcements(timeline: &str) -> usize {
+        let kind = AlarmKind::AgentsDisconnected;
+        let mut observations = Observations::default();
+        let mut announced = Vec::new();
+
+        for (now_ms, letter) in (0..).step_by(5000).zip(timeline.chars()) {
+            if letter == 'L' {
+                observations = Observations::default();
+            }
+            let objects = if letter == '.' { &["first"][..] } else { &["first", "second"] };
+            let alarms = [HealthAlarm::new(kind, "", String::new()).with_objects(objects)];
+            observations.update(&alarms, &[], now_ms);
+
+            if observations.lasting_kinds(now_ms).contains(&kind) {
+                announced.extend(observations.announcement("topic", kind, &alarms, announced.last(), now_ms));
+            }
+        }
+        announced.len()
+    }
+
+    #[test]
+    fn object_is_announced_once_for_each_outage() {
+        let [up, down] = [".", "x"].map(|letter| letter.repeat(20));
+
+        assert_eq!(count_announcements(&format!("{up}{down}")), 2);
+        assert_eq!(count_announcements(&format!("{down}{up}{down}")), 2);
+        assert_eq!(count_announcements(&format!("{up}x{up}")), 1);
+        assert_eq!(count_announcements(&format!("{down}L{down}")), 1);
+        assert_eq!(count_announcements(&"xxxx.".repeat(20)), 1);
     }
 }

@@ -89,6 +89,11 @@ async fn dead_subscriber_delays_no_other() {
         }
         assert_eq!(receive(&live, "200 OK").await["MessageId"], id);
     }
+
+    // A timeout would have closed the connection, and freed a slot.
+    let first = unanswered.swap_remove(0).0.into_std().unwrap();
+    let error = std::io::copy(&mut &first, &mut std::io::sink()).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock);
 }
 
 #[tokio::test]
