@@ -15,9 +15,6 @@ use std::time::Duration;
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 /// How often the tunnel is set up again, in case another program has removed its interface or its routes.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(15);
-/// The number of consecutive failures after which a host without a tunnel withdraws its key. That raises an alarm and
-/// stops the placement of `awsvpc` tasks, but the other hosts also forget this one.
-const FAILURES_MAX: u32 = 3;
 
 /// Converts an update from a master. Returns `None` if the master does not know the network yet.
 pub(crate) fn from_proto(update: &wire::TaskNetwork) -> Option<TaskNetwork> {
@@ -56,25 +53,21 @@ async fn join(shared: &Shared, network: &TaskNetwork) -> bool {
 /// Applies every change to the runtime until the agent stops.
 pub(crate) async fn sync_to_runtime(shared: Arc<Shared>) -> Result<(), AgentError> {
     let mut updates = shared.task_network.subscribe();
-    let mut failure_count = 0_u32;
-
     loop {
         let network = updates.borrow_and_update().clone();
         let is_encrypted = network.as_ref().is_some_and(|network| network.keys.is_some());
-        if let Some(network) = network {
-            failure_count = if join(&shared, &network).await { 0 } else { failure_count.saturating_add(1) };
-        }
+        let has_failed = match network {
+            Some(network) => !join(&shared, &network).await,
+            None => false,
+        };
 
-        let may_be_transient = (1..FAILURES_MAX).contains(&failure_count);
-        if !may_be_transient {
-            let key = shared.runtime.wireguard_key();
-            shared.wireguard_key.send_if_modified(|current| std::mem::replace(current, key) != key);
-        }
+        let key = shared.runtime.wireguard_key();
+        shared.wireguard_key.send_if_modified(|current| std::mem::replace(current, key) != key);
 
         tokio::select! {
             () = shared.stop.cancelled() => return Ok(()),
             _ = updates.changed() => {}
-            () = tokio::time::sleep(RETRY_BACKOFF), if failure_count > 0 => {}
+            () = tokio::time::sleep(RETRY_BACKOFF), if has_failed => {}
             () = tokio::time::sleep(REPAIR_INTERVAL), if is_encrypted => {}
         }
     }

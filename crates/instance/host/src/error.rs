@@ -110,11 +110,13 @@ pub enum NetworkError {
     #[error("failed to configure WireGuard: {0}")]
     WireGuard(#[source] io::Error),
     /// The host could not create a WireGuard interface when the agent started.
-    #[error("WireGuard is not available ({0}); load the kernel module `wireguard`, and restart the agent")]
+    #[error(
+        "WireGuard is not available ({0}); restart the agent once the kernel has the module `wireguard` and this is corrected"
+    )]
     MissingWireGuard(#[source] Arc<Self>),
     /// The installation requires encryption, and this host has failed to set it up.
     #[error(
-        "task traffic must be encrypted, but this host failed to set up its tunnel on UDP port 7060: {0}"
+        "task traffic must be encrypted, but this host failed to set up its tunnel, which needs nftables and UDP port 7060: {0}"
     )]
     TunnelUnavailable(#[source] Arc<Self>),
     /// The kernel lacks the module that passes bridged packets to nftables.

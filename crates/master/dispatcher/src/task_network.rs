@@ -19,7 +19,7 @@ pub(crate) fn announce(inner: &Inner) {
     let hosts = network.machines.len() + network.peers.len();
     let interval = UPDATE_INTERVAL_PER_HOST * u32::try_from(hosts).unwrap_or(u32::MAX);
 
-    // The index alone is no change, but new sessions get the latest one at which the content was current.
+    // A new index alone causes no update. It is kept for new sessions, unless the content is outdated.
     let previous_index = std::mem::replace(&mut last_update.network.applied_index, network.applied_index);
     if network == last_update.network {
         return;

@@ -11,6 +11,10 @@ use crate::NetworkError;
 use crate::netns::netlink;
 use crate::network::tunnel::{self, Tunnel};
 
+/// The number of consecutive failures after which a tunnel counts as unavailable. The host then withdraws its key, which
+/// raises an alarm and stops the placement of `awsvpc` tasks, but also makes the other hosts forget it.
+const FAILURES_MAX: u32 = 3;
+
 #[derive(Debug)]
 pub(super) struct Encryption {
     /// The host's keys, or the reason why it cannot use WireGuard.
@@ -25,6 +29,8 @@ enum Status {
     Unavailable(Arc<NetworkError>),
     On {
         task_mtu_bytes: Option<u32>,
+        /// The number of consecutive attempts to repair the tunnel that have failed.
+        failure_count: u32,
     },
 }
 
@@ -33,7 +39,7 @@ impl Encryption {
         Self { tunnel: Tunnel::open(state).await.map_err(Arc::new), status: Mutex::new(Status::Off) }
     }
 
-    /// Returns `None` if the kernel lacks WireGuard, or the last attempt to set up the tunnel has failed.
+    /// Returns `None` if the kernel lacks WireGuard, or the tunnel is unavailable.
     pub(super) fn public_key(&self) -> Option<WireGuardKey> {
         self.task_mtu_bytes().ok()?;
         Some(self.tunnel.as_ref().ok()?.public_key)
@@ -65,16 +71,25 @@ impl Encryption {
         is_encrypted: bool,
         outcome: Result<Option<u32>, NetworkError>,
     ) -> Result<(), NetworkError> {
-        if !is_encrypted {
-            *self.status.lock() = Status::Off;
-            return outcome.map(drop);
-        }
-
-        *self.status.lock() = match outcome {
-            Ok(task_mtu_bytes) => Status::On { task_mtu_bytes },
-            Err(error) => Status::Unavailable(Arc::new(error)),
+        let mut status = self.status.lock();
+        let error = match outcome {
+            Ok(task_mtu_bytes) => {
+                *status =
+                    if is_encrypted { Status::On { task_mtu_bytes, failure_count: 0 } } else { Status::Off };
+                return Ok(());
+            }
+            Err(error) if is_encrypted => Arc::new(error),
+            // The status stays until the tunnel has been removed.
+            Err(error) => return Err(error),
         };
-        self.task_mtu_bytes().map(drop)
+
+        match &mut *status {
+            Status::On { failure_count, .. } if *failure_count + 1 < FAILURES_MAX => *failure_count += 1,
+            Status::On { .. } | Status::Off | Status::Unavailable(_) => {
+                *status = Status::Unavailable(Arc::clone(&error))
+            }
+        }
+        Err(NetworkError::TunnelUnavailable(error))
     }
 
     /// Returns the MTU for the routes of a new task, or `None` if that of its interface applies.
@@ -86,7 +101,7 @@ impl Encryption {
         match self.status.lock().clone() {
             Status::Off => Ok(None),
             Status::Unavailable(reason) => Err(NetworkError::TunnelUnavailable(reason)),
-            Status::On { task_mtu_bytes } => Ok(task_mtu_bytes),
+            Status::On { task_mtu_bytes, .. } => Ok(task_mtu_bytes),
         }
     }
 }
@@ -101,6 +116,25 @@ fn confined_range(network: &TaskNetwork, range: Ipv4Net) -> Option<Ipv4Net> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tunnel_is_unavailable_after_repeated_failures_and_off_after_its_removal() {
+        let failure = || NetworkError::VpcUnknown;
+        let encryption = Encryption { tunnel: Err(Arc::new(failure())), status: Mutex::new(Status::Off) };
+        let is_usable_after = |is_encrypted, outcome: Result<_, _>| {
+            let is_ok = outcome.is_ok();
+            assert_eq!(encryption.record(is_encrypted, outcome).is_ok(), is_ok);
+            encryption.task_mtu_bytes().is_ok()
+        };
+
+        assert!(!is_usable_after(true, Err(failure())));
+        assert!(is_usable_after(true, Ok(Some(1390))));
+        assert_eq!([(); 3].map(|()| is_usable_after(true, Err(failure()))), [true, true, false]);
+
+        is_usable_after(false, Err(failure()));
+        assert!(!encryption.is_off());
+        assert!(is_usable_after(false, Ok(None)) && encryption.is_off());
+    }
 
     #[test]
     fn range_is_confined_if_tasks_use_it_and_hosts_do_not() {
