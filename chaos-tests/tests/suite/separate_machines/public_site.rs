@@ -343,6 +343,8 @@ fn sites_keep_their_address_their_key_and_their_listener() {
         assert!(output.contains("absent.example.com does not lead to this installation"), "{output}");
     }
 
+    master.run("shown=$(barque certificate show shop.example.com); ! grep 'used by' <<<$shown");
+
     master.run("barque compose down");
     master.wait_until("certificates=$(barque certificate ls); ! grep absent <<<$certificates");
 }

@@ -60,7 +60,7 @@ fn unchecked(check_name: &'static str) -> impl Fn(Error) -> Finding {
     }
 }
 
-/// Returns the credentials of an operator. A master without a CA has none, and needs none.
+/// Returns the credentials of an operator, or `security` if the master has no CA and therefore requires none.
 fn operator(config: &ServerConfig, security: &Security) -> Result<Security, Error> {
     let Some(path) = &config.authority else { return Ok(security.clone()) };
 

@@ -152,13 +152,20 @@ async fn of_sites(invoker: &Invoker, domains: &BTreeSet<&String>) -> Result<Vec<
     Ok(found)
 }
 
-/// Returns the ARN of a certificate for each domain, the issued ones first. A domain keeps its certificate when its
+/// The certificates of the domains of a load balancer.
+pub(super) struct SiteCertificates {
+    /// One ARN for each domain, the issued ones first.
+    pub(super) arns: Vec<String>,
+    pub(super) has_issued: bool,
+}
+
+/// Returns a certificate for each domain, and requests those that are missing. A domain keeps its certificate when its
 /// service is created again, because CAs limit how often they issue one.
 pub(super) async fn ensure_for_sites(
     invoker: &Invoker,
     domains: &BTreeSet<&String>,
     change: &impl AsyncFn(String, &str, Value) -> Result<Value, Error>,
-) -> Result<Vec<String>, Error> {
+) -> Result<SiteCertificates, Error> {
     let existing = of_sites(invoker, domains).await?;
     let mut arns: Vec<String> = existing.iter().map(|summary| text(&summary["CertificateArn"])).collect();
 
@@ -167,7 +174,8 @@ pub(super) async fn ensure_for_sites(
         let requested = change(format!("+ certificate {domain}"), "acm:RequestCertificate", input).await?;
         arns.push(text(&requested["CertificateArn"]));
     }
-    Ok(arns)
+    let has_issued = existing.iter().any(|summary| summary["Status"] == "ISSUED");
+    Ok(SiteCertificates { arns, has_issued })
 }
 
 /// Waits until the certificate of each domain is issued or has failed once. Returns what is wrong, if anything is.

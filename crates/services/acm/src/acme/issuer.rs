@@ -12,7 +12,7 @@ use crate::pem::{self, Bundle};
 
 /// How long AWS waits for the validation of a new certificate.
 const VALIDATION_TIMEOUT_MS: u64 = 72 * 3_600_000;
-/// How long a site has to use the certificate that it has requested. One that was refused or deleted never does.
+/// How long a site has to use the certificate that it has requested. A refused or deleted site never uses it.
 const SITE_GRACE_MS: u64 = 60_000;
 /// The longest time between passes, after which changed settings and removed listeners take effect.
 const POLL_INTERVAL_MS: u64 = 60_000;

@@ -4,8 +4,8 @@
 //! all send the same redirect.
 
 use super::balancer::pages;
-use super::{elb, items, unpublish};
-use crate::command::certificate;
+use super::{elb, items};
+use crate::command::certificate::{self, SiteCertificates};
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
 use barque_elb_client::{HealthCheck, Protocol};
@@ -104,10 +104,16 @@ impl Sites {
         change: &impl AsyncFn(String, &str, Value) -> Result<Value, Error>,
     ) -> Result<(), Error> {
         let domains: BTreeSet<&String> = routes.iter().flat_map(|route| &route.domains).collect();
-        let certificates = certificate::ensure_for_sites(invoker, &domains, change).await?;
+        let SiteCertificates { arns: certificates, has_issued } =
+            certificate::ensure_for_sites(invoker, &domains, change).await?;
 
-        // A pending certificate cannot replace the default one, and a listener without a remaining domain serves no one.
-        if !self.routes().any(|old| old.domains.iter().any(|domain| domains.contains(domain))) {
+        // A pending certificate cannot replace the default one, and a listener without a remaining domain or an issued
+        // certificate for one serves no one.
+        let has_domain = self.routes().any(|old| old.domains.iter().any(|domain| domains.contains(domain)));
+        let is_wanted_default =
+            |it: &Value| it["IsDefault"] == true && certificates.contains(&text(&it["CertificateArn"]));
+        let has_certificate = has_issued || self.certificates.iter().any(is_wanted_default);
+        if !has_domain || !has_certificate {
             // A domain that is refused must not cost the site its listener.
             if let Some(listener) = self.listeners.get(&HTTPS_PORT.into()) {
                 let trial = async |_, action: &str, input| {
@@ -175,12 +181,8 @@ impl Sites {
 
         let mut default = default.first().map_or_else(|| wanted[0].clone(), |certificate| arn(certificate));
         if !wanted.contains(&default) {
-            // The listener keeps an issued certificate for as long as all wanted ones are pending.
-            if unpublish::optional(update("ModifyListener", &wanted[0]).await, "CertificateNotFound")?
-                .is_some()
-            {
-                default.clone_from(&wanted[0]);
-            }
+            default.clone_from(&wanted[0]);
+            update("ModifyListener", &default).await?;
         }
 
         let further: Vec<String> = further.into_iter().map(arn).collect();
