@@ -39,13 +39,23 @@ impl Api {
     /// Panics if `url` is invalid.
     #[must_use]
     pub fn new(url: &str) -> Self {
-        Self::with_security(url, &Security::plain())
+        Self::with_timeout(url, CALL_TIMEOUT)
     }
 
-    fn with_security(url: &str, security: &Security) -> Self {
+    /// Like [`Self::new`], for calls that may take up to `timeout`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `url` is invalid.
+    #[must_use]
+    pub fn with_timeout(url: &str, timeout: Duration) -> Self {
+        Self::connect(url, &Security::plain(), timeout)
+    }
+
+    fn connect(url: &str, security: &Security, timeout: Duration) -> Self {
         let address = url.split_once("://").map_or(url, |(_, address)| address);
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("the URL should be valid");
-        let endpoint = endpoint.connect_timeout(Duration::from_secs(1)).timeout(CALL_TIMEOUT);
+        let endpoint = endpoint.connect_timeout(Duration::from_secs(1)).timeout(timeout);
         Self { channel: security.connect_lazy(&endpoint.tcp_nodelay(true)) }
     }
 
@@ -54,7 +64,7 @@ impl Api {
     pub fn all(installation: &Installation) -> Vec<Self> {
         let file = installation.file();
         let security = file.identity.as_deref().map_or_else(Security::plain, operator_security);
-        file.masters.iter().map(|master| Self::with_security(&master.grpc, &security)).collect()
+        file.masters.iter().map(|master| Self::connect(&master.grpc, &security, CALL_TIMEOUT)).collect()
     }
 
     /// Returns a connection to the first master.

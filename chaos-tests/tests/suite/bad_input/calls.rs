@@ -22,7 +22,8 @@ fn outcome(result: Result<(), Status>) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_invalid_calls_with_ecs_error_types() {
     let fixture = Fixture::populated().await;
-    let api = Api::first(&fixture.installation);
+    // The first `ListReleases` hashes a debug binary of several hundred megabytes on each master.
+    let api = Api::with_timeout(&fixture.installation.file().masters[0].grpc, TIMEOUT);
     let state = fixture.state().await;
     let methods = grpc::methods(&api).await;
     let mut missing: BTreeSet<&str> = methods.iter().map(Method::short_name).collect();
