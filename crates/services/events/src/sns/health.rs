@@ -98,6 +98,12 @@ impl Periodic for Announcer {
         for old in announced.iter().filter(|old| observations.has_ended(old, now_ms)) {
             self.announce(Some(old), old, AlarmState::Ok).await?;
         }
+
+        for old in &announced {
+            if let Some(new) = observations.without_recovered(old, now_ms) {
+                commit(&self.0, |tx| amend(tx, old, &new)).await?;
+            }
+        }
         Ok(())
     }
 }
@@ -166,34 +172,48 @@ impl Observations {
             let age_ms = now_ms.saturating_sub(old.announced_at_ms);
 
             masters.iter().any(|master| !old.masters.contains(master))
-                || age_ms >= UPDATE_INTERVAL_MS && self.has_further_object(kind, old, now_ms)
+                || age_ms >= UPDATE_INTERVAL_MS && self.has_further_object(old, now_ms)
                 || age_ms >= REMINDER_INTERVAL_MS
+        };
+        // The reason names only the objects that are affected now.
+        let is_announced = |(name, seen_ms): &(&String, &Range<u64>)| {
+            seen_ms.end == now_ms || old.is_some_and(|old| old.objects.contains(name))
         };
         old.is_none_or(is_due).then(|| AnnouncedAlarm {
             topic: topic.to_owned(),
             kind: kind.as_str().to_owned(),
             masters,
-            objects: self.objects(kind).map(|(name, _)| name.clone()).collect(),
+            objects: self.objects(kind.as_str()).filter(is_announced).map(|(name, _)| name.clone()).collect(),
             reason: describe(kind, alarms),
             announced_at_ms: now_ms,
         })
     }
 
     /// Returns the objects that a kind of alarm affects, each with the times at which it was first and last seen.
-    fn objects(&self, kind: AlarmKind) -> impl Iterator<Item = (&String, &Range<u64>)> {
-        let of_kind = self.affected_ms.iter().filter(move |((other, _), _)| *other == kind);
+    fn objects(&self, kind: &str) -> impl Iterator<Item = (&String, &Range<u64>)> {
+        let of_kind = self.affected_ms.iter().filter(move |((other, _), _)| other.as_str() == kind);
         of_kind.map(|((_, name), seen_ms)| (name, seen_ms))
     }
 
-    /// Returns whether an object is affected that `old` does not cover, or that has recovered in between.
-    fn has_further_object(&self, kind: AlarmKind, old: &AnnouncedAlarm, now_ms: u64) -> bool {
-        // What a new leader detects at first may have been affected all along.
-        let settled_at_ms = self.started_at_ms.unwrap_or(now_ms) + END_AFTER_MS;
-        let known_until_ms = old.announced_at_ms.max(settled_at_ms);
+    /// Returns whether an object that `old` does not cover is affected, and has been for long enough.
+    fn has_further_object(&self, old: &AnnouncedAlarm, now_ms: u64) -> bool {
+        let is_lasting =
+            |seen_ms: &Range<u64>| seen_ms.end == now_ms && now_ms >= seen_ms.start + START_AFTER_MS;
+        self.objects(&old.kind).any(|(name, seen_ms)| is_lasting(seen_ms) && !old.objects.contains(name))
+    }
 
-        let mut lasting =
-            self.objects(kind).filter(|(_, seen_ms)| seen_ms.end >= seen_ms.start + START_AFTER_MS);
-        lasting.any(|(name, seen_ms)| !old.objects.contains(name) || seen_ms.start > known_until_ms)
+    /// Returns `old` without the objects that have recovered, if there are any, so that any leader announces their next
+    /// outage.
+    fn without_recovered(&self, old: &AnnouncedAlarm, now_ms: u64) -> Option<AnnouncedAlarm> {
+        // A new leader has not detected every affected object yet.
+        if now_ms < self.started_at_ms? + END_AFTER_MS {
+            return None;
+        }
+
+        let affected: BTreeSet<&String> = self.objects(&old.kind).map(|(name, _)| name).collect();
+        let mut new = old.clone();
+        new.objects.retain(|name| affected.contains(name));
+        (new != *old).then_some(new)
     }
 
     fn has_ended(&self, old: &AnnouncedAlarm, now_ms: u64) -> bool {
@@ -227,6 +247,14 @@ fn describe(kind: AlarmKind, alarms: &[HealthAlarm]) -> String {
 fn topics(view: &View<'_>) -> Vec<String> {
     let topics = view.list::<Topic>("", None).filter_map(decodable);
     topics.filter(|topic| topic.tags.iter().any(|tag| tag.key == TAG)).map(|topic| topic.value.name).collect()
+}
+
+/// Stores `new` without an announcement, unless its row is no longer `old`.
+fn amend(tx: &mut Transaction<'_>, old: &AnnouncedAlarm, new: &AnnouncedAlarm) -> Result<(), StoreError> {
+    if tx.get::<AnnouncedAlarm>(&old.id())?.as_deref() == Some(old) {
+        tx.put(new)?;
+    }
+    Ok(())
 }
 
 /// Announces that `alarm` is in `state`, unless its row is no longer `old`.
@@ -299,36 +327,59 @@ fn to_message(
 mod tests {
     use super::*;
 
+    const FIRST: &str = "first";
+    const BOTH: &str = "first second";
+
     /// Takes one letter per five seconds: `x` while a second instance is disconnected, and `L` for a new leader that
-    /// finds it so. Returns the number of announcements.
-    fn count_announcements(timeline: &str) -> usize {
+    /// finds it so. Returns the instances that each announcement names.
+    fn announcements(timeline: &str) -> Vec<String> {
         let kind = AlarmKind::AgentsDisconnected;
         let mut observations = Observations::default();
-        let mut announced = Vec::new();
+        let mut row = None;
+        let mut reasons = Vec::new();
 
         for (now_ms, letter) in (0..).step_by(5000).zip(timeline.chars()) {
             if letter == 'L' {
                 observations = Observations::default();
             }
-            let objects = if letter == '.' { &["first"][..] } else { &["first", "second"] };
-            let alarms = [HealthAlarm::new(kind, "", String::new()).with_objects(objects)];
+            let message = if letter == '.' { FIRST } else { BOTH };
+            let alarms = [HealthAlarm::new(kind, "", message.to_owned()).with_objects(message.split(' '))];
             observations.update(&alarms, &[], now_ms);
 
-            if observations.lasting_kinds(now_ms).contains(&kind) {
-                announced.extend(observations.announcement("topic", kind, &alarms, announced.last(), now_ms));
+            if observations.lasting_kinds(now_ms).contains(&kind)
+                && let Some(new) = observations.announcement("topic", kind, &alarms, row.as_ref(), now_ms)
+            {
+                reasons.push(new.reason.clone());
+                row = Some(new);
             }
+            row = row.map(|old| observations.without_recovered(&old, now_ms).unwrap_or(old));
         }
-        announced.len()
+        reasons
     }
 
     #[test]
     fn object_is_announced_once_for_each_outage() {
         let [up, down] = [".", "x"].map(|letter| letter.repeat(20));
 
-        assert_eq!(count_announcements(&format!("{up}{down}")), 2);
-        assert_eq!(count_announcements(&format!("{down}{up}{down}")), 2);
-        assert_eq!(count_announcements(&format!("{up}x{up}")), 1);
-        assert_eq!(count_announcements(&format!("{down}L{down}")), 1);
-        assert_eq!(count_announcements(&"xxxx.".repeat(20)), 1);
+        assert_eq!(announcements(&format!("{up}{down}")), [FIRST, BOTH]);
+        assert_eq!(announcements(&format!("{down}{up}{down}")), [BOTH, BOTH]);
+        assert_eq!(announcements(&format!("{up}x{up}")), [FIRST]);
+        assert_eq!(announcements(&format!("{down}L{down}")), [BOTH]);
+        assert_eq!(announcements(&"xxxx.".repeat(20)), [BOTH]);
+    }
+
+    #[test]
+    fn object_that_has_recovered_briefly_does_not_count_as_announced() {
+        let down = "x".repeat(20);
+
+        assert_eq!(announcements(&format!("........xxxx...{down}")), [FIRST, BOTH]);
+        assert_eq!(announcements(&format!("x..{down}")), [FIRST, BOTH]);
+    }
+
+    #[test]
+    fn new_leader_announces_the_second_outage_of_an_object() {
+        let [up, down] = [".", "x"].map(|letter| letter.repeat(20));
+
+        assert_eq!(announcements(&format!("{down}{up}L{down}")), [BOTH, BOTH]);
     }
 }
