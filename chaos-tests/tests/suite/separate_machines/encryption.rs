@@ -6,8 +6,10 @@ use chaos_tests::machines::{Machine, Network, SHARED_DIR};
 use chaos_tests::{binary, image, report};
 use serde_json::json;
 
-const IS_CONFINED: &str = "nft list ruleset | grep wg-barque; ip route | grep '^unreachable 10.178'";
-const IS_OPEN: &str = "! nft list ruleset | grep wg-barque && ! ip route | grep unreachable";
+const IS_CONFINED: &str =
+    "nft list ruleset | grep wg-barque; ip route | grep '^unreachable 10.178'; ip rule | grep 4789";
+const IS_OPEN: &str =
+    "! nft list ruleset | grep wg-barque && ! ip route | grep unreachable && ! ip rule | grep 4789";
 
 fn boot(network: &Network, name: &str, address: &str) -> Machine {
     let machine = network.boot(name, address);

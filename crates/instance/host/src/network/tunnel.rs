@@ -48,6 +48,7 @@ const PADDING_BYTES: u32 = 16;
 const KEY_FILE: &str = "wireguard-key";
 
 /// The key pair of this host.
+#[cfg_attr(test, derive(Default))]
 pub(super) struct Tunnel {
     private_key: [u8; 32],
     pub(super) public_key: WireGuardKey,
@@ -94,7 +95,6 @@ impl Tunnel {
         keys: &BTreeMap<Ipv4Addr, WireGuardKey>,
     ) -> Result<u32, NetworkError> {
         let handle = netlink()?;
-        add_rule(&handle).await?;
         create_interface(&handle).await?;
         let link = existing_index(&handle, INTERFACE).await?;
 
@@ -191,8 +191,8 @@ fn unreachable_route() -> RouteMessage {
         .build()
 }
 
-/// Sends this host's VXLAN packets to the table.
-async fn add_rule(handle: &Handle) -> Result<(), NetworkError> {
+/// Sends this host's VXLAN packets to the table, which drops them unless the tunnel has a route for them.
+pub(super) async fn add_rule(handle: &Handle) -> Result<(), NetworkError> {
     let failed = || NetworkError::netlink("add the routing rule for WireGuard");
     ignore_exists(handle.route().add(unreachable_route()).execute().await).map_err(failed())?;
 

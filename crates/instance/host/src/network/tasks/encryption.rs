@@ -11,8 +11,8 @@ use crate::NetworkError;
 use crate::netns::netlink;
 use crate::network::tunnel::{self, Tunnel};
 
-/// The number of consecutive failures after which a tunnel counts as unavailable. The host then withdraws its key, which
-/// raises an alarm and stops the placement of `awsvpc` tasks, but also makes the other hosts forget it.
+/// The number of consecutive failures after which the host withdraws its key. That raises an alarm and stops the
+/// placement of `awsvpc` tasks, but also makes the other hosts forget it.
 const FAILURES_MAX: u32 = 3;
 
 #[derive(Debug)]
@@ -22,31 +22,39 @@ pub(super) struct Encryption {
     status: Mutex<Status>,
 }
 
-#[derive(Debug, Clone)]
-enum Status {
+#[derive(Debug, Default)]
+struct Status {
+    state: State,
+    /// The number of consecutive attempts to set up or repair the tunnel that have failed.
+    failure_count: u32,
+}
+
+#[derive(Debug, Clone, Default)]
+enum State {
+    #[default]
     Off,
     /// Required, but this host has not been able to set it up.
     Unavailable(Arc<NetworkError>),
     On {
         task_mtu_bytes: Option<u32>,
-        /// The number of consecutive attempts to repair the tunnel that have failed.
-        failure_count: u32,
     },
+    /// No longer required, but this host has not been able to remove it.
+    Removing,
 }
 
 impl Encryption {
     pub(super) async fn open(state: &Path) -> Self {
-        Self { tunnel: Tunnel::open(state).await.map_err(Arc::new), status: Mutex::new(Status::Off) }
+        Self { tunnel: Tunnel::open(state).await.map_err(Arc::new), status: Mutex::default() }
     }
 
-    /// Returns `None` if the kernel lacks WireGuard, or the tunnel is unavailable.
+    /// Returns `None` if the kernel lacks WireGuard, or the tunnel has failed [`FAILURES_MAX`] times.
     pub(super) fn public_key(&self) -> Option<WireGuardKey> {
-        self.task_mtu_bytes().ok()?;
-        Some(self.tunnel.as_ref().ok()?.public_key)
+        let tunnel = self.tunnel.as_ref().ok()?;
+        (self.status.lock().failure_count < FAILURES_MAX).then_some(tunnel.public_key)
     }
 
     pub(super) fn is_off(&self) -> bool {
-        matches!(*self.status.lock(), Status::Off)
+        matches!(self.status.lock().state, State::Off)
     }
 
     /// Sets up the tunnel to the hosts of an encrypted network, or else removes it. Returns the MTU for new tasks.
@@ -58,7 +66,10 @@ impl Encryption {
         let handle = netlink()?;
         let Some(keys) = &network.keys else { return tunnel::remove(&handle).await.map(|()| None) };
 
+        // Neither step needs WireGuard, and together they keep clear text off the network.
+        let diverted = tunnel::add_rule(&handle).await;
         tunnel::confine(&handle, confined_range(network, range)).await?;
+        diverted?;
 
         let tunnel =
             self.tunnel.as_ref().map_err(|reason| NetworkError::MissingWireGuard(Arc::clone(reason)))?;
@@ -74,20 +85,23 @@ impl Encryption {
         let mut status = self.status.lock();
         let error = match outcome {
             Ok(task_mtu_bytes) => {
-                *status =
-                    if is_encrypted { Status::On { task_mtu_bytes, failure_count: 0 } } else { Status::Off };
+                let state = if is_encrypted { State::On { task_mtu_bytes } } else { State::Off };
+                *status = Status { state, failure_count: 0 };
                 return Ok(());
             }
             Err(error) if is_encrypted => Arc::new(error),
-            // The status stays until the tunnel has been removed.
-            Err(error) => return Err(error),
+            Err(error) => {
+                if matches!(status.state, State::Unavailable(_)) {
+                    *status = Status { state: State::Removing, failure_count: 0 };
+                }
+                return Err(error);
+            }
         };
 
-        match &mut *status {
-            Status::On { failure_count, .. } if *failure_count + 1 < FAILURES_MAX => *failure_count += 1,
-            Status::On { .. } | Status::Off | Status::Unavailable(_) => {
-                *status = Status::Unavailable(Arc::clone(&error))
-            }
+        // A tunnel that has worked probably still does.
+        status.failure_count = status.failure_count.saturating_add(1);
+        if status.failure_count >= FAILURES_MAX || !matches!(status.state, State::On { .. }) {
+            status.state = State::Unavailable(Arc::clone(&error));
         }
         Err(NetworkError::TunnelUnavailable(error))
     }
@@ -98,10 +112,10 @@ impl Encryption {
     ///
     /// Fails if the task could not reach other hosts, because this host cannot encrypt its traffic.
     pub(super) fn task_mtu_bytes(&self) -> Result<Option<u32>, NetworkError> {
-        match self.status.lock().clone() {
-            Status::Off => Ok(None),
-            Status::Unavailable(reason) => Err(NetworkError::TunnelUnavailable(reason)),
-            Status::On { task_mtu_bytes, .. } => Ok(task_mtu_bytes),
+        match self.status.lock().state.clone() {
+            State::Off | State::Removing => Ok(None),
+            State::Unavailable(reason) => Err(NetworkError::TunnelUnavailable(reason)),
+            State::On { task_mtu_bytes } => Ok(task_mtu_bytes),
         }
     }
 }
@@ -117,23 +131,44 @@ fn confined_range(network: &TaskNetwork, range: Ipv4Net) -> Option<Ipv4Net> {
 mod tests {
     use super::*;
 
+    fn encryption() -> Encryption {
+        Encryption { tunnel: Ok(Tunnel::default()), status: Mutex::default() }
+    }
+
+    /// Records a failure. Returns whether the host then accepts new tasks, and whether it has a key.
+    fn fail(encryption: &Encryption, is_encrypted: bool) -> (bool, bool) {
+        encryption.record(is_encrypted, Err(NetworkError::VpcUnknown)).unwrap_err();
+        (encryption.task_mtu_bytes().is_ok(), encryption.public_key().is_some())
+    }
+
     #[test]
-    fn tunnel_is_unavailable_after_repeated_failures_and_off_after_its_removal() {
-        let failure = || NetworkError::VpcUnknown;
-        let encryption = Encryption { tunnel: Err(Arc::new(failure())), status: Mutex::new(Status::Off) };
-        let is_usable_after = |is_encrypted, outcome: Result<_, _>| {
-            let is_ok = outcome.is_ok();
-            assert_eq!(encryption.record(is_encrypted, outcome).is_ok(), is_ok);
-            encryption.task_mtu_bytes().is_ok()
-        };
+    fn working_tunnel_is_unavailable_after_three_failed_repairs() {
+        let encryption = encryption();
+        fail(&encryption, true);
+        encryption.record(true, Ok(Some(1390))).unwrap();
 
-        assert!(!is_usable_after(true, Err(failure())));
-        assert!(is_usable_after(true, Ok(Some(1390))));
-        assert_eq!([(); 3].map(|()| is_usable_after(true, Err(failure()))), [true, true, false]);
+        assert_eq!([(); 3].map(|()| fail(&encryption, true)), [(true, true), (true, true), (false, false)]);
+    }
 
-        is_usable_after(false, Err(failure()));
+    #[test]
+    fn failed_setup_refuses_tasks_at_once_and_withdraws_the_key_later() {
+        let encryption = encryption();
+
+        assert_eq!([(); 3].map(|()| fail(&encryption, true)), [(false, true), (false, true), (false, false)]);
+    }
+
+    #[test]
+    fn failed_removal_refuses_no_task_and_is_retried() {
+        let encryption = encryption();
+        for _ in 0..FAILURES_MAX {
+            fail(&encryption, true);
+        }
+
+        assert_eq!(fail(&encryption, false), (true, true));
         assert!(!encryption.is_off());
-        assert!(is_usable_after(false, Ok(None)) && encryption.is_off());
+
+        encryption.record(false, Ok(None)).unwrap();
+        assert!(encryption.is_off());
     }
 
     #[test]
