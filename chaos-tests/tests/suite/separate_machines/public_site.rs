@@ -345,8 +345,13 @@ fn sites_keep_their_address_their_key_and_their_listener() {
 
     master.run("shown=$(barque certificate show shop.example.com); ! grep 'used by' <<<$shown");
 
-    master.run("barque compose down");
-    master.wait_until("certificates=$(barque certificate ls); ! grep absent <<<$certificates");
+    site.run_python("default_certificate.py", &["import", "absent.example.com"]);
+    let output = compose_up(&["absent.example.com"]).unwrap_or_else(|failure| failure.to_string());
+    assert!(output.contains("absent.example.com does not lead to this installation"), "{output}");
+    site.run_python("default_certificate.py", &["check", "absent.example.com"]);
+
+    master.run("barque certificate ls | grep 'absent.*PENDING'; barque compose down");
+    master.wait_until("certificates=$(barque certificate ls); ! grep 'absent.*PENDING' <<<$certificates");
 }
 
 /// Waits until the only certificate's request satisfies `condition`, and returns it.

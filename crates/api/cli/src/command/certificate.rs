@@ -141,15 +141,19 @@ async fn of_sites(invoker: &Invoker, domains: &BTreeSet<&String>) -> Result<Vec<
     summaries.sort_by_key(|summary| summary["Status"] != "ISSUED");
 
     for summary in summaries.into_iter().filter(|summary| domains.contains(&text(&summary["DomainName"]))) {
-        let input = json!({"CertificateArn": summary["CertificateArn"]});
-        let tags = invoker.call("acm:ListTagsForCertificate", input).await?;
         let is_repeated = found.iter().any(|other| other["DomainName"] == summary["DomainName"]);
 
-        if !is_repeated && items(&tags["Tags"]).any(|tag| tag["Key"] == SITE_TAG) {
+        if !is_repeated && has_site_tag(invoker, &text(&summary["CertificateArn"])).await? {
             found.push(summary);
         }
     }
     Ok(found)
+}
+
+/// Returns whether a certificate has [`SITE_TAG`].
+pub(super) async fn has_site_tag(invoker: &Invoker, arn: &str) -> Result<bool, Error> {
+    let tags = invoker.call("acm:ListTagsForCertificate", json!({"CertificateArn": arn})).await?;
+    Ok(items(&tags["Tags"]).any(|tag| tag["Key"] == SITE_TAG))
 }
 
 /// The certificates of the domains of a load balancer.

@@ -110,9 +110,7 @@ impl Sites {
         // A pending certificate cannot replace the default one, and a listener without a remaining domain or an issued
         // certificate for one serves no one.
         let has_domain = self.routes().any(|old| old.domains.iter().any(|domain| domains.contains(domain)));
-        let is_wanted_default =
-            |it: &Value| it["IsDefault"] == true && certificates.contains(&text(&it["CertificateArn"]));
-        let has_certificate = has_issued || self.certificates.iter().any(is_wanted_default);
+        let has_certificate = has_issued || self.has_usable_default(invoker, &certificates).await?;
         if !has_domain || !has_certificate {
             // A domain that is refused must not cost the site its listener.
             if let Some(listener) = self.listeners.get(&HTTPS_PORT.into()) {
@@ -143,8 +141,18 @@ impl Sites {
 
         // New rules come first, so that a remaining domain always has one, and a refusal changes nothing else.
         self.add_rules(&listener, routes, change).await?;
-        self.put_certificates(&listener, &certificates, change).await?;
+        self.put_certificates(&listener, &certificates, has_issued, change).await?;
         self.delete_rules(routes, change).await
+    }
+
+    /// Returns whether the default certificate is among `wanted`, or is one that an operator has supplied.
+    async fn has_usable_default(&self, invoker: &Invoker, wanted: &[String]) -> Result<bool, Error> {
+        let Some(default) = self.certificates.iter().find(|it| it["IsDefault"] == true) else {
+            return Ok(false);
+        };
+
+        let arn = text(&default["CertificateArn"]);
+        Ok(wanted.contains(&arn) || !certificate::has_site_tag(invoker, &arn).await?)
     }
 
     async fn ensure_listener(
@@ -164,11 +172,12 @@ impl Sites {
         Ok(text(&created["Listeners"][0]["ListenerArn"]))
     }
 
-    /// Gives the listener exactly the certificates `wanted`, of which the first can be its default.
+    /// Gives the listener the certificates `wanted`. The first replaces an unwanted default if it has been issued.
     async fn put_certificates(
         &self,
         listener: &str,
         wanted: &[String],
+        has_issued: bool,
         change: &impl AsyncFn(String, &str, Value) -> Result<Value, Error>,
     ) -> Result<(), Error> {
         let update = async |operation, arn: &str| {
@@ -180,7 +189,7 @@ impl Sites {
             self.certificates.iter().partition(|it| it["IsDefault"] == true);
 
         let mut default = default.first().map_or_else(|| wanted[0].clone(), |certificate| arn(certificate));
-        if !wanted.contains(&default) {
+        if has_issued && !wanted.contains(&default) {
             default.clone_from(&wanted[0]);
             update("ModifyListener", &default).await?;
         }
