@@ -12,8 +12,8 @@ sys.path.insert(0, proto_dir)
 messages, services = grpc.protos_and_services("barque/control/v1/control.proto")
 types = grpc.protos("barque/types/v1/types.proto")
 channel = grpc.insecure_channel(address)
-definitions, tasks = services.TaskDefinitionsStub(channel), services.TasksStub(channel)
-watches, clusters = services.WatchesStub(channel), services.ClustersStub(channel)
+definitions, tasks = services.TaskDefinitionServiceStub(channel), services.TaskServiceStub(channel)
+watches, clusters = services.WatchServiceStub(channel), services.ClusterServiceStub(channel)
 
 
 def index_of(call):

@@ -3,13 +3,13 @@
 use crate::Installation;
 use crate::wait::{self, TIMEOUT};
 use barque_identity::{Credentials, Security};
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
-use barque_proto::control::v1::watches_client::WatchesClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
+use barque_proto::control::v1::watch_service_client::WatchServiceClient;
 use barque_proto::control::v1::{
     GetServiceRequest, GetStatusRequest, GetStatusResponse, GetTaskRequest, InstanceView,
     ListInstancesRequest, ListTasksRequest, ServiceView, TaskView,
@@ -79,44 +79,44 @@ impl Api {
 
     /// Returns a client for clusters.
     #[must_use]
-    pub fn clusters(&self) -> ClustersClient<Channel> {
-        ClustersClient::new(self.channel.clone())
+    pub fn clusters(&self) -> ClusterServiceClient<Channel> {
+        ClusterServiceClient::new(self.channel.clone())
     }
 
     /// Returns a client for container instances.
     #[must_use]
-    pub fn instances(&self) -> InstancesClient<Channel> {
-        InstancesClient::new(self.channel.clone())
+    pub fn instances(&self) -> InstanceServiceClient<Channel> {
+        InstanceServiceClient::new(self.channel.clone())
     }
 
     /// Returns a client for task definitions.
     #[must_use]
-    pub fn task_definitions(&self) -> TaskDefinitionsClient<Channel> {
-        TaskDefinitionsClient::new(self.channel.clone())
+    pub fn task_definitions(&self) -> TaskDefinitionServiceClient<Channel> {
+        TaskDefinitionServiceClient::new(self.channel.clone())
     }
 
     /// Returns a client for tasks.
     #[must_use]
-    pub fn tasks(&self) -> TasksClient<Channel> {
-        TasksClient::new(self.channel.clone())
+    pub fn tasks(&self) -> TaskServiceClient<Channel> {
+        TaskServiceClient::new(self.channel.clone())
     }
 
     /// Returns a client for services.
     #[must_use]
-    pub fn services(&self) -> ServicesClient<Channel> {
-        ServicesClient::new(self.channel.clone())
+    pub fn services(&self) -> ServiceServiceClient<Channel> {
+        ServiceServiceClient::new(self.channel.clone())
     }
 
     /// Returns a client for masters.
     #[must_use]
-    pub fn masters(&self) -> MastersClient<Channel> {
-        MastersClient::new(self.channel.clone())
+    pub fn masters(&self) -> MasterServiceClient<Channel> {
+        MasterServiceClient::new(self.channel.clone())
     }
 
     /// Returns a client for watching state changes.
     #[must_use]
-    pub fn watches(&self) -> WatchesClient<Channel> {
-        WatchesClient::new(self.channel.clone())
+    pub fn watches(&self) -> WatchServiceClient<Channel> {
+        WatchServiceClient::new(self.channel.clone())
     }
 
     /// Returns the underlying channel.

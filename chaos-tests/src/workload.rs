@@ -4,7 +4,7 @@ use crate::api::Api;
 use crate::wait::{self, TIMEOUT};
 use crate::{Installation, Runtime, command_line, image};
 use anyhow::{Context, anyhow};
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use barque_proto::control::v1::{
     CreateServiceRequest, InvokeRequest, RegisterTaskDefinitionRequest, StartTaskRequest, TaskView,
     UpdateServiceRequest,
@@ -60,7 +60,7 @@ pub fn definition(image: &str, family: &str, command: &[&str]) -> TaskDefinition
 /// Panics if the operation fails.
 pub async fn invoke(api: &Api, action: &str, input: Value) -> Value {
     let request = InvokeRequest { action: action.into(), input_json: input.to_string() };
-    let response = ResourcesClient::new(api.channel()).invoke(request).await;
+    let response = ResourceServiceClient::new(api.channel()).invoke(request).await;
     let response = response.unwrap_or_else(|status| panic!("{action}: {status}"));
     serde_json::from_str(&response.get_ref().output_json).expect("the output should be JSON")
 }

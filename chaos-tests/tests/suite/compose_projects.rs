@@ -1,7 +1,7 @@
 //! Tests `barque compose`: the example with real containers, and updates with simulated ones.
 
 use barque_proto::control::v1::CreateVolumeRequest;
-use barque_proto::control::v1::machines_client::MachinesClient;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
 use chaos_tests::agent::Agent;
 use chaos_tests::api::Api;
 use chaos_tests::command_line::{self, text};
@@ -152,7 +152,7 @@ async fn up_adopts_the_volumes_that_instances_have() {
         Installation::start(Options { masters: 1, agents: 2, ..Options::new(Runtime::Oci) }).await;
     workload::load_image(&installation);
 
-    let mut machines = MachinesClient::new(Api::first(&installation).channel());
+    let mut machines = MachineServiceClient::new(Api::first(&installation).channel());
     for (name, instance) in [("one", "agent-1"), ("two", "agent-2")] {
         let request = CreateVolumeRequest {
             cluster: "default".into(),

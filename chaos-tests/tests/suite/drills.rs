@@ -1,8 +1,8 @@
 //! Tests `barque drill` and `barque support-bundle` against real processes.
 
-use barque_proto::control::v1::alarms_client::AlarmsClient;
+use barque_proto::control::v1::alarm_service_client::AlarmServiceClient;
 use barque_proto::control::v1::drill::Kind;
-use barque_proto::control::v1::drills_client::DrillsClient;
+use barque_proto::control::v1::drill_service_client::DrillServiceClient;
 use barque_proto::control::v1::{Drill, ListAlarmsRequest, RunDrillRequest, RunDrillResponse};
 use chaos_tests::api::{self, Api};
 use chaos_tests::master::Master;
@@ -50,7 +50,7 @@ impl RunningDrill {
         assert_eq!([&report["lost_writes"], &report["stale_reads"]], [0, 0], "{report}");
         assert_eq!(report["problems"], json!([]), "{report}");
         assert!(report["acknowledged_writes"].as_u64() > Some(0), "{report}");
-        let mut alarms = AlarmsClient::new(Api::first(installation).channel());
+        let mut alarms = AlarmServiceClient::new(Api::first(installation).channel());
         assert_eq!(alarms.list_alarms(ListAlarmsRequest::default()).await.unwrap().into_inner().alarms, []);
         report
     }
@@ -66,7 +66,8 @@ impl Drop for RunningDrill {
 /// Starts a drill without the checks of the CLI.
 async fn start_directly(api: &Api, kind: Kind, target: &str) -> Result<Streaming<RunDrillResponse>, Status> {
     let drill = Drill { kind: kind.into(), target: target.into(), cluster: String::new(), duration_s: 60 };
-    let started = DrillsClient::new(api.channel()).run_drill(RunDrillRequest { drill: Some(drill) }).await;
+    let started =
+        DrillServiceClient::new(api.channel()).run_drill(RunDrillRequest { drill: Some(drill) }).await;
     started.map(tonic::Response::into_inner)
 }
 

@@ -3,7 +3,7 @@
 
 mod table;
 
-use barque_proto::control::v1::tags_client::TagsClient;
+use barque_proto::control::v1::tag_service_client::TagServiceClient;
 use barque_proto::control::v1::{ChangeTagsRequest, RegisterTaskDefinitionRequest, RunTaskRequest};
 use barque_proto::types::v1::{
     ContainerDefinition, FirelensConfiguration, HealthCheck, LogConfiguration, MountPoint, Tag,
@@ -152,7 +152,7 @@ async fn check_task(installation: &Installation, api: &Api, task: &str, facts: &
     for arn in [arn, file["ContainerInstanceARN"].as_str().unwrap()] {
         let set = vec![Tag { key: "set".into(), value: "later".into() }];
         let request = ChangeTagsRequest { arn: arn.into(), set, removed: Vec::new() };
-        TagsClient::new(api.channel()).change_tags(request).await.unwrap();
+        TagServiceClient::new(api.channel()).change_tags(request).await.unwrap();
     }
     let routes: Vec<_> = table.routes.iter().filter(|route| route.applies(facts)).collect();
     let urls: Vec<_> = routes.iter().map(|route| format!("{base}{}", route.get)).collect();

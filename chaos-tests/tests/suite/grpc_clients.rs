@@ -158,9 +158,12 @@ async fn grpcurl_uses_reflection() {
     let output = shell.args(["-ec", &block["sh\n".len()..]]).output_with_timeout().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));
-    for expected in
-        ["barque.control.v1.Watches\n", "rpc RunTask", "\"SERVING\"", &format!("\"leader\": \"{leader}\"")]
-    {
+    for expected in [
+        "barque.control.v1.WatchService\n",
+        "rpc RunTask",
+        "\"SERVING\"",
+        &format!("\"leader\": \"{leader}\""),
+    ] {
         assert!(printed.contains(expected), "{expected} is missing from:\n{printed}");
     }
 }

@@ -223,7 +223,7 @@ async fn client_input_does_not_become_label_values() {
     aws(&file, endpoint, "DescribeServices", r#"{"cluster":"evil","services":["evil"]}"#, &[]);
     aws(&file, endpoint, "Evil", "{}", &[]);
     curl(&["-H", "x-amz-target: Evil.Evil", "--data", "{}", &format!("{endpoint}/evil")]);
-    for path in ["barque.control.v1.Tasks/Evil", "evil.Evil/RunTask", "evil"] {
+    for path in ["barque.control.v1.TaskService/Evil", "evil.Evil/RunTask", "evil"] {
         let url = format!("{grpc}/{path}");
         curl(&["--http2-prior-knowledge", "-H", "content-type: application/grpc", "--data", "", &url]);
     }

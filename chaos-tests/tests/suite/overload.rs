@@ -1,7 +1,7 @@
 //! Tests load far above the API rate limits, and a host whose processors are overloaded.
 
-use barque_proto::control::v1::policies_client::PoliciesClient;
-use barque_proto::control::v1::users_client::UsersClient;
+use barque_proto::control::v1::policy_service_client::PolicyServiceClient;
+use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     ChangeUserPoliciesRequest, CreateAccessKeyRequest, CreateAccessKeyResponse, CreateUserRequest,
     ListClustersRequest, PutPolicyRequest,
@@ -64,10 +64,10 @@ async fn generate_load(
 async fn create_limited_user(api: &Api) -> CreateAccessKeyResponse {
     let document =
         r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"ecs:*","Resource":"*"}]}"#;
-    let mut users = UsersClient::new(api.channel());
+    let mut users = UserServiceClient::new(api.channel());
     users.create_user(CreateUserRequest { name: "eager".into(), tags: Vec::new() }).await.unwrap();
     let policy = PutPolicyRequest { name: "ecs".into(), document: document.into() };
-    PoliciesClient::new(api.channel()).put_policy(policy).await.unwrap();
+    PolicyServiceClient::new(api.channel()).put_policy(policy).await.unwrap();
     let attached = vec!["ecs".to_owned()];
     let change = ChangeUserPoliciesRequest { user: "eager".into(), attached, detached: Vec::new() };
     users.change_user_policies(change).await.unwrap();

@@ -125,7 +125,7 @@ async fn exports_spans_from_api_to_agent() {
         // Without a `traceparent`, there is one trace, whose ID is the request ID.
         let (run, task) = run_task(api, None).await;
         let trace = run.replace('-', "");
-        let root = span(&receiver, &run, &trace, "Tasks/RunTask").await;
+        let root = span(&receiver, &run, &trace, "TaskService/RunTask").await;
         assert_eq!((root.parent.as_str(), &root.attributes["service.instance.id"]), ("", &master.name));
         assert_eq!(span(&receiver, &run, &trace, "raft commit").await.parent, root.id);
         let start = span(&receiver, &run, &trace, "start task").await;

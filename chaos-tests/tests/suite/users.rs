@@ -29,7 +29,7 @@ pub(crate) fn create_user(installation: &Installation, name: &str, action: &str)
     (values.next().unwrap(), values.next().unwrap())
 }
 
-/// `barque role` and `barque secret` use `Resources.Invoke`, which has no rule of its own.
+/// `barque role` and `barque secret` use `ResourceService.Invoke`, which has no rule of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn policies_restrict_aws_operations_of_operator() {
     let installation =

@@ -46,7 +46,7 @@ def field(number, payload):
 
 def grpc_writer(_installation, master):
     channel = grpc.insecure_channel(master["grpc"].removeprefix("http://"))
-    call = channel.unary_unary("/barque.control.v1.Tags/ChangeTags")
+    call = channel.unary_unary("/barque.control.v1.TagService/ChangeTags")
     return lambda value: call(field(1, CLUSTER.encode()) + field(2, field(1, b"value") + field(2, value.encode())))
 
 

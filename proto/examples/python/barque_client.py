@@ -96,7 +96,7 @@ class Client:
         the current state and start a new watch.
         """
         while True:
-            stream = services.WatchesStub(self.channel()).Watch(messages.WatchRequest(after_index=index, cluster=cluster))
+            stream = services.WatchServiceStub(self.channel()).Watch(messages.WatchRequest(after_index=index, cluster=cluster))
             log(f"watching after index {index}")
             try:
                 for response in stream:

@@ -14,7 +14,7 @@ CLUSTER = "default"
 def follow(client, task_id):
     """Yields the task, and then its value after each change."""
     while True:
-        read, index = client.retry(services.TasksStub, "GetTask", messages.GetTaskRequest(cluster=CLUSTER, task=task_id))
+        read, index = client.retry(services.TaskServiceStub, "GetTask", messages.GetTaskRequest(cluster=CLUSTER, task=task_id))
         yield read.task.task
         for changes in client.watch(index, CLUSTER):
             yield from (change.task for change in changes if change.task.id == task_id)
@@ -24,7 +24,7 @@ def main(task_definition):
     client = Client()
     # With a client token, a repeated call returns the same task instead of starting another one.
     request = messages.RunTaskRequest(cluster=CLUSTER, task_definition=task_definition, client_token=uuid.uuid4().hex)
-    run, _ = client.retry(services.TasksStub, "RunTask", request)
+    run, _ = client.retry(services.TaskServiceStub, "RunTask", request)
     if not run.tasks:
         sys.exit(f"failed to place the task: {run.failures}")
     printed = None

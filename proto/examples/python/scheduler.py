@@ -46,10 +46,10 @@ class Scheduler:
     def list(self):
         """Replaces the cache, and returns the index of the first page, from which a watch misses nothing."""
         request = messages.ListInstancesRequest(cluster=CLUSTER, status="ACTIVE")
-        pages = list(self.pages(services.InstancesStub, "ListInstances", request))
+        pages = list(self.pages(services.InstanceServiceStub, "ListInstances", request))
         self.instances = {view.instance.id for page, _ in pages for view in page.instances if view.instance.connected}
         request = messages.ListTasksRequest(cluster=CLUSTER, started_by=self.name)
-        views = [view for page, _ in self.pages(services.TasksStub, "ListTasks", request) for view in page.tasks]
+        views = [view for page, _ in self.pages(services.TaskServiceStub, "ListTasks", request) for view in page.tasks]
         self.tasks = {view.task.id: view.task.instance for view in views}
         return pages[0][1]
 
@@ -65,7 +65,7 @@ class Scheduler:
             self.tasks.pop(change.id, None)
 
     def reconcile(self):
-        stub = services.TasksStub(self.client.channel())
+        stub = services.TaskServiceStub(self.client.channel())
         candidates = set(self.instances)
         while len(self.tasks) < self.count and candidates:
             load = collections.Counter(self.tasks.values())

@@ -20,7 +20,7 @@ const ATTACKER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const RESPONSE_DEADLINE: Duration = Duration::from_secs(8);
 /// Number of idle connections.
 const IDLE_CONNECTIONS: usize = 3000;
-const METHOD_PATH: &str = "/barque.control.v1.Clusters/ListClusters";
+const METHOD_PATH: &str = "/barque.control.v1.ClusterService/ListClusters";
 
 /// The leader under attack.
 struct Target {

@@ -117,13 +117,13 @@ fn extreme_value(field: &FieldDescriptor, depth: usize, text: &str) -> Option<Va
 /// A method that a master serves.
 #[derive(Debug)]
 pub(super) struct Method {
-    /// Full path, such as `/barque.control.v1.Tasks/RunTask`.
+    /// Full path, such as `/barque.control.v1.TaskService/RunTask`.
     pub(super) path: String,
     pub(super) input: MessageDescriptor,
 }
 
 impl Method {
-    /// Returns the path without the package, such as `Tasks/RunTask`.
+    /// Returns the path without the package, such as `TaskService/RunTask`.
     pub(super) fn short_name(&self) -> &str {
         self.path.rsplit_once('.').unwrap().1
     }
@@ -196,7 +196,7 @@ async fn every_grpc_method_rejects_malformed_messages() {
         }
     }
     let unknown =
-        call(&api, "/barque.control.v1.Tasks/Nothing", Vec::new(), SHORT_TIMEOUT).await.unwrap_err();
+        call(&api, "/barque.control.v1.TaskService/Nothing", Vec::new(), SHORT_TIMEOUT).await.unwrap_err();
     assert_eq!(unknown.code(), Code::Unimplemented);
     assert_eq!(fixture.state().await, state, "nothing was applied");
     fixture.assert_healthy().await;

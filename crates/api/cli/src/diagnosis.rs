@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::output::short;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{LogsRequest, TaskView};
 use barque_proto::types::v1::Task;
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn append(text: &mut String, channel: &Channel, tasks: Vec<TaskView>) -> R
 
     let request =
         LogsRequest { cluster: task.cluster, task: task.id, tail: LOG_LINES, ..LogsRequest::default() };
-    let mut lines = TasksClient::new(channel.clone()).logs(request).await?.into_inner();
+    let mut lines = TaskServiceClient::new(channel.clone()).logs(request).await?.into_inner();
     while let Some(response) = lines.message().await? {
         let line = response.line.unwrap_or_default();
         *text += &format!("\n  {} | {}", line.container, String::from_utf8_lossy(&line.line));

@@ -3,7 +3,7 @@
 use crate::connection::host;
 use crate::context::{Context, Contexts, user_file};
 use barque_proto::control::v1::GetStatusRequest;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use std::time::Duration;
 use tonic::transport::Channel;
 
@@ -42,7 +42,7 @@ pub(crate) async fn refresh(used: &Context, channel: Channel) -> Option<()> {
     // Masters without TLS are on loopback.
     let is_used = |context: &Context| context == used && context.identity.is_some();
     Contexts::load(&path).ok()?.contexts.into_values().find(is_used)?;
-    let mut client = MastersClient::new(channel);
+    let mut client = MasterServiceClient::new(channel);
     let status = tokio::time::timeout(DISCOVERY_TIMEOUT, client.get_status(GetStatusRequest { stale: true }));
     let masters = status.await.ok()?.ok()?.into_inner().masters;
     // Another command may have changed the file during the call.

@@ -1,16 +1,16 @@
-//! Calls operations of AWS services through `Resources.Invoke`.
+//! Calls operations of AWS services through `ResourceService.Invoke`.
 
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, print};
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use barque_proto::control::v1::{GetResourceRequest, InvokeRequest};
 use serde_json::Value;
 use tonic::transport::Channel;
 
 /// A client whose inputs and outputs are the JSON documents of the AWS API.
 #[derive(Debug, Clone)]
-pub(crate) struct Invoker(ResourcesClient<Channel>);
+pub(crate) struct Invoker(ResourceServiceClient<Channel>);
 
 impl Invoker {
     pub(crate) async fn connect(target: &Target) -> Result<Self, Error> {
@@ -18,7 +18,7 @@ impl Invoker {
     }
 
     pub(crate) fn new(channel: Channel) -> Self {
-        Self(ResourcesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
+        Self(ResourceServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
 
     /// Runs an action, such as `iam:GetRole`.

@@ -1,8 +1,8 @@
 //! Selects the instances that a command applies to.
 
 use crate::error::Error;
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::instances_client::InstancesClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{
     GetInstanceRequest, InstanceView, ListClustersRequest, ListInstancesRequest,
 };
@@ -46,7 +46,7 @@ impl Selection {
     }
 
     async fn fetch_named(&self, channel: Channel) -> Result<Vec<InstanceView>, Error> {
-        let mut client = InstancesClient::new(channel);
+        let mut client = InstanceServiceClient::new(channel);
         let mut found = Vec::new();
         for instance in &self.instances {
             let request = GetInstanceRequest {
@@ -62,7 +62,7 @@ impl Selection {
 
 /// Returns the names of the clusters that have instances.
 pub(crate) async fn clusters_with_instances(channel: Channel) -> Result<Vec<String>, Error> {
-    let mut client = ClustersClient::new(channel);
+    let mut client = ClusterServiceClient::new(channel);
     let mut request = ListClustersRequest::default();
     let mut names = Vec::new();
 
@@ -80,7 +80,7 @@ pub(crate) async fn clusters_with_instances(channel: Channel) -> Result<Vec<Stri
 
 /// Lists all instances of a cluster that match the filter.
 pub(crate) async fn all(channel: Channel, cluster: &str, filter: &str) -> Result<Vec<InstanceView>, Error> {
-    let mut client = InstancesClient::new(channel);
+    let mut client = InstanceServiceClient::new(channel);
     let mut found = Vec::new();
     let mut page_token = String::new();
     loop {

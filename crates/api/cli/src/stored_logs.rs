@@ -2,7 +2,7 @@
 
 use barque_model::Arn;
 use barque_proto::control::v1::ListClustersRequest;
-use barque_proto::control::v1::clusters_client::ClustersClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::types::v1::LogConfiguration;
 use tonic::transport::Channel;
 
@@ -12,7 +12,7 @@ const REGION_DEFAULT: &str = "us-east-1";
 /// Returns a configuration that stores a container's log in the group `/ecs/FAMILY`, as the ECS console's does.
 pub async fn log_configuration(channel: Channel, family: &str) -> LogConfiguration {
     let request = ListClustersRequest { page_size: 1, stale: true, ..ListClustersRequest::default() };
-    let clusters = ClustersClient::new(channel).list_clusters(request).await;
+    let clusters = ClusterServiceClient::new(channel).list_clusters(request).await;
     let clusters = clusters.map(|response| response.into_inner().clusters).unwrap_or_default();
     let region = clusters
         .first()

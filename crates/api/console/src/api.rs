@@ -73,18 +73,18 @@ macro_rules! clients {
 
 impl Api {
     clients! {
-        audit: audit_client::AuditClient,
-        clusters: clusters_client::ClustersClient,
-        console: console_client::ConsoleClient,
-        instances: instances_client::InstancesClient,
-        masters: masters_client::MastersClient,
-        placements: placements_client::PlacementsClient,
-        resources: resources_client::ResourcesClient,
-        services: services_client::ServicesClient,
-        summaries: summaries_client::SummariesClient,
-        task_definitions: task_definitions_client::TaskDefinitionsClient,
-        tasks: tasks_client::TasksClient,
-        watches: watches_client::WatchesClient,
+        audit: audit_service_client::AuditServiceClient,
+        clusters: cluster_service_client::ClusterServiceClient,
+        console: console_service_client::ConsoleServiceClient,
+        instances: instance_service_client::InstanceServiceClient,
+        masters: master_service_client::MasterServiceClient,
+        placements: placement_service_client::PlacementServiceClient,
+        resources: resource_service_client::ResourceServiceClient,
+        services: service_service_client::ServiceServiceClient,
+        summaries: summary_service_client::SummaryServiceClient,
+        task_definitions: task_definition_service_client::TaskDefinitionServiceClient,
+        tasks: task_service_client::TaskServiceClient,
+        watches: watch_service_client::WatchServiceClient,
     }
 
     /// Calls an AWS operation such as `ssm:GetParameter`. Input and output are in awsJson form.

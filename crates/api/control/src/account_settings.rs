@@ -2,7 +2,7 @@ use barque_model::AccountSettingName;
 use barque_model_codec::ToProto;
 use barque_operations::account_setting::AccountSettingFilter;
 use barque_operations::{Consistency, Page};
-use barque_proto::control::v1::account_settings_server::AccountSettings;
+use barque_proto::control::v1::account_setting_service_server::AccountSettingService;
 use barque_proto::control::v1::{
     ListAccountSettingsRequest, ListAccountSettingsResponse, SetAccountSettingRequest,
     SetAccountSettingResponse,
@@ -14,7 +14,7 @@ use crate::error::status;
 use crate::input::{non_empty_owned, parse_enum, required};
 
 #[tonic::async_trait]
-impl AccountSettings for Api {
+impl AccountSettingService for Api {
     async fn list_account_settings(
         &self,
         request: Request<ListAccountSettingsRequest>,

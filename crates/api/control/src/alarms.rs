@@ -1,6 +1,6 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
-use barque_proto::control::v1::alarms_server::Alarms;
+use barque_proto::control::v1::alarm_service_server::AlarmService;
 use barque_proto::control::v1::{ListAlarmsRequest, ListAlarmsResponse};
 use tonic::{Request, Response, Status};
 
@@ -8,7 +8,7 @@ use crate::call::{Api, page_by_name};
 use crate::error::status;
 
 #[tonic::async_trait]
-impl Alarms for Api {
+impl AlarmService for Api {
     async fn list_alarms(
         &self,
         request: Request<ListAlarmsRequest>,

@@ -1,7 +1,7 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::access::Permission;
-use barque_proto::control::v1::audit_server::Audit;
+use barque_proto::control::v1::audit_service_server::AuditService;
 use barque_proto::control::v1::{ListCallsRequest, ListCallsResponse};
 use tonic::{Request, Response, Status};
 
@@ -9,7 +9,7 @@ use crate::call::{Api, PAGE_ITEMS};
 use crate::error::status;
 
 #[tonic::async_trait]
-impl Audit for Api {
+impl AuditService for Api {
     async fn list_calls(
         &self,
         request: Request<ListCallsRequest>,

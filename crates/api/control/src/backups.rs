@@ -1,5 +1,5 @@
 use barque_backup::StoredBackup;
-use barque_proto::control::v1::backups_server::Backups;
+use barque_proto::control::v1::backup_service_server::BackupService;
 use barque_proto::control::v1::{
     Backup, CreateBackupRequest, CreateBackupResponse, ListBackupsRequest, ListBackupsResponse,
 };
@@ -9,7 +9,7 @@ use crate::call::Api;
 use crate::error::status;
 
 #[tonic::async_trait]
-impl Backups for Api {
+impl BackupService for Api {
     async fn create_backup(
         &self,
         _: Request<CreateBackupRequest>,

@@ -1,6 +1,6 @@
 use barque_model::capacity_provider::ProviderSettings;
 use barque_operations::Consistency;
-use barque_proto::control::v1::capacity_providers_server::CapacityProviders;
+use barque_proto::control::v1::capacity_provider_service_server::CapacityProviderService;
 use barque_proto::control::v1::{
     CreateCapacityProviderRequest, CreateCapacityProviderResponse, DeleteCapacityProviderRequest,
     DeleteCapacityProviderResponse, ListCapacityProvidersRequest, ListCapacityProvidersResponse,
@@ -14,7 +14,7 @@ use crate::input::{non_empty, required, tags, value};
 use crate::view;
 
 #[tonic::async_trait]
-impl CapacityProviders for Api {
+impl CapacityProviderService for Api {
     async fn create_capacity_provider(
         &self,
         request: Request<CreateCapacityProviderRequest>,

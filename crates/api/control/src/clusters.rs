@@ -1,7 +1,7 @@
 use barque_model::{ContainerInsights, Verbatim};
 use barque_operations::cluster::ClusterUpdate;
 use barque_operations::{Consistency, ErrorKind};
-use barque_proto::control::v1::clusters_server::Clusters;
+use barque_proto::control::v1::cluster_service_server::ClusterService;
 use barque_proto::control::v1::{
     CreateClusterRequest, CreateClusterResponse, DeleteClusterRequest, DeleteClusterResponse,
     GetClusterRequest, GetClusterResponse, GetUsageRequest, GetUsageResponse, ListClustersRequest,
@@ -15,7 +15,7 @@ use crate::input::{non_empty, parse_enum, required, tags, value};
 use crate::{listed, view};
 
 #[tonic::async_trait]
-impl Clusters for Api {
+impl ClusterService for Api {
     async fn create_cluster(
         &self,
         request: Request<CreateClusterRequest>,

@@ -11,7 +11,7 @@ use barque_identity::Peer;
 use barque_model::Timestamp;
 use barque_operations::access::Requester;
 use barque_operations::{Caller, Consistency, OperationError, Operations};
-use barque_proto::control::v1::console_server::Console;
+use barque_proto::control::v1::console_service_server::ConsoleService;
 use barque_proto::control::v1::{GetSigninTokenRequest, GetSigninTokenResponse};
 use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use sha2::{Digest, Sha256};
@@ -66,7 +66,7 @@ impl Grant {
 }
 
 #[tonic::async_trait]
-impl Console for Api {
+impl ConsoleService for Api {
     async fn get_signin_token(
         &self,
         request: Request<GetSigninTokenRequest>,

@@ -1,6 +1,6 @@
 use barque_operations::drill::{self as operation, DrillKind};
 use barque_proto::control::v1::drill::Kind;
-use barque_proto::control::v1::drills_server::Drills;
+use barque_proto::control::v1::drill_service_server::DrillService;
 use barque_proto::control::v1::{
     Drill, DrillInstance, DrillPlan, PlanDrillRequest, PlanDrillResponse, RunDrillRequest, RunDrillResponse,
     WriteProbeRequest, WriteProbeResponse,
@@ -15,7 +15,7 @@ use crate::error::status;
 use crate::input::{invalid, non_empty};
 
 #[tonic::async_trait]
-impl Drills for Api {
+impl DrillService for Api {
     type RunDrillStream = BoxStream<'static, Result<RunDrillResponse, Status>>;
 
     async fn plan_drill(

@@ -34,7 +34,7 @@ const ELEMENTS_MAX: usize = 20_000;
 /// Size of the gRPC message prefix: a compression flag and a 4-byte length.
 pub(crate) const PREFIX_BYTES: usize = 5;
 /// The one RPC that the service kit's pipeline throttles, authorizes and audits, because its action is an input.
-const INVOKE_PATH: &str = "/barque.control.v1.Resources/Invoke";
+const INVOKE_PATH: &str = "/barque.control.v1.ResourceService/Invoke";
 
 /// The request extension with which a front end in this process, such as the web console, passes the caller that it
 /// has authenticated. Remote callers cannot set extensions.

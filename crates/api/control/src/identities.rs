@@ -1,6 +1,6 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
-use barque_proto::control::v1::identities_server::Identities;
+use barque_proto::control::v1::identity_service_server::IdentityService;
 use barque_proto::control::v1::{
     ListRevocationsRequest, ListRevocationsResponse, RevokeIdentityRequest, RevokeIdentityResponse,
 };
@@ -10,7 +10,7 @@ use crate::call::Api;
 use crate::error::status;
 
 #[tonic::async_trait]
-impl Identities for Api {
+impl IdentityService for Api {
     async fn revoke_identity(
         &self,
         request: Request<RevokeIdentityRequest>,

@@ -1,7 +1,7 @@
 use barque_model::{Attribute, InstanceStatus};
 use barque_operations::instance::InstanceFilter;
 use barque_operations::{Consistency, ErrorKind};
-use barque_proto::control::v1::instances_server::Instances;
+use barque_proto::control::v1::instance_service_server::InstanceService;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, ChangeAttributesResponse, DeregisterInstanceRequest, DeregisterInstanceResponse,
     GetInstanceProfileRequest, GetInstanceProfileResponse, GetInstanceRequest, GetInstanceResponse,
@@ -19,7 +19,7 @@ use crate::stream::pull::Pulls;
 use crate::{stream, view};
 
 #[tonic::async_trait]
-impl Instances for Api {
+impl InstanceService for Api {
     async fn get_instance(
         &self,
         request: Request<GetInstanceRequest>,

@@ -94,34 +94,34 @@ pub use intake::{Intake, IntakeLayer};
 pub use telemetry::{REQUEST_ID_KEY, Telemetry, TelemetryLayer};
 
 use barque_operations::Operations;
-use barque_proto::agent::v1::task_service_server::TaskServiceServer;
-use barque_proto::control::v1::account_settings_server::AccountSettingsServer;
-use barque_proto::control::v1::alarms_server::AlarmsServer;
-use barque_proto::control::v1::audit_server::AuditServer;
-use barque_proto::control::v1::backups_server::BackupsServer;
-use barque_proto::control::v1::capacity_providers_server::CapacityProvidersServer;
-use barque_proto::control::v1::clusters_server::ClustersServer;
-use barque_proto::control::v1::console_server::ConsoleServer;
-use barque_proto::control::v1::drills_server::DrillsServer;
-use barque_proto::control::v1::identities_server::IdentitiesServer;
-use barque_proto::control::v1::instances_server::InstancesServer;
-use barque_proto::control::v1::machines_server::MachinesServer;
-use barque_proto::control::v1::masters_server::MastersServer;
-use barque_proto::control::v1::networks_server::NetworksServer;
-use barque_proto::control::v1::placements_server::PlacementsServer;
-use barque_proto::control::v1::policies_server::PoliciesServer;
-use barque_proto::control::v1::resources_server::ResourcesServer;
-use barque_proto::control::v1::security_groups_server::SecurityGroupsServer;
-use barque_proto::control::v1::services_server::ServicesServer;
-use barque_proto::control::v1::summaries_server::SummariesServer;
-use barque_proto::control::v1::tags_server::TagsServer;
-use barque_proto::control::v1::task_definitions_server::TaskDefinitionsServer;
-use barque_proto::control::v1::task_sets_server::TaskSetsServer;
-use barque_proto::control::v1::tasks_server::TasksServer;
-use barque_proto::control::v1::users_server::UsersServer;
-use barque_proto::control::v1::volume_backups_server::VolumeBackupsServer;
-use barque_proto::control::v1::volumes_server::VolumesServer;
-use barque_proto::control::v1::watches_server::WatchesServer;
+use barque_proto::agent::v1::task_service_server::TaskServiceServer as AgentTaskServiceServer;
+use barque_proto::control::v1::account_setting_service_server::AccountSettingServiceServer;
+use barque_proto::control::v1::alarm_service_server::AlarmServiceServer;
+use barque_proto::control::v1::audit_service_server::AuditServiceServer;
+use barque_proto::control::v1::backup_service_server::BackupServiceServer;
+use barque_proto::control::v1::capacity_provider_service_server::CapacityProviderServiceServer;
+use barque_proto::control::v1::cluster_service_server::ClusterServiceServer;
+use barque_proto::control::v1::console_service_server::ConsoleServiceServer;
+use barque_proto::control::v1::drill_service_server::DrillServiceServer;
+use barque_proto::control::v1::identity_service_server::IdentityServiceServer;
+use barque_proto::control::v1::instance_service_server::InstanceServiceServer;
+use barque_proto::control::v1::machine_service_server::MachineServiceServer;
+use barque_proto::control::v1::master_service_server::MasterServiceServer;
+use barque_proto::control::v1::network_service_server::NetworkServiceServer;
+use barque_proto::control::v1::placement_service_server::PlacementServiceServer;
+use barque_proto::control::v1::policy_service_server::PolicyServiceServer;
+use barque_proto::control::v1::resource_service_server::ResourceServiceServer;
+use barque_proto::control::v1::security_group_service_server::SecurityGroupServiceServer;
+use barque_proto::control::v1::service_service_server::ServiceServiceServer;
+use barque_proto::control::v1::summary_service_server::SummaryServiceServer;
+use barque_proto::control::v1::tag_service_server::TagServiceServer;
+use barque_proto::control::v1::task_definition_service_server::TaskDefinitionServiceServer;
+use barque_proto::control::v1::task_service_server::TaskServiceServer;
+use barque_proto::control::v1::task_set_service_server::TaskSetServiceServer;
+use barque_proto::control::v1::user_service_server::UserServiceServer;
+use barque_proto::control::v1::volume_backup_service_server::VolumeBackupServiceServer;
+use barque_proto::control::v1::volume_service_server::VolumeServiceServer;
+use barque_proto::control::v1::watch_service_server::WatchServiceServer;
 use barque_service_kit::{Catalog, Services};
 use tonic::service::Routes;
 
@@ -138,7 +138,7 @@ pub struct NodeIdentity {
 }
 
 /// Returns all services of the native API, including server reflection and health checking, to be served over
-/// HTTP/2. `catalog` has the kinds that the `Resources` service shows, and `services` run its `Invoke` calls.
+/// HTTP/2. `catalog` has the kinds that `ResourceService` shows, and `services` run its `Invoke` calls.
 #[must_use]
 pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog, services: Services) -> Routes {
     let health = health::service(operations.replica().clone());
@@ -152,34 +152,34 @@ pub fn routes(operations: Operations, node: NodeIdentity, catalog: Catalog, serv
             })
         };
     }
-    Routes::new(guarded!(ClustersServer))
-        .add_service(guarded!(InstancesServer))
-        .add_service(guarded!(MachinesServer))
-        .add_service(guarded!(VolumesServer))
-        .add_service(guarded!(CapacityProvidersServer))
-        .add_service(guarded!(TaskDefinitionsServer))
-        .add_service(guarded!(TasksServer))
-        .add_service(guarded!(ServicesServer))
-        .add_service(guarded!(TaskSetsServer))
-        .add_service(guarded!(AlarmsServer))
-        .add_service(guarded!(ResourcesServer))
-        .add_service(guarded!(PlacementsServer))
-        .add_service(guarded!(MastersServer))
-        .add_service(guarded!(WatchesServer))
-        .add_service(guarded!(TagsServer))
-        .add_service(guarded!(AccountSettingsServer))
-        .add_service(guarded!(NetworksServer))
-        .add_service(guarded!(SecurityGroupsServer))
-        .add_service(guarded!(UsersServer))
-        .add_service(guarded!(PoliciesServer))
-        .add_service(guarded!(IdentitiesServer))
-        .add_service(guarded!(AuditServer))
-        .add_service(guarded!(BackupsServer))
-        .add_service(guarded!(VolumeBackupsServer))
-        .add_service(guarded!(DrillsServer))
-        .add_service(guarded!(ConsoleServer))
-        .add_service(guarded!(SummariesServer))
-        .add_service(TaskServiceServer::new(api))
+    Routes::new(guarded!(ClusterServiceServer))
+        .add_service(guarded!(InstanceServiceServer))
+        .add_service(guarded!(MachineServiceServer))
+        .add_service(guarded!(VolumeServiceServer))
+        .add_service(guarded!(CapacityProviderServiceServer))
+        .add_service(guarded!(TaskDefinitionServiceServer))
+        .add_service(guarded!(TaskServiceServer))
+        .add_service(guarded!(ServiceServiceServer))
+        .add_service(guarded!(TaskSetServiceServer))
+        .add_service(guarded!(AlarmServiceServer))
+        .add_service(guarded!(ResourceServiceServer))
+        .add_service(guarded!(PlacementServiceServer))
+        .add_service(guarded!(MasterServiceServer))
+        .add_service(guarded!(WatchServiceServer))
+        .add_service(guarded!(TagServiceServer))
+        .add_service(guarded!(AccountSettingServiceServer))
+        .add_service(guarded!(NetworkServiceServer))
+        .add_service(guarded!(SecurityGroupServiceServer))
+        .add_service(guarded!(UserServiceServer))
+        .add_service(guarded!(PolicyServiceServer))
+        .add_service(guarded!(IdentityServiceServer))
+        .add_service(guarded!(AuditServiceServer))
+        .add_service(guarded!(BackupServiceServer))
+        .add_service(guarded!(VolumeBackupServiceServer))
+        .add_service(guarded!(DrillServiceServer))
+        .add_service(guarded!(ConsoleServiceServer))
+        .add_service(guarded!(SummaryServiceServer))
+        .add_service(AgentTaskServiceServer::new(api))
         .add_service(health)
         .add_service(reflection::service())
         .add_service(reflection::service_v1alpha())

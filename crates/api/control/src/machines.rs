@@ -1,4 +1,4 @@
-use barque_proto::control::v1::machines_server::Machines;
+use barque_proto::control::v1::machine_service_server::MachineService;
 use barque_proto::control::v1::{
     CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse, ListVolumesRequest,
     ListVolumesResponse, RunCommandRequest, UpdateAgentRequest, UpdateAgentResponse,
@@ -11,7 +11,7 @@ use crate::input::non_empty;
 use crate::stream::machine::{self, Commands};
 
 #[tonic::async_trait]
-impl Machines for Api {
+impl MachineService for Api {
     type RunCommandStream = Commands;
 
     async fn run_command(&self, request: Request<RunCommandRequest>) -> Result<Response<Commands>, Status> {

@@ -1,7 +1,7 @@
 use barque_operations::Consistency;
 use barque_operations::access::Permission;
 use barque_operations::master::{Overview, node_id_for};
-use barque_proto::control::v1::masters_server::Masters;
+use barque_proto::control::v1::master_service_server::MasterService;
 use barque_proto::control::v1::{
     AddLearnerRequest, AddLearnerResponse, GetStatusRequest, GetStatusResponse, ListReleasesRequest,
     ListReleasesResponse, Master, PromoteLearnerRequest, PromoteLearnerResponse, RaiseFeatureLevelRequest,
@@ -19,7 +19,7 @@ use crate::input::{invalid, non_empty, required};
 use crate::{stream, view};
 
 #[tonic::async_trait]
-impl Masters for Api {
+impl MasterService for Api {
     async fn get_status(
         &self,
         request: Request<GetStatusRequest>,

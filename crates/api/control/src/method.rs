@@ -32,7 +32,7 @@ static METHODS: LazyLock<HashMap<String, Method>> = LazyLock::new(|| {
 
 /// An RPC.
 pub(crate) struct Method {
-    /// The name in metrics and spans, such as `Tasks/RunTask`.
+    /// The name in metrics and spans, such as `TaskService/RunTask`.
     pub(crate) name: String,
     pub(crate) descriptor: MethodDescriptor,
     /// The actions of which a call has at least one.
@@ -45,7 +45,7 @@ pub(crate) struct Method {
     pub(crate) maskable: Option<Maskable>,
 }
 
-/// Returns the RPC with a path such as `/barque.control.v1.Tasks/RunTask`.
+/// Returns the RPC with a path such as `/barque.control.v1.TaskService/RunTask`.
 pub(crate) fn method(path: &str) -> Option<&'static Method> {
     METHODS.get(path)
 }

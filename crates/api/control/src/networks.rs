@@ -2,7 +2,7 @@ use barque_model::{Vpc, VpcId};
 use barque_operations::Consistency;
 use barque_operations::network::{NetworkView, SubnetView};
 use barque_proto::control::v1 as wire;
-use barque_proto::control::v1::networks_server::Networks;
+use barque_proto::control::v1::network_service_server::NetworkService;
 use barque_proto::control::v1::{
     GetNetworkRequest, GetNetworkResponse, SetNetworkEncryptionRequest, SetNetworkEncryptionResponse,
     SetNetworkRangeRequest, SetNetworkRangeResponse,
@@ -13,7 +13,7 @@ use crate::call::Api;
 use crate::error::status;
 
 #[tonic::async_trait]
-impl Networks for Api {
+impl NetworkService for Api {
     async fn get_network(
         &self,
         request: Request<GetNetworkRequest>,

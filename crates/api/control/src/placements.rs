@@ -1,7 +1,7 @@
 use barque_operations::Consistency;
 use barque_operations::placement::{InstanceEvaluation, PlacementPlan, PlanRequest, TaskMove};
 use barque_proto::control::v1 as wire;
-use barque_proto::control::v1::placements_server::Placements;
+use barque_proto::control::v1::placement_service_server::PlacementService;
 use barque_proto::control::v1::{
     PlacementFinding, PlanRebalancingRequest, PlanRebalancingResponse, PlanTasksRequest, PlanTasksResponse,
 };
@@ -20,7 +20,7 @@ const FINDINGS_MAX: usize = 1000;
 type Responses = BoxStream<'static, Result<PlanTasksResponse, Status>>;
 
 #[tonic::async_trait]
-impl Placements for Api {
+impl PlacementService for Api {
     type PlanTasksStream = Responses;
 
     async fn plan_tasks(&self, request: Request<PlanTasksRequest>) -> Result<Response<Responses>, Status> {

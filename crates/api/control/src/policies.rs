@@ -1,6 +1,6 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
-use barque_proto::control::v1::policies_server::Policies;
+use barque_proto::control::v1::policy_service_server::PolicyService;
 use barque_proto::control::v1::{
     DeletePolicyRequest, DeletePolicyResponse, GetPolicyRequest, GetPolicyResponse, ListPoliciesRequest,
     ListPoliciesResponse, PutPolicyRequest, PutPolicyResponse,
@@ -12,7 +12,7 @@ use crate::error::status;
 use crate::listed;
 
 #[tonic::async_trait]
-impl Policies for Api {
+impl PolicyService for Api {
     async fn put_policy(
         &self,
         request: Request<PutPolicyRequest>,

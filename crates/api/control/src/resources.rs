@@ -3,7 +3,7 @@
 use barque_model_codec::{ToProto, batch};
 use barque_operations::access::{Authorizer, Permission, Requester, ResourceType};
 use barque_operations::{Consistency, ErrorKind, OperationError};
-use barque_proto::control::v1::resources_server::Resources;
+use barque_proto::control::v1::resource_service_server::ResourceService;
 use barque_proto::control::v1::{
     DiscardResourceRequest, DiscardResourceResponse, GetResourceRequest, GetResourceResponse, InvokeRequest,
     InvokeResponse, ListResourceKindsRequest, ListResourceKindsResponse, ListResourcesRequest,
@@ -22,7 +22,7 @@ use crate::input::{invalid, non_empty};
 const INSPECT: &str = "barque:InspectResources";
 
 #[tonic::async_trait]
-impl Resources for Api {
+impl ResourceService for Api {
     async fn list_resource_kinds(
         &self,
         request: Request<ListResourceKindsRequest>,

@@ -2,7 +2,7 @@ use barque_model::security_group::{Direction, Traffic};
 use barque_model_codec::ToProto;
 use barque_operations::security_group::RuleInput;
 use barque_operations::{Consistency, OperationError};
-use barque_proto::control::v1::security_groups_server::SecurityGroups;
+use barque_proto::control::v1::security_group_service_server::SecurityGroupService;
 use barque_proto::control::v1::{
     ChangeSecurityGroupRulesRequest, ChangeSecurityGroupRulesResponse, CreateSecurityGroupRequest,
     CreateSecurityGroupResponse, DeleteSecurityGroupRequest, DeleteSecurityGroupResponse,
@@ -15,7 +15,7 @@ use crate::call::{Api, page_by_name};
 use crate::error::status;
 
 #[tonic::async_trait]
-impl SecurityGroups for Api {
+impl SecurityGroupService for Api {
     async fn list_security_groups(
         &self,
         request: Request<ListSecurityGroupsRequest>,

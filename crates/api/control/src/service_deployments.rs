@@ -1,4 +1,4 @@
-//! The deployment RPCs of `Services`: list, stop, continue and roll back.
+//! The deployment RPCs of `ServiceService`: list, stop, continue and roll back.
 
 use barque_model::HookAction;
 use barque_model_codec::ToProto;

@@ -1,7 +1,7 @@
 use barque_model::{DeploymentController, LaunchType, SchedulingStrategy, Verbatim};
 use barque_operations::service::{ServiceFilter, ServiceRequest, ServiceUpdate};
 use barque_operations::{Consistency, ErrorKind};
-use barque_proto::control::v1::services_server::Services;
+use barque_proto::control::v1::service_service_server::ServiceService;
 use barque_proto::control::v1::{
     ContinueServiceDeploymentRequest, ContinueServiceDeploymentResponse, CreateServiceRequest,
     CreateServiceResponse, DeleteServiceRequest, DeleteServiceResponse, GetServiceRequest,
@@ -17,7 +17,7 @@ use crate::input::{capacity, network, non_empty, parse_enum, tags, value};
 use crate::{listed, service_deployments, view};
 
 #[tonic::async_trait]
-impl Services for Api {
+impl ServiceService for Api {
     async fn create_service(
         &self,
         request: Request<CreateServiceRequest>,

@@ -8,7 +8,7 @@ use barque_model::{ContainerInstance, Service, ServiceName, ServiceStatus, Task,
 use barque_model_codec::ToProto;
 use barque_operations::access::{Permission, ResourceType};
 use barque_operations::{Consistency, ErrorKind, OperationError, Readable};
-use barque_proto::control::v1::summaries_server::Summaries;
+use barque_proto::control::v1::summary_service_server::SummaryService;
 use barque_proto::control::v1::{
     InstanceSummary, ListInstanceSummariesRequest, ListInstanceSummariesResponse,
     ListServiceSummariesRequest, ListServiceSummariesResponse, ListTaskSummariesRequest,
@@ -32,7 +32,7 @@ const TASKS_MAX: usize = 4000;
 const TASK_INSTANCES_MAX: usize = 200;
 
 #[tonic::async_trait]
-impl Summaries for Api {
+impl SummaryService for Api {
     async fn list_instance_summaries(
         &self,
         request: Request<ListInstanceSummariesRequest>,

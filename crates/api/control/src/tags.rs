@@ -1,6 +1,6 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
-use barque_proto::control::v1::tags_server::Tags;
+use barque_proto::control::v1::tag_service_server::TagService;
 use barque_proto::control::v1::{ChangeTagsRequest, ChangeTagsResponse, ListTagsRequest, ListTagsResponse};
 use tonic::{Request, Response, Status};
 
@@ -9,7 +9,7 @@ use crate::error::status;
 use crate::input::tags;
 
 #[tonic::async_trait]
-impl Tags for Api {
+impl TagService for Api {
     async fn list_tags(
         &self,
         request: Request<ListTagsRequest>,

@@ -2,7 +2,7 @@ use barque_model::{TaskDefinition, TaskDefinitionStatus};
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::task_definition::{FamilyFilter, TaskDefinitionFilter};
-use barque_proto::control::v1::task_definitions_server::TaskDefinitions;
+use barque_proto::control::v1::task_definition_service_server::TaskDefinitionService;
 use barque_proto::control::v1::{
     DeleteTaskDefinitionsRequest, DeleteTaskDefinitionsResponse, DeregisterTaskDefinitionRequest,
     DeregisterTaskDefinitionResponse, GetTaskDefinitionRequest, GetTaskDefinitionResponse,
@@ -24,7 +24,7 @@ impl Api {
 }
 
 #[tonic::async_trait]
-impl TaskDefinitions for Api {
+impl TaskDefinitionService for Api {
     async fn register_task_definition(
         &self,
         request: Request<RegisterTaskDefinitionRequest>,

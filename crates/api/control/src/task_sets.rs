@@ -3,7 +3,7 @@ use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::task_set::{TaskSetRequest, TaskSetView};
 use barque_proto::control::v1 as wire;
-use barque_proto::control::v1::task_sets_server::TaskSets;
+use barque_proto::control::v1::task_set_service_server::TaskSetService;
 use tonic::{Request, Response, Status};
 
 use crate::call::Api;
@@ -11,7 +11,7 @@ use crate::error::status;
 use crate::input::{capacity, network, non_empty, tags};
 
 #[tonic::async_trait]
-impl TaskSets for Api {
+impl TaskSetService for Api {
     async fn create_task_set(
         &self,
         request: Request<wire::CreateTaskSetRequest>,

@@ -5,7 +5,7 @@ use barque_operations::Consistency;
 use barque_operations::history::StoppedFilter;
 use barque_operations::run_task::{Launch, RunTask};
 use barque_operations::task::TaskFilter;
-use barque_proto::control::v1::tasks_server::Tasks;
+use barque_proto::control::v1::task_service_server::TaskService;
 use barque_proto::control::v1::{
     ConnectPortRequest, ExecRequest, GetFileRequest, GetFileResponse, GetTaskRequest, GetTaskResponse,
     ListStoppedTasksRequest, ListStoppedTasksResponse, ListTasksRequest, ListTasksResponse, LogsRequest,
@@ -23,7 +23,7 @@ use crate::read_mask::ReadMask;
 use crate::{stream, view};
 
 #[tonic::async_trait]
-impl Tasks for Api {
+impl TaskService for Api {
     type LogsStream = stream::Logs;
     type ExecStream = stream::Exec;
     type ReadFilesStream = stream::Files;

@@ -1,7 +1,7 @@
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
 use barque_operations::user_store::UserDetails;
-use barque_proto::control::v1::users_server::Users;
+use barque_proto::control::v1::user_service_server::UserService;
 use barque_proto::control::v1::{
     AccessKeyView, ChangeUserPoliciesRequest, ChangeUserPoliciesResponse, CreateAccessKeyRequest,
     CreateAccessKeyResponse, CreateUserRequest, CreateUserResponse, DeleteAccessKeyRequest,
@@ -16,7 +16,7 @@ use crate::input::tags;
 use crate::listed;
 
 #[tonic::async_trait]
-impl Users for Api {
+impl UserService for Api {
     async fn create_user(
         &self,
         request: Request<CreateUserRequest>,

@@ -2,7 +2,7 @@
 
 use barque_backup::volume::VolumeBackup as StoredBackup;
 use barque_operations::OperationError;
-use barque_proto::control::v1::volume_backups_server::VolumeBackups;
+use barque_proto::control::v1::volume_backup_service_server::VolumeBackupService;
 use barque_proto::control::v1::{
     CreateVolumeBackupRequest, CreateVolumeBackupResponse, DeleteVolumeBackupRequest,
     DeleteVolumeBackupResponse, ListVolumeBackupsRequest, ListVolumeBackupsResponse, MoveVolumeRequest,
@@ -25,7 +25,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 type Messages<M> = BoxStream<'static, Result<M, Status>>;
 
 #[tonic::async_trait]
-impl VolumeBackups for Api {
+impl VolumeBackupService for Api {
     type CreateVolumeBackupStream = Messages<CreateVolumeBackupResponse>;
     type RestoreVolumeStream = Messages<RestoreVolumeResponse>;
     type MoveVolumeStream = Messages<MoveVolumeResponse>;

@@ -1,6 +1,6 @@
 use barque_model_codec::ToProto;
 use barque_operations::persistent_volume::VolumeView;
-use barque_proto::control::v1::volumes_server::Volumes;
+use barque_proto::control::v1::volume_service_server::VolumeService;
 use barque_proto::control::v1::{
     CreatePersistentVolumeRequest, CreatePersistentVolumeResponse, DeletePersistentVolumeRequest,
     DeletePersistentVolumeResponse, ListPersistentVolumesRequest, ListPersistentVolumesResponse,
@@ -13,7 +13,7 @@ use crate::error::status;
 use crate::input::non_empty;
 
 #[tonic::async_trait]
-impl Volumes for Api {
+impl VolumeService for Api {
     async fn list_persistent_volumes(
         &self,
         request: Request<ListPersistentVolumesRequest>,

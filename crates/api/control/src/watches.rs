@@ -9,7 +9,7 @@ use barque_model_codec::{ToProto, batch};
 use barque_operations::Operations;
 use barque_operations::watch::Watch;
 use barque_proto::control::v1::change::Value;
-use barque_proto::control::v1::watches_server::Watches;
+use barque_proto::control::v1::watch_service_server::WatchService;
 use barque_proto::control::v1::{
     Change, CursorExpired, ListPastEventsRequest, ListPastEventsResponse, WatchRequest, WatchResponse,
 };
@@ -39,7 +39,7 @@ type Changes = Peekable<Box<dyn Iterator<Item = Change> + Send>>;
 type Responses = BoxStream<'static, Result<WatchResponse, Status>>;
 
 #[tonic::async_trait]
-impl Watches for Api {
+impl WatchService for Api {
     type WatchStream = Responses;
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Responses>, Status> {

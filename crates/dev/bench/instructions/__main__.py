@@ -30,7 +30,7 @@ CRATES = 8
 
 def write_tags(cluster, calls=WRITES_PER_MASTER):
     message = field(1, cluster.counts()["clusterArn"].encode()) + field(2, field(1, b"k") + field(2, b"v" * 100))
-    cluster.call("Tags/ChangeTags", message, calls, CLIENTS_PER_MASTER)
+    cluster.call("TagService/ChangeTags", message, calls, CLIENTS_PER_MASTER)
 
 
 def warm_up(cluster):
@@ -60,7 +60,7 @@ def replace_tasks(cluster):
 
 
 def run_tasks(cluster):
-    cluster.call("Tasks/RunTask", field(1, b"default") + field(2, b"load"), RUNS_PER_MASTER, CLIENTS_PER_MASTER)
+    cluster.call("TaskService/RunTask", field(1, b"default") + field(2, b"load"), RUNS_PER_MASTER, CLIENTS_PER_MASTER)
     cluster.until("all tasks run", lambda: cluster.counts()["runningTasksCount"] == TASKS + MASTERS * RUNS_PER_MASTER)
 
 

@@ -1,10 +1,10 @@
 //! Helpers for the public gRPC API, shared by several suites.
 
 use anyhow::anyhow;
-use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
     CreateServiceRequest, GetServiceRequest, GetStatusRequest, GetStatusResponse, ListTasksRequest,
     RegisterTaskDefinitionRequest, ServiceView, TaskView, UpdateServiceRequest,
@@ -41,7 +41,8 @@ impl Control {
     }
 
     pub(crate) async fn status(&self) -> Result<GetStatusResponse, Status> {
-        let response = MastersClient::new(self.channel.clone()).get_status(GetStatusRequest::default()).await;
+        let response =
+            MasterServiceClient::new(self.channel.clone()).get_status(GetStatusRequest::default()).await;
         response.map(tonic::Response::into_inner)
     }
 
@@ -59,12 +60,12 @@ impl Control {
             ..TaskDefinitionSpec::default()
         };
         let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
-        let mut definitions = TaskDefinitionsClient::new(self.channel.clone());
+        let mut definitions = TaskDefinitionServiceClient::new(self.channel.clone());
         definitions.register_task_definition(register).await.map(drop).map_err(status_message)
     }
 
     pub(crate) async fn create_service(&self, request: CreateServiceRequest) -> anyhow::Result<()> {
-        ServicesClient::new(self.channel.clone())
+        ServiceServiceClient::new(self.channel.clone())
             .create_service(request)
             .await
             .map(drop)
@@ -78,7 +79,7 @@ impl Control {
             force_new_deployment: true,
             ..UpdateServiceRequest::default()
         };
-        ServicesClient::new(self.channel.clone())
+        ServiceServiceClient::new(self.channel.clone())
             .update_service(update)
             .await
             .map(drop)
@@ -87,13 +88,14 @@ impl Control {
 
     pub(crate) async fn service(&self, name: &str) -> Result<ServiceView, Status> {
         let request = GetServiceRequest { service: name.to_owned(), ..GetServiceRequest::default() };
-        let response = ServicesClient::new(self.channel.clone()).get_service(request).await?.into_inner();
+        let response =
+            ServiceServiceClient::new(self.channel.clone()).get_service(request).await?.into_inner();
         response.service.ok_or_else(|| Status::not_found(name))
     }
 
     /// Lists all tasks of a service with the `desired` status, from this master's local state.
     pub(crate) async fn tasks(&self, service: &str, desired: &str) -> Result<Vec<TaskView>, Status> {
-        let client = TasksClient::new(self.channel.clone());
+        let client = TaskServiceClient::new(self.channel.clone());
         let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
         let mut tasks = Vec::new();
         let mut page_token = String::new();

@@ -9,7 +9,7 @@ use crate::peers::{CLUSTER, Masters};
 use crate::population::Population;
 use anyhow::Context;
 use barque_proto::control::v1::ChangeTagsRequest;
-use barque_proto::control::v1::tags_client::TagsClient;
+use barque_proto::control::v1::tag_service_client::TagServiceClient;
 use barque_proto::types::v1::Tag;
 use std::fs;
 use std::path::Path;
@@ -26,7 +26,11 @@ impl Caller for Writer {
     async fn call(&self, number: u64) -> anyhow::Result<()> {
         let set = vec![Tag { key: "value".to_owned(), value: number.to_string() }];
         let request = ChangeTagsRequest { arn: CLUSTER.to_owned(), set, removed: Vec::new() };
-        TagsClient::new(self.0.channel.clone()).change_tags(request).await.map(drop).map_err(status_message)
+        TagServiceClient::new(self.0.channel.clone())
+            .change_tags(request)
+            .await
+            .map(drop)
+            .map_err(status_message)
     }
 }
 

@@ -6,9 +6,9 @@ use super::layout::Layout;
 use super::options::RuntimeName;
 use super::ready;
 use barque_daemon::error::Error;
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{
     CreateServiceRequest, GetServiceRequest, ListInstancesRequest, LoadImageRequest,
     RegisterTaskDefinitionRequest, UpdateServiceRequest,
@@ -58,7 +58,7 @@ async fn deploy_without_timeout(layout: &Layout, ports_from: u16) -> Result<Demo
     }
     let log = barque_cli::log_configuration(channel.clone(), SERVICE).await;
     let definition = RegisterTaskDefinitionRequest { spec: Some(definition(log)) };
-    TaskDefinitionsClient::new(channel.clone())
+    TaskDefinitionServiceClient::new(channel.clone())
         .register_task_definition(definition)
         .await
         .map_err(status_error)?;
@@ -107,7 +107,7 @@ fn definition(log: LogConfiguration) -> TaskDefinitionSpec {
 
 async fn load_image(channel: Channel) -> Result<(), Error> {
     let archive = Bytes::from(demo_image::archive()?);
-    let mut client = InstancesClient::new(channel);
+    let mut client = InstanceServiceClient::new(channel);
     let listed =
         client.list_instances(ListInstancesRequest::default()).await.map_err(status_error)?.into_inner();
     for view in listed.instances {
@@ -120,7 +120,7 @@ async fn load_image(channel: Channel) -> Result<(), Error> {
 }
 
 async fn create_or_update(channel: Channel, create: CreateServiceRequest) -> Result<(), Error> {
-    let mut client = ServicesClient::new(channel);
+    let mut client = ServiceServiceClient::new(channel);
     let request = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
     let exists = match client.get_service(request).await {
         Ok(response) => {
@@ -147,7 +147,7 @@ async fn create_or_update(channel: Channel, create: CreateServiceRequest) -> Res
 
 /// Waits until all tasks of the latest deployment are running.
 async fn wait_until_running(channel: Channel) -> Result<(), Error> {
-    let mut services = ServicesClient::new(channel);
+    let mut services = ServiceServiceClient::new(channel);
     loop {
         let request = GetServiceRequest { service: SERVICE.into(), ..GetServiceRequest::default() };
         let view = services

@@ -5,7 +5,7 @@ use super::layout::Layout;
 use super::ready;
 use barque_daemon::error::Error;
 use barque_model::Network;
-use barque_proto::control::v1::networks_client::NetworksClient;
+use barque_proto::control::v1::network_service_client::NetworkServiceClient;
 use barque_proto::control::v1::{GetNetworkRequest, SetNetworkRangeRequest};
 use sha2::{Digest, Sha256};
 use std::net::Ipv4Addr;
@@ -22,7 +22,7 @@ const RESERVED: std::ops::Range<u32> = 48 << 4..52 << 4;
 pub(super) async fn assign_range(layout: &Layout) -> Result<(), Error> {
     let channel =
         ready::channels(layout, ready::CALL_TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
-    let mut client = NetworksClient::new(channel);
+    let mut client = NetworkServiceClient::new(channel);
     let current = client.get_network(GetNetworkRequest::default()).await?.into_inner().network;
     if current.is_some_and(|network| network.range == Network::default().range().to_string()) {
         let request = SetNetworkRangeRequest { range: range(&layout.data_dir) };

@@ -3,9 +3,9 @@
 
 use super::layout::Layout;
 use barque_daemon::error::Error;
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::console_client::ConsoleClient;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::console_service_client::ConsoleServiceClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{
     CreateClusterRequest, GetSigninTokenRequest, GetStatusRequest, GetStatusResponse,
     RaiseFeatureLevelRequest,
@@ -54,7 +54,7 @@ pub(super) async fn wait(layout: &Layout) -> Result<(), Error> {
 /// Returns a sign-in link to the console of the first master.
 pub(super) async fn console_link(layout: &Layout) -> Result<String, Error> {
     let channel = channels(layout, CALL_TIMEOUT)?.into_iter().next().ok_or("no master is configured")?;
-    let token = ConsoleClient::new(channel).get_signin_token(GetSigninTokenRequest {}).await;
+    let token = ConsoleServiceClient::new(channel).get_signin_token(GetSigninTokenRequest {}).await;
     let token = token.map_err(|status| status.message().to_owned())?.into_inner();
     Ok(format!("{}{}", token.endpoint, token.path))
 }
@@ -77,7 +77,7 @@ async fn poll_until(mut condition: impl AsyncFnMut() -> bool) {
 }
 
 async fn status(channel: Channel) -> Option<GetStatusResponse> {
-    let response = MastersClient::new(channel).get_status(GetStatusRequest { stale: true }).await;
+    let response = MasterServiceClient::new(channel).get_status(GetStatusRequest { stale: true }).await;
     response.ok().map(tonic::Response::into_inner)
 }
 
@@ -102,12 +102,12 @@ async fn all_report_healthy_masters(channels: &[Channel]) -> bool {
 
 async fn create_cluster(channel: Channel) -> bool {
     let request = CreateClusterRequest { name: "default".into(), tags: Vec::new() };
-    ClustersClient::new(channel).create_cluster(request).await.is_ok()
+    ClusterServiceClient::new(channel).create_cluster(request).await.is_ok()
 }
 
 /// Raises the feature level of a new installation, unless its leader has already done so.
 async fn set_feature_level(channel: Channel) -> bool {
     let Some(status) = status(channel.clone()).await else { return false };
     status.feature_level > 0
-        || MastersClient::new(channel).raise_feature_level(RaiseFeatureLevelRequest {}).await.is_ok()
+        || MasterServiceClient::new(channel).raise_feature_level(RaiseFeatureLevelRequest {}).await.is_ok()
 }

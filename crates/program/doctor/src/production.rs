@@ -8,7 +8,7 @@ use barque_daemon::server::ServerConfig;
 use barque_host::network::open_to_public;
 use barque_identity::{Identity, Security};
 use barque_proto::control::v1::GetStatusRequest;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::peer::v1::GetSettingsRequest;
 use barque_proto::peer::v1::settings_service_client::SettingsServiceClient;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, ToSocketAddrs};
@@ -29,7 +29,8 @@ pub(super) async fn check(config: &ServerConfig, masters: &[&str], security: &Se
     let settings = settings.map(|response| response.settings.parse::<toml::Table>().unwrap_or_default());
 
     let operator = operator(config, security);
-    let query = async |channel| MastersClient::new(channel).get_status(GetStatusRequest::default()).await;
+    let query =
+        async |channel| MasterServiceClient::new(channel).get_status(GetStatusRequest::default()).await;
     let status = call_as(&masters, &operator, query).await;
 
     let query = async |channel| {

@@ -3,7 +3,7 @@
 use barque_daemon::error::Error;
 use barque_daemon::registration::call_any;
 use barque_identity::{CertificateAuthority, Credentials, Identity, Security};
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{GetStatusRequest, GetStatusResponse};
 use std::time::Duration;
 use tonic::Status;
@@ -31,7 +31,8 @@ impl Admin {
 
     /// Returns the status from the first of `masters` that has a quorum.
     pub(super) async fn status(&self, masters: &[String]) -> Result<GetStatusResponse, Error> {
-        let call = async |channel| MastersClient::new(channel).get_status(GetStatusRequest::default()).await;
+        let call =
+            async |channel| MasterServiceClient::new(channel).get_status(GetStatusRequest::default()).await;
         call_any(masters, &self.security, call).await
     }
 
@@ -45,7 +46,7 @@ impl Admin {
         let first = self.status(masters).await?;
         let Some(cluster_id) = cluster_id.filter(|id| *id != first.cluster_id) else { return Ok(first) };
         let call = async |channel| {
-            let response = MastersClient::new(channel).get_status(GetStatusRequest::default()).await?;
+            let response = MasterServiceClient::new(channel).get_status(GetStatusRequest::default()).await?;
             let is_own = response.get_ref().cluster_id == cluster_id;
             is_own.then_some(response).ok_or_else(|| Status::not_found("it belongs to another Raft cluster"))
         };

@@ -7,8 +7,8 @@ use barque_daemon::error::Error;
 use barque_daemon::server::ServerConfig;
 use barque_identity::CertificateAuthority;
 use barque_operations::user::{ADMINISTRATOR, ADMINISTRATOR_ACCESS, ALLOW_ALL_DOCUMENT};
-use barque_proto::control::v1::policies_client::PoliciesClient;
-use barque_proto::control::v1::users_client::UsersClient;
+use barque_proto::control::v1::policy_service_client::PolicyServiceClient;
+use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     ChangeUserPoliciesRequest, CreateAccessKeyRequest, CreateUserRequest, DeleteAccessKeyRequest,
     DeleteUserRequest, GetPolicyRequest, GetUserRequest, PutPolicyRequest, UserView,
@@ -68,7 +68,7 @@ fn own_user(master: &str) -> String {
 
 /// Deletes the user that was created for a master that leaves.
 pub(super) async fn delete_user(channel: Channel, master: &str) -> Result<(), Status> {
-    match UsersClient::new(channel).delete_user(DeleteUserRequest { name: own_user(master) }).await {
+    match UserServiceClient::new(channel).delete_user(DeleteUserRequest { name: own_user(master) }).await {
         Err(status) if status.code() != Code::NotFound => Err(status),
         Ok(_) | Err(_) => Ok(()),
     }
@@ -81,7 +81,7 @@ async fn access_key(
     config: &ServerConfig,
     stored: Option<(String, String)>,
 ) -> Result<(String, String), Status> {
-    let mut users = UsersClient::new(channel.clone());
+    let mut users = UserServiceClient::new(channel.clone());
     let shared = get_user(&mut users, ADMINISTRATOR).await?.unwrap_or_default();
     let own = get_user(&mut users, &own_user(&config.name)).await?.unwrap_or_default();
     let exists = |id: &str| shared.access_keys.iter().chain(&own.access_keys).any(|key| key.id == id);
@@ -97,7 +97,7 @@ async fn access_key(
         Err(status) if status.code() != Code::AlreadyExists => return Err(status),
         Ok(_) | Err(_) => {}
     }
-    let mut policies = PoliciesClient::new(channel);
+    let mut policies = PolicyServiceClient::new(channel);
     let name = ADMINISTRATOR_ACCESS.to_owned();
     match policies.get_policy(GetPolicyRequest { name: name.clone(), ..GetPolicyRequest::default() }).await {
         Ok(_) => {}
@@ -114,7 +114,7 @@ async fn access_key(
     Ok((key.access_key_id, key.secret_access_key))
 }
 
-async fn get_user(users: &mut UsersClient<Channel>, name: &str) -> Result<Option<UserView>, Status> {
+async fn get_user(users: &mut UserServiceClient<Channel>, name: &str) -> Result<Option<UserView>, Status> {
     match users.get_user(GetUserRequest { name: name.to_owned(), stale: false }).await {
         Ok(response) => Ok(response.into_inner().user),
         Err(status) if status.code() == Code::NotFound => Ok(None),

@@ -15,9 +15,9 @@ use barque_daemon::{authority, known_masters};
 use barque_doctor::Preflight;
 use barque_identity::{CertificateAuthority, JoinToken, Role, Security, fetch_ca};
 use barque_model::{ClusterName, Grant};
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::networks_client::NetworksClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
+use barque_proto::control::v1::network_service_client::NetworkServiceClient;
 use barque_proto::control::v1::{
     CreateClusterRequest, GetStatusResponse, Master, RaiseFeatureLevelRequest, SetNetworkEncryptionRequest,
 };
@@ -380,7 +380,7 @@ impl MasterPlan {
             return Ok(());
         }
 
-        let mut networks = NetworksClient::new(admin.channel(&self.config.control_addr)?);
+        let mut networks = NetworkServiceClient::new(admin.channel(&self.config.control_addr)?);
         let request = SetNetworkEncryptionRequest { enabled: true, force: false };
         let encrypted = networks.set_network_encryption(request).await;
         encrypted.map_err(|status| format!("failed to turn on encryption: {}", status.message()))?;
@@ -393,10 +393,10 @@ impl MasterPlan {
         let channel = admin.channel(&self.config.control_addr)?;
         let failed =
             |status: tonic::Status| format!("failed to set up the installation: {}", status.message());
-        let mut masters = MastersClient::new(channel.clone());
+        let mut masters = MasterServiceClient::new(channel.clone());
         masters.raise_feature_level(RaiseFeatureLevelRequest::default()).await.map_err(failed)?;
         let cluster = CreateClusterRequest { name: "default".into(), ..CreateClusterRequest::default() };
-        ClustersClient::new(channel).create_cluster(cluster).await.map_err(failed)?;
+        ClusterServiceClient::new(channel).create_cluster(cluster).await.map_err(failed)?;
         let mut table = self.table.clone();
         table.remove("masters");
         // Repository URIs must not change with the membership.

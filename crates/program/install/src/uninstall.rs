@@ -11,7 +11,7 @@ use barque_daemon::{known_masters, registration};
 use barque_host::cgroup::{self, CgroupLayout};
 use barque_host::network::{self, BridgeConfig, NetworkLock};
 use barque_identity::Security;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{Master, PromoteLearnerRequest, RemoveMasterRequest};
 use clap::Args;
 use std::path::{Path, PathBuf};
@@ -158,7 +158,7 @@ async fn leave(existing: &Existing) -> Result<bool, Error> {
         return Ok(false);
     };
     let leader = own.iter().chain(&others).find(|master| master.role == "LEADER").unwrap_or(successor);
-    let mut client = MastersClient::new(admin.channel(&leader.grpc)?);
+    let mut client = MasterServiceClient::new(admin.channel(&leader.grpc)?);
     if !others.iter().any(membership::is_voter) {
         let request = PromoteLearnerRequest { name: successor.name.clone() };
         client.promote_learner(request).await.map_err(|status| failed(status.message()))?;

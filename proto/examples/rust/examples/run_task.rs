@@ -5,7 +5,7 @@
 use anyhow::Context;
 use barque_examples::{Client, Watch, index_of};
 use barque_proto::control::v1::change::Value;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{GetTaskRequest, RunTaskRequest};
 use barque_proto::types::v1::Task;
 
@@ -20,7 +20,8 @@ async fn main() -> anyhow::Result<()> {
     let client_token = format!("{:032x}", rand::random::<u128>());
     let request =
         RunTaskRequest { cluster: CLUSTER.into(), task_definition, client_token, ..Default::default() };
-    let run = client.retry(async |channel| TasksClient::new(channel).run_task(request.clone()).await).await?;
+    let run =
+        client.retry(async |channel| TaskServiceClient::new(channel).run_task(request.clone()).await).await?;
     let run = run.into_inner();
     let task = run.tasks.into_iter().find_map(|view| view.task);
     let id = task.with_context(|| format!("failed to place the task: {:?}", run.failures))?.id;
@@ -28,8 +29,9 @@ async fn main() -> anyhow::Result<()> {
     let mut printed = String::new();
     loop {
         let request = GetTaskRequest { cluster: CLUSTER.into(), task: id.clone(), stale: false };
-        let read =
-            client.retry(async |channel| TasksClient::new(channel).get_task(request.clone()).await).await?;
+        let read = client
+            .retry(async |channel| TaskServiceClient::new(channel).get_task(request.clone()).await)
+            .await?;
         let mut watch = Watch::after(index_of(&read)?, CLUSTER);
         let mut tasks: Vec<Task> = read.into_inner().task.and_then(|view| view.task).into_iter().collect();
         loop {

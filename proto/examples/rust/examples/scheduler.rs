@@ -5,8 +5,8 @@
 use anyhow::bail;
 use barque_examples::{Client, Watch, index_of};
 use barque_proto::control::v1::change::Value;
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ListInstancesRequest, ListTasksRequest, StartTaskRequest, StopTaskRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use tonic::Status;
@@ -59,7 +59,8 @@ impl Scheduler {
         let mut index = u64::MAX;
         let mut request = ListInstancesRequest { cluster: CLUSTER.into(), ..Default::default() };
         loop {
-            let list = async |channel| InstancesClient::new(channel).list_instances(request.clone()).await;
+            let list =
+                async |channel| InstanceServiceClient::new(channel).list_instances(request.clone()).await;
             let page = client.retry(list).await?;
             index = index.min(index_of(&page)?);
             let page = page.into_inner();
@@ -74,7 +75,7 @@ impl Scheduler {
         let started_by = self.name.clone();
         let mut request = ListTasksRequest { cluster: CLUSTER.into(), started_by, ..Default::default() };
         loop {
-            let list = async |channel| TasksClient::new(channel).list_tasks(request.clone()).await;
+            let list = async |channel| TaskServiceClient::new(channel).list_tasks(request.clone()).await;
             let page = client.retry(list).await?.into_inner();
             self.tasks.extend(
                 page.tasks.into_iter().filter_map(|view| view.task).map(|task| (task.id, task.instance)),
@@ -108,7 +109,7 @@ impl Scheduler {
     }
 
     async fn reconcile(&mut self, channel: Channel) -> Result<(), Status> {
-        let mut client = TasksClient::new(channel);
+        let mut client = TaskServiceClient::new(channel);
         let mut candidates = self.instances.clone();
         while self.tasks.len() < self.count {
             let load = |instance: &&String| self.tasks.values().filter(|other| other == instance).count();

@@ -6,7 +6,7 @@
 //! **Not here**: the programs, which are in `examples/`.
 
 use anyhow::Context;
-use barque_proto::control::v1::watches_client::WatchesClient;
+use barque_proto::control::v1::watch_service_client::WatchServiceClient;
 use barque_proto::control::v1::{Change, WatchRequest, WatchResponse};
 use std::time::Duration;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
@@ -157,7 +157,8 @@ impl Watch {
             let stream = match &mut self.stream {
                 Some(stream) => stream,
                 None => {
-                    let open = async |channel| WatchesClient::new(channel).watch(self.request.clone()).await;
+                    let open =
+                        async |channel| WatchServiceClient::new(channel).watch(self.request.clone()).await;
                     let stream = client.retry(open).await?.into_inner();
                     eprintln!("watching after index {}", self.request.after_index);
                     self.stream.insert(stream)

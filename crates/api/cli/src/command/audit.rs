@@ -6,7 +6,7 @@ use crate::output::print;
 use barque_model::{AuditHead, AuditRecord, ChainedRecord, Timestamp};
 use barque_model_codec::{DecodeError, FromProto};
 use barque_proto::control::v1::ListCallsRequest;
-use barque_proto::control::v1::audit_client::AuditClient;
+use barque_proto::control::v1::audit_service_client::AuditServiceClient;
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -91,7 +91,7 @@ impl Audit {
 
 /// A paginated reader of a master's audit trail.
 struct Trail {
-    client: AuditClient<Channel>,
+    client: AuditServiceClient<Channel>,
     after: u64,
     /// The head of the trail, which is part of the replicated state.
     head: AuditHead,
@@ -99,7 +99,7 @@ struct Trail {
 
 impl Trail {
     async fn open(target: &Target, after: u64) -> Result<Self, Error> {
-        let client = AuditClient::new(target.connect().await?);
+        let client = AuditServiceClient::new(target.connect().await?);
         Ok(Self { client, after, head: AuditHead::default() })
     }
 

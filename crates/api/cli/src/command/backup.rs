@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, table};
-use barque_proto::control::v1::backups_client::BackupsClient;
+use barque_proto::control::v1::backup_service_client::BackupServiceClient;
 use barque_proto::control::v1::{Backup as Stored, CreateBackupRequest, ListBackupsRequest};
 use clap::Subcommand;
 
@@ -30,14 +30,14 @@ impl Backup {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Create { target, output } => {
-                let mut client = BackupsClient::new(target.connect().await?);
+                let mut client = BackupServiceClient::new(target.connect().await?);
                 let created = client.create_backup(CreateBackupRequest {}).await?.into_inner();
                 output.print(&created, |created| {
                     created.backup.as_ref().map(|created| created.name.clone()).unwrap_or_default()
                 })
             }
             Self::Ls { target, output } => {
-                let mut client = BackupsClient::new(target.connect().await?);
+                let mut client = BackupServiceClient::new(target.connect().await?);
                 let found = client.list_backups(ListBackupsRequest {}).await?.into_inner();
                 output.print(&found, |found| match found.backups.as_slice() {
                     [] => format!("there are no backups in {}", found.location),

@@ -3,8 +3,8 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
-use barque_proto::control::v1::capacity_providers_client::CapacityProvidersClient;
-use barque_proto::control::v1::clusters_client::ClustersClient;
+use barque_proto::control::v1::capacity_provider_service_client::CapacityProviderServiceClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::control::v1::{
     CapacityProviderView, CreateCapacityProviderRequest, DeleteCapacityProviderRequest, GetClusterRequest,
     ListCapacityProvidersRequest, ListCapacityProvidersResponse, UpdateClusterRequest,
@@ -86,9 +86,9 @@ impl Capacity {
                     settings: Some(settings),
                     tags: Vec::new(),
                 };
-                let mut providers = CapacityProvidersClient::new(channel.clone());
+                let mut providers = CapacityProviderServiceClient::new(channel.clone());
                 let created = providers.create_capacity_provider(request).await?.into_inner();
-                change(&mut ClustersClient::new(channel), &cluster, |capacity| {
+                change(&mut ClusterServiceClient::new(channel), &cluster, |capacity| {
                     capacity.providers.push(name.clone());
                     capacity.default_strategy.extend(default_weight.map(|weight| {
                         CapacityProviderStrategyItem { capacity_provider: name, base: 0, weight }
@@ -99,14 +99,14 @@ impl Capacity {
             }
             Self::Rm { name, to } => {
                 let channel = to.target.connect().await?;
-                let mut providers = CapacityProvidersClient::new(channel.clone());
+                let mut providers = CapacityProviderServiceClient::new(channel.clone());
                 let all = providers.list_capacity_providers(ListCapacityProvidersRequest::default()).await?;
                 let has_name = |view: &&CapacityProviderView| {
                     view.capacity_provider.as_ref().is_some_and(|provider| provider.name == name)
                 };
                 let all = all.into_inner().capacity_providers;
                 if let Some(view) = all.iter().find(has_name).filter(|view| !view.cluster.is_empty()) {
-                    change(&mut ClustersClient::new(channel), &view.cluster, |capacity| {
+                    change(&mut ClusterServiceClient::new(channel), &view.cluster, |capacity| {
                         capacity.providers.retain(|other| *other != name);
                         capacity.default_strategy.retain(|item| item.capacity_provider != name);
                     })
@@ -121,7 +121,7 @@ impl Capacity {
 }
 
 async fn list(to: CommonArgs) -> Result<(), Error> {
-    let mut client = CapacityProvidersClient::new(to.target.connect().await?);
+    let mut client = CapacityProviderServiceClient::new(to.target.connect().await?);
     let mut all = ListCapacityProvidersResponse::default();
     loop {
         let page_token = all.next_page_token.clone();
@@ -137,7 +137,7 @@ async fn list(to: CommonArgs) -> Result<(), Error> {
 
 /// Updates a cluster's capacity providers with a read-modify-write.
 async fn change(
-    client: &mut ClustersClient<tonic::transport::Channel>,
+    client: &mut ClusterServiceClient<tonic::transport::Channel>,
     cluster: &str,
     change: impl FnOnce(&mut ClusterCapacity),
 ) -> Result<(), Error> {

@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
-use barque_proto::control::v1::clusters_client::ClustersClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::control::v1::{
     ClusterView, CreateClusterRequest, DeleteClusterRequest, GetClusterRequest, ListClustersRequest,
     ListClustersResponse,
@@ -54,7 +54,7 @@ impl Cluster {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { target, output } => {
-                let mut client = ClustersClient::new(target.connect().await?);
+                let mut client = ClusterServiceClient::new(target.connect().await?);
                 let mut all = ListClustersResponse::default();
                 loop {
                     let page_token = all.next_page_token.clone();
@@ -70,20 +70,26 @@ impl Cluster {
             }
             Self::Show { name, target, output } => {
                 let request = GetClusterRequest { cluster: name, stale: false };
-                let found =
-                    ClustersClient::new(target.connect().await?).get_cluster(request).await?.into_inner();
+                let found = ClusterServiceClient::new(target.connect().await?)
+                    .get_cluster(request)
+                    .await?
+                    .into_inner();
                 output.print(&found, |found| render_table(found.cluster.as_slice()))
             }
             Self::Create { name, target, output } => {
                 let request = CreateClusterRequest { name, tags: Vec::new() };
-                let created =
-                    ClustersClient::new(target.connect().await?).create_cluster(request).await?.into_inner();
+                let created = ClusterServiceClient::new(target.connect().await?)
+                    .create_cluster(request)
+                    .await?
+                    .into_inner();
                 output.print(&created, |created| render_table(created.cluster.as_slice()))
             }
             Self::Rm { name, target, output } => {
                 let request = DeleteClusterRequest { cluster: name };
-                let deleted =
-                    ClustersClient::new(target.connect().await?).delete_cluster(request).await?.into_inner();
+                let deleted = ClusterServiceClient::new(target.connect().await?)
+                    .delete_cluster(request)
+                    .await?
+                    .into_inner();
                 output.print(&deleted, |deleted| render_table(deleted.cluster.as_slice()))
             }
         }

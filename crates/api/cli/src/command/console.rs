@@ -4,7 +4,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::Output;
 use barque_proto::control::v1::GetSigninTokenRequest;
-use barque_proto::control::v1::console_client::ConsoleClient;
+use barque_proto::control::v1::console_service_client::ConsoleServiceClient;
 use clap::Args;
 
 /// Options of `barque console`.
@@ -23,7 +23,7 @@ impl Console {
     pub(super) async fn run(self) -> Result<(), Error> {
         let channel = self.target.connect().await?;
         let mut token =
-            ConsoleClient::new(channel).get_signin_token(GetSigninTokenRequest {}).await?.into_inner();
+            ConsoleServiceClient::new(channel).get_signin_token(GetSigninTokenRequest {}).await?.into_inner();
         let url = match self.url {
             Some(url) => url,
             None if self.target.resolve()?.aws.is_some() => {

@@ -7,7 +7,7 @@ use crate::context::{Context, ContextError, Contexts, SYSTEM_FILE, parse, user_f
 use crate::error::Error;
 use crate::output::{Output, print, table};
 use barque_proto::control::v1::GetStatusRequest;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use bundle::Bundle;
 use clap::Subcommand;
 use std::path::{Path, PathBuf};
@@ -163,7 +163,7 @@ fn delete(contexts: &mut Contexts, path: &Path, name: &str) -> Result<String, Er
 
 /// Appends the addresses of the masters that the context does not list yet.
 async fn add_masters(target: &Target, context: &mut Context) -> Result<(), Error> {
-    let mut client = MastersClient::new(target.connect_any().await?);
+    let mut client = MasterServiceClient::new(target.connect_any().await?);
     let status = client.get_status(GetStatusRequest { stale: true }).await?.into_inner();
     crate::discovery::add_endpoints(context, status.masters.iter().map(|master| master.grpc.as_str()));
     Ok(())

@@ -11,7 +11,7 @@ use barque_files::Ownership;
 use barque_proto::agent::v1::File;
 use barque_proto::agent::v1::file::Kind;
 use barque_proto::control::v1::GetFileRequest;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use location::{ContainerPath, Location};
@@ -59,7 +59,7 @@ impl Cp {
                 return Err(Error::Input("neither path is in a container; specify one as TASK:/PATH".into()));
             }
         };
-        let client = TasksClient::new(target.connect().await?);
+        let client = TaskServiceClient::new(target.connect().await?);
         let mut remote = Remote { client, cluster, container_path, progress: progress() };
         match direction {
             Direction::Out(Location::Local(to)) => remote.download(&to, follow_link, owners).await,
@@ -77,7 +77,7 @@ enum Direction {
 
 /// The container side of a copy.
 struct Remote {
-    client: TasksClient<Channel>,
+    client: TaskServiceClient<Channel>,
     cluster: String,
     container_path: ContainerPath,
     progress: ProgressBar,

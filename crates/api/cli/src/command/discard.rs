@@ -4,7 +4,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
 use barque_proto::control::v1::DiscardResourceRequest;
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use clap::Args;
 
 /// Delete a resource that cannot be decoded.
@@ -28,7 +28,7 @@ impl Discard {
         let (kind, id) = resource.split_once('/').unwrap_or((&resource, ""));
         let request = DiscardResourceRequest { kind: kind.to_owned(), id: id.to_owned(), cascade };
 
-        let mut client = ResourcesClient::new(target.connect().await?);
+        let mut client = ResourceServiceClient::new(target.connect().await?);
         let response = client.discard_resource(request).await?.into_inner();
         output.print(&response, |it| table(&["deleted"], it.deleted.iter().map(|key| vec![key.clone()])))
     }

@@ -9,7 +9,7 @@ use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::print;
 use barque_proto::control::v1::drill::Kind;
-use barque_proto::control::v1::drills_client::DrillsClient;
+use barque_proto::control::v1::drill_service_client::DrillServiceClient;
 use barque_proto::control::v1::{Drill as Request, DrillPlan, PlanDrillRequest};
 use clap::{Args, Subcommand};
 use std::io::{IsTerminal, Write, stdin};
@@ -80,7 +80,7 @@ impl Drill {
             Request { kind: kind.into(), target: target.unwrap_or_default(), cluster, duration_s: duration };
         let channel = connection.connect().await?;
         let request = PlanDrillRequest { drill: Some(drill) };
-        let plan = DrillsClient::new(channel.clone()).plan_drill(request).await?.into_inner().plan;
+        let plan = DrillServiceClient::new(channel.clone()).plan_drill(request).await?.into_inner().plan;
         let plan = plan.unwrap_or_default();
         if dry_run {
             return output.print(&plan, describe).map(|()| ExitCode::SUCCESS);

@@ -5,8 +5,8 @@ use crate::context::{AwsSettings, Context};
 use crate::error::Error;
 use crate::output::{Output, print};
 use barque_model::Arn;
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{GetStatusRequest, ListClustersRequest};
 use clap::Args;
 
@@ -48,7 +48,8 @@ impl Env {
 /// only one endpoint. An endpoint that is not a master's, such as a load balancer, is kept.
 pub(super) async fn discover(target: &Target, context: &Context) -> Result<AwsSettings, Error> {
     let channel = target.connect_any().await?;
-    let status = MastersClient::new(channel.clone()).get_status(GetStatusRequest { stale: true }).await?;
+    let status =
+        MasterServiceClient::new(channel.clone()).get_status(GetStatusRequest { stale: true }).await?;
     let status = status.into_inner();
     let mut aws = match &context.aws {
         Some(aws) if status.masters.iter().all(|master| master.aws != host(&aws.endpoint)) => {
@@ -57,7 +58,8 @@ pub(super) async fn discover(target: &Target, context: &Context) -> Result<AwsSe
         Some(aws) => aws.clone(),
         None => {
             let request = ListClustersRequest { page_size: 1, stale: true, ..ListClustersRequest::default() };
-            let clusters = ClustersClient::new(channel).list_clusters(request).await?.into_inner().clusters;
+            let clusters =
+                ClusterServiceClient::new(channel).list_clusters(request).await?.into_inner().clusters;
             let region =
                 clusters.first().and_then(|cluster| Arn::parse(&cluster.arn)).map_or("", |arn| arn.region);
             // The identity file contains the CA certificate.

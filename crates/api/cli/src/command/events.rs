@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{self, Output};
-use barque_proto::control::v1::watches_client::WatchesClient;
+use barque_proto::control::v1::watch_service_client::WatchServiceClient;
 use barque_proto::control::v1::{ListPastEventsRequest, ListPastEventsResponse, WatchRequest};
 use barque_proto::types::v1::PastEvent;
 use clap::Args;
@@ -36,7 +36,7 @@ pub struct Events {
 
 impl Events {
     pub(super) async fn run(self) -> Result<(), Error> {
-        let mut client = WatchesClient::new(self.target.connect().await?);
+        let mut client = WatchServiceClient::new(self.target.connect().await?);
         let request = ListPastEventsRequest {
             cluster: self.cluster.clone().unwrap_or_default(),
             about: self.about.clone().unwrap_or_default(),
@@ -78,7 +78,7 @@ impl Events {
 
 /// Returns the newest `events_max` events, oldest first.
 async fn list(
-    client: &mut WatchesClient<Channel>,
+    client: &mut WatchServiceClient<Channel>,
     mut request: ListPastEventsRequest,
     events_max: usize,
 ) -> Result<ListPastEventsResponse, Error> {

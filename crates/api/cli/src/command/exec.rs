@@ -7,7 +7,7 @@ use crate::terminal::{self, RawTerminal};
 use barque_proto::agent::v1::{InputEnd, Resize};
 use barque_proto::control::v1::exec_request::Message as Request;
 use barque_proto::control::v1::exec_response::Message as Response;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ExecOpen, ExecRequest};
 use clap::Args;
 use std::io::{Read, Write};
@@ -62,7 +62,7 @@ impl Exec {
         if self.tty && !RawTerminal::is_available() {
             return Err(Error::Input("-t requires a terminal; omit it in scripts".into()));
         }
-        let mut client = TasksClient::new(self.target.connect().await?);
+        let mut client = TaskServiceClient::new(self.target.connect().await?);
         let (requests, rx) = mpsc::channel(64);
         let (columns, rows) = if self.tty { terminal::size() } else { (0, 0) };
         let open = ExecOpen {

@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, key_values, table};
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use barque_proto::control::v1::{
     GetResourceRequest, ListResourceKindsRequest, ListResourcesRequest, Resource, ResourceKind,
 };
@@ -28,7 +28,7 @@ pub struct Get {
 impl Get {
     pub(super) async fn run(self) -> Result<(), Error> {
         let Self { kind, id, prefix, target, output } = self;
-        let mut client = ResourcesClient::new(target.connect().await?);
+        let mut client = ResourceServiceClient::new(target.connect().await?);
         match (kind, id) {
             (None, _) => {
                 let listed = client.list_resource_kinds(ListResourceKindsRequest::default()).await?;

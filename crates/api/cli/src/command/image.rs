@@ -10,7 +10,7 @@ use crate::output::{print, short, table};
 use crate::selection::{self, Selection};
 use crate::upload;
 use barque_proto::agent::v1::ImageLoaded;
-use barque_proto::control::v1::instances_client::InstancesClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{InstanceView, LoadImageRequest, PullImageRequest};
 use clap::Subcommand;
 use futures::{StreamExt, stream};
@@ -118,7 +118,7 @@ async fn load(
     };
     let chunk = |chunk| LoadImageRequest { chunk, ..LoadImageRequest::default() };
     let requests = upload::requests(file, first, chunk).await?;
-    Ok(InstancesClient::new(channel).load_image(requests).await?.into_inner().images)
+    Ok(InstanceServiceClient::new(channel).load_image(requests).await?.into_inner().images)
 }
 
 pub(super) async fn pull(
@@ -129,7 +129,7 @@ pub(super) async fn pull(
 ) -> Result<ImageLoaded, Error> {
     let request =
         PullImageRequest { cluster: cluster.into(), instance: selection::id(view), reference: image.into() };
-    let mut responses = InstancesClient::new(channel).pull_image(request).await?.into_inner();
+    let mut responses = InstanceServiceClient::new(channel).pull_image(request).await?.into_inner();
     let pulled = responses.message().await?.and_then(|response| response.image);
     pulled.ok_or_else(|| Error::NotReached("the connection was closed before the pull finished".into()))
 }

@@ -11,7 +11,7 @@ pub(super) use update_agent::UpdateAgent;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, key_values, short, table, time};
-use barque_proto::control::v1::instances_client::InstancesClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, DeregisterInstanceRequest, GetInstanceProfileRequest, GetInstanceRequest,
     InstanceView, ListInstancesRequest, ListInstancesResponse, SetInstanceProfileRequest,
@@ -114,7 +114,7 @@ impl Instance {
             Self::Ls { filter, scope } => list(filter, scope).await,
             Self::Show(InstanceArgs { instance, scope }) => {
                 let request = GetInstanceRequest { cluster: scope.cluster, instance, stale: false };
-                let mut client = InstancesClient::new(scope.target.connect().await?);
+                let mut client = InstanceServiceClient::new(scope.target.connect().await?);
                 let found = client.get_instance(request).await?.into_inner();
                 scope
                     .output
@@ -128,7 +128,7 @@ impl Instance {
             }
             Self::Deregister { one: InstanceArgs { instance, scope }, force } => {
                 let request = DeregisterInstanceRequest { cluster: scope.cluster, instance, force };
-                let mut client = InstancesClient::new(scope.target.connect().await?);
+                let mut client = InstanceServiceClient::new(scope.target.connect().await?);
                 let deregistered = client.deregister_instance(request).await?.into_inner();
                 scope
                     .output
@@ -140,7 +140,7 @@ impl Instance {
 }
 
 async fn list(filter: String, scope: CommonArgs) -> Result<(), Error> {
-    let mut client = InstancesClient::new(scope.target.connect().await?);
+    let mut client = InstanceServiceClient::new(scope.target.connect().await?);
     let mut all = ListInstancesResponse::default();
     loop {
         let request = ListInstancesRequest {
@@ -168,7 +168,7 @@ async fn drain(one: InstanceArgs, move_volumes_to: Option<String>) -> Result<(),
 
 async fn set_status(InstanceArgs { instance, scope }: InstanceArgs, status: &str) -> Result<(), Error> {
     let request = SetInstanceStatusRequest { cluster: scope.cluster, instance, status: status.into() };
-    let mut client = InstancesClient::new(scope.target.connect().await?);
+    let mut client = InstanceServiceClient::new(scope.target.connect().await?);
     let changed = client.set_instance_status(request).await?.into_inner();
     scope.output.print(&changed, |changed| render_table(changed.instance.as_slice()))
 }
@@ -184,7 +184,7 @@ async fn attributes(
     };
     let set = set.into_iter().map(attribute).collect();
     let request = ChangeAttributesRequest { cluster: scope.cluster, instance, set, remove };
-    let mut client = InstancesClient::new(scope.target.connect().await?);
+    let mut client = InstanceServiceClient::new(scope.target.connect().await?);
     let updated = client.change_attributes(request).await?.into_inner();
     scope.output.print(&updated, |updated| {
         let attributes =
@@ -198,7 +198,7 @@ async fn attributes(
 
 /// Shows the instance profile after setting it to `new`, where an empty name removes it.
 async fn profile(InstanceArgs { instance, scope }: InstanceArgs, new: Option<String>) -> Result<(), Error> {
-    let mut client = InstancesClient::new(scope.target.connect().await?);
+    let mut client = InstanceServiceClient::new(scope.target.connect().await?);
     let cluster = scope.cluster;
     if let Some(instance_profile) = new {
         let request = SetInstanceProfileRequest {

@@ -3,7 +3,7 @@
 use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::{age, table};
-use barque_proto::control::v1::users_client::UsersClient;
+use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     CreateAccessKeyRequest, DeleteAccessKeyRequest, SetAccessKeyStatusRequest, UserView,
 };
@@ -54,7 +54,7 @@ impl Key {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Create { user, scope: CommonArgs { target, output } } => {
-                let mut client = UsersClient::new(target.connect().await?);
+                let mut client = UserServiceClient::new(target.connect().await?);
                 let created = client.create_access_key(CreateAccessKeyRequest { user }).await?.into_inner();
                 // The output can be pasted into a shell.
                 output.print(&created, |created| {
@@ -74,7 +74,7 @@ impl Key {
             Self::Activate { id, scope } => set(id, true, scope).await,
             Self::Deactivate { id, scope } => set(id, false, scope).await,
             Self::Delete { id, scope: CommonArgs { target, output } } => {
-                let mut client = UsersClient::new(target.connect().await?);
+                let mut client = UserServiceClient::new(target.connect().await?);
                 let request = DeleteAccessKeyRequest { access_key_id: id.clone() };
                 let deleted = client.delete_access_key(request).await?.into_inner();
                 output.print(&deleted, |_| format!("access key {id} is deleted"))
@@ -84,7 +84,7 @@ impl Key {
 }
 
 async fn set(id: String, is_active: bool, CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
-    let mut client = UsersClient::new(target.connect().await?);
+    let mut client = UserServiceClient::new(target.connect().await?);
     let request = SetAccessKeyStatusRequest { access_key_id: id.clone(), is_active };
     let set = client.set_access_key_status(request).await?.into_inner();
     output.print(&set, |_| format!("access key {id} is {}", status_label(is_active)))

@@ -15,7 +15,7 @@ use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::container::ContainerName;
 use crate::error::Error;
 use crate::invoke::Invoker;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ListTasksRequest, LogsRequest, TaskView};
 use barque_proto::types::v1::Task;
 use clap::Args;
@@ -116,7 +116,7 @@ impl Logs {
         if self.stored || self.filter.is_some() || self.group.is_some() {
             return self.print_stored(&channel, self.follow).await;
         }
-        let mut client = TasksClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let mut client = TaskServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let logs = match &self.service {
             Some(service) => self.service_logs(&mut client, service).await?,
             None => match self.task_logs(&mut client).await {
@@ -150,7 +150,7 @@ impl Logs {
     async fn open(
         &self,
         channel: &Channel,
-        client: &mut TasksClient<Channel>,
+        client: &mut TaskServiceClient<Channel>,
         log: &Log,
     ) -> Result<Vec<Head>, Error> {
         let live = async {
@@ -198,7 +198,7 @@ impl Logs {
         if let Some(group) = self.group.clone().filter(|_| self.tasks.is_empty()) {
             return Ok(vec![Source { group, streams: Streams::All }]);
         }
-        let mut client = TasksClient::new(channel.clone());
+        let mut client = TaskServiceClient::new(channel.clone());
         let invoker = Invoker::new(channel.clone());
         let mut all = Vec::new();
         for ContainerName { task, container } in &self.tasks {
@@ -230,7 +230,7 @@ impl Logs {
         Ok(heads)
     }
 
-    async fn task_logs(&self, client: &mut TasksClient<Channel>) -> Result<Vec<Log>, Error> {
+    async fn task_logs(&self, client: &mut TaskServiceClient<Channel>) -> Result<Vec<Log>, Error> {
         let mut logs = Vec::new();
         for ContainerName { task, container } in &self.tasks {
             let container = if container.is_empty() { &self.container } else { container };
@@ -243,7 +243,7 @@ impl Logs {
     /// Returns the logs of a service's tasks, including recently stopped ones.
     async fn service_logs(
         &self,
-        client: &mut TasksClient<Channel>,
+        client: &mut TaskServiceClient<Channel>,
         service: &str,
     ) -> Result<Vec<Log>, Error> {
         let mut tasks = Vec::new();

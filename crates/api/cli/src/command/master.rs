@@ -2,7 +2,7 @@
 
 use crate::connection::Target;
 use crate::error::Error;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{
     AddLearnerRequest, GetStatusRequest, Master as Member, PromoteLearnerRequest, RemoveMasterRequest,
     ReplaceMasterRequest, TransferLeadershipRequest,
@@ -136,27 +136,29 @@ impl Master {
         match self {
             Self::Add { new, target } => {
                 let master = Some(new.member());
-                MastersClient::new(target.connect().await?).add_learner(AddLearnerRequest { master }).await?;
+                MasterServiceClient::new(target.connect().await?)
+                    .add_learner(AddLearnerRequest { master })
+                    .await?;
             }
             Self::Promote { name, target } => {
-                MastersClient::new(target.connect().await?)
+                MasterServiceClient::new(target.connect().await?)
                     .promote_learner(PromoteLearnerRequest { name })
                     .await?;
             }
             Self::Rm { name, force, target } => {
-                MastersClient::new(target.connect().await?)
+                MasterServiceClient::new(target.connect().await?)
                     .remove_master(RemoveMasterRequest { name, force })
                     .await?;
             }
             Self::Replace { old, new, target } => {
-                let mut client = MastersClient::new(target.connect().await?);
+                let mut client = MasterServiceClient::new(target.connect().await?);
                 let status = client.get_status(GetStatusRequest::default()).await?.into_inner();
                 let new = Some(new.member(&old, &status.masters)?);
                 client.replace_master(ReplaceMasterRequest { old, new }).await?;
             }
             Self::Lead { name, target } => {
                 let request = TransferLeadershipRequest { to: name.unwrap_or_default() };
-                MastersClient::new(target.connect().await?).transfer_leadership(request).await?;
+                MasterServiceClient::new(target.connect().await?).transfer_leadership(request).await?;
             }
         }
         Ok(())

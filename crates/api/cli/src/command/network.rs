@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
-use barque_proto::control::v1::networks_client::NetworksClient;
+use barque_proto::control::v1::network_service_client::NetworkServiceClient;
 use barque_proto::control::v1::{
     GetNetworkRequest, NetworkView, SetNetworkEncryptionRequest, SetNetworkRangeRequest, SubnetView,
 };
@@ -48,12 +48,12 @@ impl Network {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { target, output } => {
-                let mut client = NetworksClient::new(target.connect().await?);
+                let mut client = NetworkServiceClient::new(target.connect().await?);
                 let found = client.get_network(GetNetworkRequest::default()).await?.into_inner();
                 output.print(&found, |found| render_table(found.network.as_ref()))
             }
             Self::Encrypt { off, force, target, output } => {
-                let mut client = NetworksClient::new(target.connect().await?);
+                let mut client = NetworkServiceClient::new(target.connect().await?);
                 let request = SetNetworkEncryptionRequest { enabled: !off, force };
                 let set = client.set_network_encryption(request).await?.into_inner();
                 let text = if off {
@@ -64,7 +64,7 @@ impl Network {
                 output.print(&set, |_| text.to_owned())
             }
             Self::Range { range, target, output } => {
-                let mut client = NetworksClient::new(target.connect().await?);
+                let mut client = NetworkServiceClient::new(target.connect().await?);
                 let set = client.set_network_range(SetNetworkRangeRequest { range }).await?.into_inner();
                 output.print(&set, |set| render_table(set.network.as_ref()))
             }

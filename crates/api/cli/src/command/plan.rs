@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, short, table};
-use barque_proto::control::v1::placements_client::PlacementsClient;
+use barque_proto::control::v1::placement_service_client::PlacementServiceClient;
 use barque_proto::control::v1::{PlanTasksRequest, PlanTasksResponse};
 use clap::Args;
 use std::process::ExitCode;
@@ -52,7 +52,7 @@ impl PlanArgs {
             count,
             ..PlanTasksRequest::default()
         };
-        let mut client = PlacementsClient::new(self.target.connect().await?);
+        let mut client = PlacementServiceClient::new(self.target.connect().await?);
         let mut messages = client.plan_tasks(request).await?.into_inner();
         let mut plan = messages.message().await?.unwrap_or_default();
         while let Some(more) = messages.message().await? {

@@ -3,8 +3,8 @@
 use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::{age, key_values, table, time};
-use barque_proto::control::v1::policies_client::PoliciesClient;
-use barque_proto::control::v1::users_client::UsersClient;
+use barque_proto::control::v1::policy_service_client::PolicyServiceClient;
+use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     ChangeUserPoliciesRequest, DeletePolicyRequest, GetPolicyRequest, GetPolicyResponse, ListPoliciesRequest,
     ListPoliciesResponse, PutPolicyRequest,
@@ -72,13 +72,13 @@ impl Policy {
         match self {
             Self::Put { name, file, scope: CommonArgs { target, output } } => {
                 let document = crate::file::text(&file)?;
-                let mut client = PoliciesClient::new(target.connect().await?);
+                let mut client = PolicyServiceClient::new(target.connect().await?);
                 let put = client.put_policy(PutPolicyRequest { name, document }).await?.into_inner();
                 output.print(&put, |put| render_table(put.policy.as_slice()))
             }
             Self::Ls { scope } => list(scope).await,
             Self::Show { name, scope: CommonArgs { target, output } } => {
-                let mut client = PoliciesClient::new(target.connect().await?);
+                let mut client = PolicyServiceClient::new(target.connect().await?);
                 let found = client.get_policy(GetPolicyRequest { name, stale: false }).await?.into_inner();
                 output.print(&found, render_details)
             }
@@ -91,7 +91,7 @@ impl Policy {
                 change(request, scope).await
             }
             Self::Delete { name, scope: CommonArgs { target, output } } => {
-                let mut client = PoliciesClient::new(target.connect().await?);
+                let mut client = PolicyServiceClient::new(target.connect().await?);
                 let request = DeletePolicyRequest { name: name.clone() };
                 let deleted = client.delete_policy(request).await?.into_inner();
                 output.print(&deleted, |_| format!("policy {name} is deleted"))
@@ -104,13 +104,13 @@ async fn change(
     request: ChangeUserPoliciesRequest,
     CommonArgs { target, output }: CommonArgs,
 ) -> Result<(), Error> {
-    let mut client = UsersClient::new(target.connect().await?);
+    let mut client = UserServiceClient::new(target.connect().await?);
     let changed = client.change_user_policies(request).await?.into_inner();
     output.print(&changed, |changed| super::user::render_table(changed.user.as_slice()))
 }
 
 async fn list(CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
-    let mut client = PoliciesClient::new(target.connect().await?);
+    let mut client = PolicyServiceClient::new(target.connect().await?);
     let mut all = ListPoliciesResponse::default();
     loop {
         let request =

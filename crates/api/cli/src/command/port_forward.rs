@@ -6,7 +6,7 @@ use crate::container::ContainerName;
 use crate::error::Error;
 use crate::output::print;
 use barque_proto::control::v1::connect_port_response::Message as Response;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ConnectPortRequest, GetTaskRequest};
 use barque_proto::types::v1::Task;
 use clap::Args;
@@ -118,7 +118,7 @@ fn stop_message(task: &Task) -> Option<String> {
 
 impl Container {
     async fn task(&self) -> Result<Task, Error> {
-        let mut client = TasksClient::new(self.target.connect().await?);
+        let mut client = TaskServiceClient::new(self.target.connect().await?);
         let cluster = self.cluster.clone();
         let task = self.name.task.clone();
         let found = client.get_task(GetTaskRequest { cluster, task, stale: true }).await?.into_inner();
@@ -128,7 +128,7 @@ impl Container {
     /// Relays one connection until it closes. Each uses its own connection to a master, so that none blocks
     /// another.
     async fn relay(&self, port: u16, peer: TcpStream) -> Result<(), Error> {
-        let mut client = TasksClient::new(self.target.connect().await?);
+        let mut client = TaskServiceClient::new(self.target.connect().await?);
         let (requests, rx) = mpsc::channel(QUEUED_CHUNKS_MAX);
         let first = ConnectPortRequest {
             cluster: self.cluster.clone(),

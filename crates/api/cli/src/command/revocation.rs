@@ -3,7 +3,7 @@
 use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::{age, table};
-use barque_proto::control::v1::identities_client::IdentitiesClient;
+use barque_proto::control::v1::identity_service_client::IdentityServiceClient;
 use barque_proto::control::v1::{ListRevocationsRequest, RevokeIdentityRequest};
 use barque_proto::types::v1;
 use clap::Subcommand;
@@ -30,7 +30,7 @@ impl Revocation {
     pub(crate) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Revoke { whose, scope: CommonArgs { target, output } } => {
-                let mut client = IdentitiesClient::new(target.connect().await?);
+                let mut client = IdentityServiceClient::new(target.connect().await?);
                 let request = RevokeIdentityRequest { identity: whose };
                 let revoked = client.revoke_identity(request).await?.into_inner();
                 // Certificate timestamps have one-second resolution. Wait so that a certificate issued after
@@ -39,7 +39,7 @@ impl Revocation {
                 output.print(&revoked, |revoked| render_table(revoked.revocation.as_slice()))
             }
             Self::Revoked { scope: CommonArgs { target, output } } => {
-                let mut client = IdentitiesClient::new(target.connect().await?);
+                let mut client = IdentityServiceClient::new(target.connect().await?);
                 let listed = client.list_revocations(ListRevocationsRequest::default()).await?.into_inner();
                 output.print(&listed, |listed| render_table(&listed.revocations))
             }

@@ -7,8 +7,8 @@ use crate::diagnosis::explain;
 use crate::error::Error;
 use crate::output::Output;
 use crate::wait::{self, Progress};
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
     GetTaskDefinitionRequest, RegisterTaskDefinitionRequest, RunTaskRequest, RunTaskResponse,
     StartTaskRequest, StartTaskResponse, TaskView,
@@ -84,7 +84,7 @@ impl Run {
         let has_check =
             self.wait && self.image.is_none() && has_health_check(&channel, task_definition.clone()).await?;
 
-        let mut client = TasksClient::new(channel.clone());
+        let mut client = TaskServiceClient::new(channel.clone());
         let mut response = self.start(&mut client, task_definition).await?;
         if self.wait && response.failures.is_empty() {
             let outcome = self.until_ready(&mut client, &mut response.tasks, has_check).await;
@@ -99,7 +99,7 @@ impl Run {
 
     async fn start(
         &self,
-        client: &mut TasksClient<Channel>,
+        client: &mut TaskServiceClient<Channel>,
         task_definition: String,
     ) -> Result<RunTaskResponse, Error> {
         if !self.on.is_empty() {
@@ -155,14 +155,14 @@ impl Run {
         }
         let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
         let registered =
-            TaskDefinitionsClient::new(channel).register_task_definition(request).await?.into_inner();
+            TaskDefinitionServiceClient::new(channel).register_task_definition(request).await?.into_inner();
         Ok(registered.arn)
     }
 
     /// Refreshes `views` until all tasks are running and, if they have a health check, healthy.
     async fn until_ready(
         &self,
-        client: &mut TasksClient<Channel>,
+        client: &mut TaskServiceClient<Channel>,
         views: &mut [TaskView],
         has_check: bool,
     ) -> Result<(), Error> {
@@ -199,7 +199,7 @@ impl Run {
 async fn has_health_check(channel: &Channel, task_definition: String) -> Result<bool, Error> {
     let request = GetTaskDefinitionRequest { task_definition, stale: false };
     let response =
-        TaskDefinitionsClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
+        TaskDefinitionServiceClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
 
     let spec = response.task_definition.and_then(|definition| definition.spec).unwrap_or_default();
     Ok(spec.containers.iter().any(|container| container.essential && container.health_check.is_some()))

@@ -6,7 +6,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, print, table};
 use barque_proto::control::v1::ListResourcesRequest;
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ type Resources = BTreeMap<String, Value>;
 impl Schedule {
     pub(super) async fn run(self) -> Result<(), Error> {
         let Self::Ls { target, output } = self;
-        let mut client = ResourcesClient::new(target.connect().await?);
+        let mut client = ResourceServiceClient::new(target.connect().await?);
         let mut resources = Resources::new();
         for kind in ["events:rule", "events:timer", "events:target-status"] {
             let mut request =

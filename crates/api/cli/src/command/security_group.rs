@@ -4,7 +4,7 @@ use crate::argument::ArgumentError;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, table};
-use barque_proto::control::v1::security_groups_client::SecurityGroupsClient;
+use barque_proto::control::v1::security_group_service_client::SecurityGroupServiceClient;
 use barque_proto::control::v1::{
     ChangeSecurityGroupRulesRequest, CreateSecurityGroupRequest, DeleteSecurityGroupRequest,
     ListSecurityGroupsRequest, ListSecurityGroupsResponse,
@@ -126,7 +126,7 @@ impl Rules {
     async fn change(self, is_allowed: bool) -> Result<(), Error> {
         let (allow, revoke) =
             if is_allowed { (self.rules(), Vec::new()) } else { (Vec::new(), self.rules()) };
-        let mut client = SecurityGroupsClient::new(self.target.connect().await?);
+        let mut client = SecurityGroupServiceClient::new(self.target.connect().await?);
         let request = ChangeSecurityGroupRulesRequest { group: self.group, allow, revoke };
         let changed = client.change_security_group_rules(request).await?.into_inner();
         let all = list(&mut client).await?;
@@ -138,18 +138,18 @@ impl SecurityGroup {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { target, output } => {
-                let mut client = SecurityGroupsClient::new(target.connect().await?);
+                let mut client = SecurityGroupServiceClient::new(target.connect().await?);
                 let listed = list(&mut client).await?;
                 output.print(&listed, |listed| render_table(&listed.groups))
             }
             Self::Create { name, description, target, output } => {
-                let mut client = SecurityGroupsClient::new(target.connect().await?);
+                let mut client = SecurityGroupServiceClient::new(target.connect().await?);
                 let request = CreateSecurityGroupRequest { name, description };
                 let created = client.create_security_group(request).await?.into_inner();
                 output.print(&created, |created| render_table(created.group.as_slice()))
             }
             Self::Show { group, target, output } => {
-                let mut client = SecurityGroupsClient::new(target.connect().await?);
+                let mut client = SecurityGroupServiceClient::new(target.connect().await?);
                 let all = list(&mut client).await?.groups;
                 let found =
                     all.iter().find(|candidate| qualified_name(candidate) == group || candidate.id == group);
@@ -160,7 +160,7 @@ impl SecurityGroup {
             Self::Allow(rules) => rules.change(true).await,
             Self::Revoke(rules) => rules.change(false).await,
             Self::Delete { group, target } => {
-                let mut client = SecurityGroupsClient::new(target.connect().await?);
+                let mut client = SecurityGroupServiceClient::new(target.connect().await?);
                 client.delete_security_group(DeleteSecurityGroupRequest { group }).await?;
                 Ok(())
             }
@@ -170,7 +170,7 @@ impl SecurityGroup {
 
 /// Reads all pages.
 async fn list(
-    client: &mut SecurityGroupsClient<tonic::transport::Channel>,
+    client: &mut SecurityGroupServiceClient<tonic::transport::Channel>,
 ) -> Result<ListSecurityGroupsResponse, Error> {
     let mut all = ListSecurityGroupsResponse::default();
     loop {

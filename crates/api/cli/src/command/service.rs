@@ -13,8 +13,8 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::invoke::{Invoker, error_code};
 use crate::output::{Output, age, key_values, print, table, time};
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::tags_client::TagsClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::tag_service_client::TagServiceClient;
 use barque_proto::control::v1::{
     ChangeTagsRequest, CreateServiceRequest, DeleteServiceRequest, GetServiceRequest, ListServicesRequest,
     ListServicesResponse, RollBackServiceRequest, ServiceView, UpdateServiceRequest,
@@ -277,7 +277,7 @@ impl Service {
             Self::Deployments(one) => deployment::list(one).await,
             Self::Continue { one, rollback } => deployment::resume(one, rollback).await,
             Self::Rollback { one, to, waiting } => {
-                let mut client = ServicesClient::new(one.scope.target.connect().await?);
+                let mut client = ServiceServiceClient::new(one.scope.target.connect().await?);
                 let request = RollBackServiceRequest {
                     cluster: one.scope.cluster.clone(),
                     service: one.service.clone(),
@@ -298,7 +298,7 @@ async fn create(
     waiting: &WaitArgs,
 ) -> Result<(), Error> {
     let channel = one.scope.target.connect().await?;
-    let mut client = ServicesClient::new(channel.clone());
+    let mut client = ServiceServiceClient::new(channel.clone());
     let cluster = &one.scope.cluster;
     let name = &one.service;
     if !publishing.is_set() {
@@ -355,7 +355,7 @@ async fn create(
 
 async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(), Error> {
     let channel = one.scope.target.connect().await?;
-    let mut client = ServicesClient::new(channel.clone());
+    let mut client = ServiceServiceClient::new(channel.clone());
     let invoker = Invoker::new(channel);
     let cluster = one.scope.cluster.clone();
     let service = one.service.clone();
@@ -373,12 +373,12 @@ async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(),
 
 async fn update(one: ServiceArgs, request: UpdateServiceRequest, rollout: &Rollout) -> Result<(), Error> {
     let channel = one.scope.target.connect().await?;
-    let mut client = ServicesClient::new(channel.clone());
+    let mut client = ServiceServiceClient::new(channel.clone());
     let view = client.update_service(request).await?.into_inner().service;
     if rollout.on_disconnect.is_some() {
         let arn = view.as_ref().map(|view| view.arn.clone()).unwrap_or_default();
         let change = ChangeTagsRequest { arn, set: rollout.tags(), removed: Vec::new() };
-        TagsClient::new(channel).change_tags(change).await?;
+        TagServiceClient::new(channel).change_tags(change).await?;
     }
     finish(&mut client, &one, view, &rollout.waiting).await
 }
@@ -386,7 +386,7 @@ async fn update(one: ServiceArgs, request: UpdateServiceRequest, rollout: &Rollo
 async fn show_one(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Error> {
     let channel = scope.target.connect().await?;
     let request = GetServiceRequest { cluster: scope.cluster.clone(), service, stale: false };
-    let found = ServicesClient::new(channel.clone()).get_service(request).await?.into_inner();
+    let found = ServiceServiceClient::new(channel.clone()).get_service(request).await?.into_inner();
     let scaling = match found.service.as_ref().filter(|_| !scope.output.is_json()) {
         None => None,
         Some(view) => match scaling::describe(&Invoker::new(channel), &view.arn).await {
@@ -402,7 +402,7 @@ async fn show_one(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Err
 }
 
 async fn list(scope: CommonArgs) -> Result<(), Error> {
-    let mut client = ServicesClient::new(scope.target.connect().await?);
+    let mut client = ServiceServiceClient::new(scope.target.connect().await?);
     let mut all = ListServicesResponse::default();
     loop {
         let request = ListServicesRequest {
@@ -421,7 +421,7 @@ async fn list(scope: CommonArgs) -> Result<(), Error> {
 
 /// Prints the service. With `--wait`, first waits until its deployment or deletion is complete.
 async fn finish(
-    client: &mut ServicesClient<Channel>,
+    client: &mut ServiceServiceClient<Channel>,
     one: &ServiceArgs,
     view: Option<ServiceView>,
     waiting: &WaitArgs,

@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
-use barque_proto::control::v1::account_settings_client::AccountSettingsClient;
+use barque_proto::control::v1::account_setting_service_client::AccountSettingServiceClient;
 use barque_proto::control::v1::{ListAccountSettingsRequest, SetAccountSettingRequest};
 use barque_proto::types::v1::AccountSetting;
 use clap::Subcommand;
@@ -42,13 +42,13 @@ impl Setting {
         match self {
             Self::Ls { principal, target, output } => {
                 let request = ListAccountSettingsRequest { principal, effective: true, stale: false };
-                let mut client = AccountSettingsClient::new(target.connect().await?);
+                let mut client = AccountSettingServiceClient::new(target.connect().await?);
                 let listed = client.list_account_settings(request).await?.into_inner();
                 output.print(&listed, |listed| render_table(&listed.settings))
             }
             Self::Set { name, value, principal, target, output } => {
                 let request = SetAccountSettingRequest { name, principal, value };
-                let mut client = AccountSettingsClient::new(target.connect().await?);
+                let mut client = AccountSettingServiceClient::new(target.connect().await?);
                 let set = client.set_account_setting(request).await?.into_inner();
                 output.print(&set, |set| render_table(set.setting.as_slice()))
             }

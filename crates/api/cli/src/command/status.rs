@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, key_values, table};
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{ControlLoop, GetStatusRequest, GetStatusResponse, Master};
 use clap::Args;
 use std::process::ExitCode;
@@ -32,7 +32,7 @@ pub struct Status {
 
 impl Status {
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        let mut client = MastersClient::new(self.target.connect_any().await?);
+        let mut client = MasterServiceClient::new(self.target.connect_any().await?);
         let mut status = fetch(&mut client, true).await?;
         if status.has_quorum && !self.stale {
             status = match tokio::time::timeout(READ_TIMEOUT, fetch(&mut client, false)).await {
@@ -45,7 +45,7 @@ impl Status {
     }
 }
 
-async fn fetch(client: &mut MastersClient<Channel>, stale: bool) -> Result<GetStatusResponse, Error> {
+async fn fetch(client: &mut MasterServiceClient<Channel>, stale: bool) -> Result<GetStatusResponse, Error> {
     Ok(client.get_status(GetStatusRequest { stale }).await?.into_inner())
 }
 

@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, table};
-use barque_proto::control::v1::tags_client::TagsClient;
+use barque_proto::control::v1::tag_service_client::TagServiceClient;
 use barque_proto::control::v1::{ChangeTagsRequest, ListTagsRequest};
 use barque_proto::types::v1::Tag as WireTag;
 use clap::Subcommand;
@@ -51,7 +51,8 @@ impl Tag {
         match self {
             Self::Ls { arn, target, output } => {
                 let request = ListTagsRequest { arn, stale: false };
-                let listed = TagsClient::new(target.connect().await?).list_tags(request).await?.into_inner();
+                let listed =
+                    TagServiceClient::new(target.connect().await?).list_tags(request).await?.into_inner();
                 output.print(&listed, |listed| render_table(&listed.tags))
             }
             Self::Set { arn, tags, target, output } => {
@@ -66,7 +67,7 @@ impl Tag {
 }
 
 async fn change(request: ChangeTagsRequest, target: &Target, output: Output) -> Result<(), Error> {
-    let changed = TagsClient::new(target.connect().await?).change_tags(request).await?.into_inner();
+    let changed = TagServiceClient::new(target.connect().await?).change_tags(request).await?.into_inner();
     output.print(&changed, |changed| render_table(&changed.tags))
 }
 

@@ -4,7 +4,7 @@ use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, age, key_values, short, table, time, time_left};
 use crate::wait::{self, Progress};
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
     GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListStoppedTasksResponse, ListTasksRequest,
     ListTasksResponse, ProtectTasksRequest, StopTaskRequest, TaskView,
@@ -148,12 +148,12 @@ impl Task {
     }
 }
 
-async fn client(target: &Target) -> Result<TasksClient<Channel>, Error> {
-    Ok(TasksClient::new(target.connect().await?).max_decoding_message_size(MESSAGE_BYTES_MAX))
+async fn client(target: &Target) -> Result<TaskServiceClient<Channel>, Error> {
+    Ok(TaskServiceClient::new(target.connect().await?).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }
 
 pub(super) async fn list(
-    client: &mut TasksClient<Channel>,
+    client: &mut TaskServiceClient<Channel>,
     request: ListTasksRequest,
 ) -> Result<ListTasksResponse, Error> {
     let mut all = ListTasksResponse::default();
@@ -169,7 +169,7 @@ pub(super) async fn list(
 }
 
 async fn list_stopped(
-    client: &mut TasksClient<Channel>,
+    client: &mut TaskServiceClient<Channel>,
     request: ListStoppedTasksRequest,
 ) -> Result<ListStoppedTasksResponse, Error> {
     let mut all = ListStoppedTasksResponse::default();
@@ -186,7 +186,7 @@ async fn list_stopped(
 
 /// Lists a service's tasks, including recently stopped ones.
 pub(super) async fn list_service_tasks(
-    client: &mut TasksClient<Channel>,
+    client: &mut TaskServiceClient<Channel>,
     cluster: &str,
     service: &str,
 ) -> Result<Vec<TaskView>, Error> {
@@ -206,14 +206,15 @@ pub(super) async fn list_deployment_tasks(
     service: &str,
     deployment: u64,
 ) -> Result<Vec<TaskView>, Error> {
-    let mut tasks = list_service_tasks(&mut TasksClient::new(channel.clone()), cluster, service).await?;
+    let mut tasks =
+        list_service_tasks(&mut TaskServiceClient::new(channel.clone()), cluster, service).await?;
     tasks.retain(|view| view.task.as_ref().is_some_and(|task| task.deployment == deployment));
     Ok(tasks)
 }
 
 /// Fetches a task with a linearizable read.
 pub(super) async fn get(
-    client: &mut TasksClient<Channel>,
+    client: &mut TaskServiceClient<Channel>,
     cluster: &str,
     task: &str,
 ) -> Result<GetTaskResponse, Error> {
@@ -222,7 +223,7 @@ pub(super) async fn get(
 }
 
 async fn until_stopped(
-    client: &mut TasksClient<Channel>,
+    client: &mut TaskServiceClient<Channel>,
     scope: &CommonArgs,
     id: &str,
     timeout_s: u64,

@@ -5,7 +5,7 @@ use crate::DefinitionDecoder;
 use crate::error::Error;
 use crate::output::{age, key_values, table, time};
 use barque_model_codec::ToProto;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{
     DeleteTaskDefinitionsRequest, DeregisterTaskDefinitionRequest, GetTaskDefinitionRequest,
     GetTaskDefinitionResponse, ListTaskDefinitionFamiliesRequest, ListTaskDefinitionFamiliesResponse,
@@ -73,7 +73,7 @@ impl Taskdef {
     pub(super) async fn run(self, decode: DefinitionDecoder) -> Result<(), Error> {
         match self {
             Self::Ls { family, inactive, scope } => {
-                let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
+                let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
                 let status = if inactive { "INACTIVE" } else { "ACTIVE" };
                 let mut all = ListTaskDefinitionsResponse::default();
                 loop {
@@ -93,13 +93,13 @@ impl Taskdef {
             }
             Self::Show { taskdef, scope } => {
                 let request = GetTaskDefinitionRequest { task_definition: taskdef, stale: false };
-                let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
+                let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
                 let found = client.get_task_definition(request).await?.into_inner();
                 scope.output.print(&found, render_details)
             }
             Self::Register { file, scope } => {
                 let spec = read_definition(&file, decode)?;
-                let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
+                let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
                 let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
                 let registered = client.register_task_definition(request).await?.into_inner();
                 scope
@@ -107,13 +107,13 @@ impl Taskdef {
                     .print(&registered, |registered| render_table(registered.task_definition.as_slice()))
             }
             Self::Deregister { taskdef, scope } => {
-                let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
+                let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
                 let request = DeregisterTaskDefinitionRequest { task_definition: taskdef };
                 let removed = client.deregister_task_definition(request).await?.into_inner();
                 scope.output.print(&removed, |removed| render_table(removed.task_definition.as_slice()))
             }
             Self::Delete { taskdefs, scope } => {
-                let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
+                let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
                 let request = DeleteTaskDefinitionsRequest { task_definitions: taskdefs };
                 let removed = client.delete_task_definitions(request).await?.into_inner();
                 scope.output.print(&removed, |removed| render_table(&removed.task_definitions))?;
@@ -144,7 +144,7 @@ fn read_definition(file: &Path, decode: DefinitionDecoder) -> Result<TaskDefinit
 }
 
 async fn families(prefix: String, scope: CommonArgs) -> Result<(), Error> {
-    let mut client = TaskDefinitionsClient::new(scope.target.connect().await?);
+    let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
     let mut all = ListTaskDefinitionFamiliesResponse::default();
     loop {
         let request = ListTaskDefinitionFamiliesRequest {

@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, table};
-use barque_proto::control::v1::task_sets_client::TaskSetsClient;
+use barque_proto::control::v1::task_set_service_client::TaskSetServiceClient;
 use barque_proto::control::v1::{
     CreateTaskSetRequest, DeleteTaskSetRequest, ListTaskSetsRequest, PromoteTaskSetRequest,
     ScaleTaskSetRequest, TaskSetView,
@@ -76,7 +76,7 @@ impl Taskset {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls(ServiceArgs { service, cluster, target, output }) => {
-                let mut client = TaskSetsClient::new(target.connect().await?);
+                let mut client = TaskSetServiceClient::new(target.connect().await?);
                 let request = ListTaskSetsRequest { cluster, service, ..Default::default() };
                 let listed = client.list_task_sets(request).await?.into_inner();
                 output.print(&listed, |listed| render_table(&listed.task_sets))
@@ -87,7 +87,7 @@ impl Taskset {
                 scale,
                 external_id,
             } => {
-                let mut client = TaskSetsClient::new(target.connect().await?);
+                let mut client = TaskSetServiceClient::new(target.connect().await?);
                 let request = CreateTaskSetRequest {
                     cluster,
                     service,
@@ -100,7 +100,7 @@ impl Taskset {
                 output.print(&created, |created| render_table(created.task_set.as_slice()))
             }
             Self::Scale { one: TaskSetArgs { of, task_set }, scale } => {
-                let mut client = TaskSetsClient::new(of.target.connect().await?);
+                let mut client = TaskSetServiceClient::new(of.target.connect().await?);
                 let cluster = of.cluster;
                 let service = of.service;
                 let scale_thousandths = thousandths(scale)?;
@@ -109,13 +109,13 @@ impl Taskset {
                 of.output.print(&scaled, |scaled| render_table(scaled.task_set.as_slice()))
             }
             Self::Promote(TaskSetArgs { of, task_set }) => {
-                let mut client = TaskSetsClient::new(of.target.connect().await?);
+                let mut client = TaskSetServiceClient::new(of.target.connect().await?);
                 let request = PromoteTaskSetRequest { cluster: of.cluster, service: of.service, task_set };
                 let promoted = client.promote_task_set(request).await?.into_inner();
                 of.output.print(&promoted, |promoted| render_table(promoted.task_set.as_slice()))
             }
             Self::Rm { one: TaskSetArgs { of, task_set }, force } => {
-                let mut client = TaskSetsClient::new(of.target.connect().await?);
+                let mut client = TaskSetServiceClient::new(of.target.connect().await?);
                 let request =
                     DeleteTaskSetRequest { cluster: of.cluster, service: of.service, task_set, force };
                 let deleted = client.delete_task_set(request).await?.into_inner();

@@ -3,7 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{self, Output, table};
-use barque_proto::control::v1::clusters_client::ClustersClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::control::v1::{GetUsageRequest, GetUsageResponse, TaskUsage};
 use clap::Args;
 use std::io::{IsTerminal as _, stdout};
@@ -33,7 +33,7 @@ pub struct Top {
 
 impl Top {
     pub(super) async fn run(self) -> Result<(), Error> {
-        let mut client = ClustersClient::new(self.target.connect().await?);
+        let mut client = ClusterServiceClient::new(self.target.connect().await?);
         let request = GetUsageRequest {
             cluster: self.cluster.unwrap_or_default(),
             service: self.service.unwrap_or_default(),

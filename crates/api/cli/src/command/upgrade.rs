@@ -17,7 +17,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::print;
 use barque_proto::control::v1::RaiseFeatureLevelRequest;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use binary::Binary;
 use clap::Args;
 use masters::Masters;
@@ -59,7 +59,7 @@ pub struct Upgrade {
 impl Upgrade {
     pub(super) async fn run(self) -> Result<(), Error> {
         if self.finalize {
-            let mut client = MastersClient::new(self.target.connect().await?);
+            let mut client = MasterServiceClient::new(self.target.connect().await?);
             let raised = client.raise_feature_level(RaiseFeatureLevelRequest {}).await?.into_inner();
             return print(&format!("feature level {} is active", raised.feature_level));
         }

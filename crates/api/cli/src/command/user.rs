@@ -4,7 +4,7 @@ use super::scope::CommonArgs;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{age, key_values, table, time};
-use barque_proto::control::v1::users_client::UsersClient;
+use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     CreateUserRequest, DeleteUserRequest, GetUserRequest, ListUsersRequest, ListUsersResponse, UserView,
 };
@@ -50,7 +50,7 @@ impl User {
         match self {
             Self::Create { name, tags, scope: CommonArgs { target, output } } => {
                 let tags = tags.iter().map(|text| super::tag::tag(text)).collect();
-                let mut client = UsersClient::new(target.connect().await?);
+                let mut client = UserServiceClient::new(target.connect().await?);
                 let created = client.create_user(CreateUserRequest { name, tags }).await?.into_inner();
                 output.print(&created, |created| render_table(created.user.as_slice()))
             }
@@ -58,12 +58,12 @@ impl User {
                 output.print(&all(&target).await?, |listed| render_table(&listed.users))
             }
             Self::Show { name, scope: CommonArgs { target, output } } => {
-                let mut client = UsersClient::new(target.connect().await?);
+                let mut client = UserServiceClient::new(target.connect().await?);
                 let found = client.get_user(GetUserRequest { name, stale: false }).await?.into_inner();
                 output.print(&found, |found| found.user.as_ref().map(render_details).unwrap_or_default())
             }
             Self::Delete { name, scope: CommonArgs { target, output } } => {
-                let mut client = UsersClient::new(target.connect().await?);
+                let mut client = UserServiceClient::new(target.connect().await?);
                 let deleted =
                     client.delete_user(DeleteUserRequest { name: name.clone() }).await?.into_inner();
                 output.print(&deleted, |_| format!("user {name} is deleted"))
@@ -74,7 +74,7 @@ impl User {
 
 /// Lists all users.
 pub(super) async fn all(target: &Target) -> Result<ListUsersResponse, Error> {
-    let mut client = UsersClient::new(target.connect().await?);
+    let mut client = UserServiceClient::new(target.connect().await?);
     let mut all = ListUsersResponse::default();
     loop {
         let request =

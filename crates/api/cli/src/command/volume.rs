@@ -6,8 +6,8 @@ use crate::output::{Output, print, short, table};
 use crate::selection;
 use barque_model::persistent_volume::{DRIVER_LABEL, parse_copy_name};
 use barque_proto::agent::v1::SharedVolume;
-use barque_proto::control::v1::machines_client::MachinesClient;
-use barque_proto::control::v1::volumes_client::VolumesClient;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
+use barque_proto::control::v1::volume_service_client::VolumeServiceClient;
 use barque_proto::control::v1::{
     CreatePersistentVolumeRequest, CreateVolumeRequest, DeletePersistentVolumeRequest, DeleteVolumeRequest,
     ListPersistentVolumesRequest, ListVolumesRequest, PersistentVolumeView,
@@ -99,9 +99,9 @@ async fn create(
 
         if is_persistent {
             let request = CreatePersistentVolumeRequest { cluster, instance, name, ..Default::default() };
-            VolumesClient::new(channel.clone()).create_persistent_volume(request).await?;
+            VolumeServiceClient::new(channel.clone()).create_persistent_volume(request).await?;
         } else {
-            MachinesClient::new(channel.clone())
+            MachineServiceClient::new(channel.clone())
                 .create_volume(CreateVolumeRequest { cluster, instance, name })
                 .await?;
         }
@@ -111,7 +111,7 @@ async fn create(
 }
 
 async fn delete(instance: &str, names: Vec<String>, location: Location) -> Result<(), Error> {
-    let mut client = MachinesClient::new(location.target.connect().await?);
+    let mut client = MachineServiceClient::new(location.target.connect().await?);
 
     for name in names {
         let done = format!("deleted {name} on {instance}");
@@ -128,7 +128,7 @@ async fn delete(instance: &str, names: Vec<String>, location: Location) -> Resul
 }
 
 async fn delete_persistent(names: Vec<String>, location: Location) -> Result<(), Error> {
-    let mut client = VolumesClient::new(location.target.connect().await?);
+    let mut client = VolumeServiceClient::new(location.target.connect().await?);
 
     for name in names {
         let done = format!("deleted {name}");
@@ -146,10 +146,11 @@ async fn delete_persistent(names: Vec<String>, location: Location) -> Result<(),
 async fn list(instance: Option<String>, location: Location, output: Output) -> Result<(), Error> {
     let channel = location.target.connect().await?;
     let cluster = location.cluster;
-    let mut machines = MachinesClient::new(channel.clone());
+    let mut machines = MachineServiceClient::new(channel.clone());
 
     let request = ListPersistentVolumesRequest { cluster: cluster.clone() };
-    let listed = VolumesClient::new(channel.clone()).list_persistent_volumes(request).await?.into_inner();
+    let listed =
+        VolumeServiceClient::new(channel.clone()).list_persistent_volumes(request).await?.into_inner();
 
     if let Some(instance) = instance {
         let found = machines.list_volumes(ListVolumesRequest { cluster, instance: instance.clone() }).await?;

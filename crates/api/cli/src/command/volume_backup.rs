@@ -8,7 +8,7 @@ pub(super) use relocation::offer_moves;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, print, table};
-use barque_proto::control::v1::volume_backups_client::VolumeBackupsClient;
+use barque_proto::control::v1::volume_backup_service_client::VolumeBackupServiceClient;
 use barque_proto::control::v1::{
     CreateVolumeBackupRequest, DeleteVolumeBackupRequest, ListVolumeBackupsRequest,
     ListVolumeBackupsResponse, SetVolumeBackupScheduleRequest, VolumeBackup, VolumeBackupSchedule,
@@ -86,8 +86,8 @@ pub struct Selected {
 
 impl Selected {
     /// Returns a client, the cluster and the volume.
-    async fn connect(self) -> Result<(VolumeBackupsClient<Channel>, String, String), Error> {
-        let client = VolumeBackupsClient::new(self.location.target.connect().await?);
+    async fn connect(self) -> Result<(VolumeBackupServiceClient<Channel>, String, String), Error> {
+        let client = VolumeBackupServiceClient::new(self.location.target.connect().await?);
         Ok((client, self.location.cluster, self.volume))
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::method::{DESCRIPTORS, method};
 
 fn list_tasks() -> &'static Maskable {
-    method("/barque.control.v1.Tasks/ListTasks").unwrap().maskable.as_ref().unwrap()
+    method("/barque.control.v1.TaskService/ListTasks").unwrap().maskable.as_ref().unwrap()
 }
 
 fn parse(paths: &[&str]) -> Result<Option<ReadMask>, Status> {

@@ -7,12 +7,12 @@ use barque_control::NodeIdentity;
 use barque_identity::authorization::AuthorizationLayer;
 use barque_identity::{CertificateAuthority, Clients, Identity, Role, Security};
 use barque_operations::Caller;
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::drills_client::DrillsClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::drill_service_client::DrillServiceClient;
 use barque_proto::control::v1::exec_request::Message as ClientMessage;
-use barque_proto::control::v1::identities_client::IdentitiesClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
-use barque_proto::control::v1::users_client::UsersClient;
+use barque_proto::control::v1::identity_service_client::IdentityServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
+use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, ChangeUserPoliciesRequest, CreateClusterRequest,
     DeregisterTaskDefinitionRequest, ExecOpen, ExecRequest, GetClusterRequest, ListRevocationsRequest,
@@ -91,7 +91,7 @@ async fn operator_acts_as_own_principal() {
     let world = World::start().await;
     create_administrator(&world, "ann").await;
     let listener = TlsListener::open(&world).await;
-    let mut ann = ClustersClient::new(listener.operator("ann").await);
+    let mut ann = ClusterServiceClient::new(listener.operator("ann").await);
     ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
     let page = barque_operations::Page::default();
     let events = world.operations.list_past_events(&Default::default(), &page).await.unwrap().items;
@@ -112,7 +112,7 @@ async fn policies_apply_to_grpc_api() {
     for name in ["ann-1", "bob-1"] {
         world.operations.create_cluster(&caller, Some(name), vec![]).await.unwrap();
     }
-    let mut ann = ClustersClient::new(listener.operator("ann").await);
+    let mut ann = ClusterServiceClient::new(listener.operator("ann").await);
     let get_request = |cluster: &str| GetClusterRequest { cluster: cluster.into(), stale: false };
     let own = ann.get_cluster(get_request("ann-1")).await.unwrap().into_inner().cluster.unwrap();
     assert_eq!(own.arn, "arn:aws:ecs:us-east-1:000000000000:cluster/ann-1");
@@ -123,7 +123,7 @@ async fn policies_apply_to_grpc_api() {
 #[tokio::test]
 async fn revokes_and_lists_identities() {
     let world = World::start().await;
-    let mut identities = IdentitiesClient::new(world.channel.clone());
+    let mut identities = IdentityServiceClient::new(world.channel.clone());
     let mut revoke = async |identity: &str| {
         let request = RevokeIdentityRequest { identity: identity.into() };
         let response = identities.revoke_identity(request).await;
@@ -154,7 +154,7 @@ async fn stream_ends_when_permission_is_revoked() {
     world.operations.create_user(&caller, "ann", vec![]).await.unwrap();
     world.operations.put_policy(&caller, "logs", logs).await.unwrap();
     world.operations.change_user_policies(&caller, "ann", &["logs".into()], &[]).await.unwrap();
-    let mut ann = TasksClient::new(listener.operator("ann").await);
+    let mut ann = TaskServiceClient::new(listener.operator("ann").await);
     let request = LogsRequest { task: task.id.clone(), follow: true, tail: 1, ..Default::default() };
     let mut lines = ann.logs(request).await.unwrap().into_inner();
     assert!(next(&mut lines).await.unwrap().is_some());
@@ -180,7 +180,7 @@ async fn stream_ends_when_first_policy_denies_it() {
     let listener = TlsListener::open(&world).await;
     let task = world.task().await.task.unwrap();
     create_administrator(&world, "bob").await;
-    let mut bob = TasksClient::new(listener.operator("bob").await);
+    let mut bob = TaskServiceClient::new(listener.operator("bob").await);
     let request = LogsRequest { task: task.id, follow: true, tail: 1, ..Default::default() };
     let mut lines = bob.logs(request).await.unwrap().into_inner();
     assert!(next(&mut lines).await.unwrap().is_some());
@@ -211,12 +211,12 @@ async fn audit_records_name_all_changed_resources() {
     world.instances().change_attributes(change(&["row"], &["rack"])).await.unwrap();
     let attach =
         ChangeUserPoliciesRequest { user: "ann".into(), attached: vec!["all".into()], detached: vec![] };
-    UsersClient::new(world.channel.clone()).change_user_policies(attach).await.unwrap();
+    UserServiceClient::new(world.channel.clone()).change_user_policies(attach).await.unwrap();
     world.definition(crate::world::web()).await;
     let deregister = DeregisterTaskDefinitionRequest { task_definition: "web:1".into() };
     world.definitions().deregister_task_definition(deregister).await.unwrap();
     let request = WriteProbeRequest { name: "barque-drill-a b".into(), delete: false };
-    DrillsClient::new(world.channel.clone()).write_probe(request).await.unwrap();
+    DrillServiceClient::new(world.channel.clone()).write_probe(request).await.unwrap();
     world.operations.flush_audit_trail().await;
     let trail = world.operations.audit_trail(0, 100, barque_operations::Consistency::Linearizable);
     let line = |call: &barque_model::ChainedRecord| {
@@ -239,7 +239,7 @@ async fn audits_successful_and_rejected_mutations() {
     let world = World::start().await;
     create_administrator(&world, "ann").await;
     let listener = TlsListener::open(&world).await;
-    let mut ann = ClustersClient::new(listener.operator("ann").await);
+    let mut ann = ClusterServiceClient::new(listener.operator("ann").await);
     ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
     ann.create_cluster(CreateClusterRequest { name: "no name".into(), tags: vec![] }).await.unwrap_err();
     ann.get_cluster(GetClusterRequest { cluster: "hers".into(), stale: false }).await.unwrap();

@@ -1,7 +1,7 @@
 //! Tests of unary calls.
 
 use barque_control::{ERROR_KEY, INDEX_KEY, MESSAGE_BYTES_MAX};
-use barque_proto::control::v1::drills_client::DrillsClient;
+use barque_proto::control::v1::drill_service_client::DrillServiceClient;
 use barque_proto::control::v1::*;
 use barque_proto::types::v1::{
     HealthCheck, NetworkConfiguration, PlacementConstraint, PlacementStrategy, PortMapping,
@@ -304,7 +304,7 @@ async fn writes_lists_and_deletes_drill_probes() {
     let world = World::start().await;
     let write = async |name: &str, delete| {
         let request = WriteProbeRequest { name: name.to_owned(), delete };
-        DrillsClient::new(world.channel.clone()).write_probe(request).await
+        DrillServiceClient::new(world.channel.clone()).write_probe(request).await
     };
     let listed = async || {
         let listed = world.alarms().list_alarms(ListAlarmsRequest::default()).await.unwrap().into_inner();
@@ -394,8 +394,10 @@ async fn start_task_and_task_sets_accept_security_group_names() {
         network_configuration: Some(network),
         ..Default::default()
     };
-    let created =
-        task_sets_client::TaskSetsClient::new(world.channel.clone()).create_task_set(task_set).await.unwrap();
+    let created = task_set_service_client::TaskSetServiceClient::new(world.channel.clone())
+        .create_task_set(task_set)
+        .await
+        .unwrap();
     assert!(format!("{created:?}").contains(&group.id), "{created:?}");
 }
 

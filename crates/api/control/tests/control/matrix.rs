@@ -22,7 +22,7 @@ async fn call(channel: &Channel, path: &str) -> Result<(), Status> {
     with_timeout(client.server_streaming(Request::new(()), path.parse().unwrap(), codec)).await.map(drop)
 }
 
-/// Returns the service and method name of every RPC but `Resources.Invoke`. That one is authorized as the action
+/// Returns the service and method name of every RPC but `ResourceService.Invoke`. That one is authorized as the action
 /// in its request, which the matrix of `barque-services` covers.
 fn calls() -> Vec<(String, String)> {
     let pool = DescriptorPool::decode(barque_proto::DESCRIPTORS).unwrap();
@@ -32,7 +32,10 @@ fn calls() -> Vec<(String, String)> {
         let calls: Vec<_> = service.methods().map(|call| call.name().to_owned()).collect();
         calls.into_iter().map(move |call| (service.name().to_owned(), call))
     };
-    services.flat_map(names).filter(|(service, call)| service != "Resources" || call != "Invoke").collect()
+    services
+        .flat_map(names)
+        .filter(|(service, call)| service != "ResourceService" || call != "Invoke")
+        .collect()
 }
 
 /// A new RPC must be added to the snapshot.

@@ -2,7 +2,7 @@
 
 use barque_control::INDEX_KEY;
 use barque_operations::Caller;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{InstanceView, ListInstancesRequest, ListTasksRequest, TaskView};
 use barque_proto::read_mask;
 use barque_proto::types::v1::{ContainerInstance, Task};
@@ -53,7 +53,7 @@ async fn restricted_caller_can_use_masks() {
     world.operations.create_user(&caller, "ann", vec![]).await.unwrap();
     world.operations.put_policy(&caller, "list", policy).await.unwrap();
     world.operations.change_user_policies(&caller, "ann", &["list".into()], &[]).await.unwrap();
-    let mut ann = TasksClient::new(listener.operator("ann").await);
+    let mut ann = TaskServiceClient::new(listener.operator("ann").await);
     let listed = ann.list_tasks(list_tasks(&["zone"])).await.unwrap().into_inner();
     assert_eq!(listed.tasks, [TaskView { zone: "us-east-1a".into(), ..TaskView::default() }]);
     let error = ann.list_tasks(list_tasks(&["task.lastStatus"])).await.unwrap_err();

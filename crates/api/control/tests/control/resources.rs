@@ -1,10 +1,10 @@
-//! The service kit's transactions on a real master, and the `Resources` service that shows their results.
+//! The service kit's transactions on a real master, and `ResourceService` that shows their results.
 
 use std::sync::Arc;
 
 use barque_model::Tag;
 use barque_operations::{Caller, Consistency, ErrorKind, OperationError};
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use barque_proto::control::v1::{
     DiscardResourceRequest, GetResourceRequest, ListResourceKindsRequest, ListResourcesRequest,
 };
@@ -198,7 +198,7 @@ async fn only_an_undecodable_resource_can_be_discarded() {
 
     let discard = async |cascade| {
         let request = DiscardResourceRequest { kind: Note::KIND.into(), id: "a".into(), cascade };
-        let response = ResourcesClient::new(world.channel.clone()).discard_resource(request).await;
+        let response = ResourceServiceClient::new(world.channel.clone()).discard_resource(request).await;
         response.map(|it| it.into_inner().deleted).map_err(|status| status.message().to_owned())
     };
     assert!(discard(true).await.unwrap_err().contains("is intact"));
@@ -231,7 +231,7 @@ async fn secret_is_encrypted_bound_to_its_resource_and_never_served() {
     assert!(contains(&snapshot, &row.secret) && !contains(&snapshot, MARKER));
 
     let request = GetResourceRequest { kind: Note::KIND.into(), id: "a".into(), stale: false };
-    let response = ResourcesClient::new(world.channel.clone()).get_resource(request).await.unwrap();
+    let response = ResourceServiceClient::new(world.channel.clone()).get_resource(request).await.unwrap();
     let resource = response.into_inner().resource.unwrap();
     assert_eq!((resource.json.as_str(), resource.tags.len()), (r#"{"key":"a","value":"new"}"#, 1));
     assert!(resource.has_secret && !contains(&resource.encode_to_vec(), &row.secret));
@@ -252,7 +252,7 @@ async fn lists_resources_in_pages_and_reports_changes() {
     let event = &changes.last().unwrap().events[0];
     assert_eq!((event.kind(), event.id().as_str()), ("ResourceChanged", "test:note/a"));
 
-    let mut client = ResourcesClient::new(world.channel.clone());
+    let mut client = ResourceServiceClient::new(world.channel.clone());
     let kinds =
         client.list_resource_kinds(ListResourceKindsRequest::default()).await.unwrap().into_inner().kinds;
     assert_eq!((kinds[0].name.as_str(), kinds[0].count), (Note::KIND, 5));

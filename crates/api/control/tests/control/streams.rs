@@ -6,7 +6,7 @@ use barque_proto::agent::v1::{InputEnd, Resize};
 use barque_proto::control::v1::connect_port_response::Message as FromPort;
 use barque_proto::control::v1::exec_request::Message as ClientMessage;
 use barque_proto::control::v1::exec_response::Message as Reply;
-use barque_proto::control::v1::watches_client::WatchesClient;
+use barque_proto::control::v1::watch_service_client::WatchServiceClient;
 use barque_proto::control::v1::*;
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -261,7 +261,7 @@ async fn stream_limit_rejects_excess_and_releases_permits() {
         if number % 100 == 0 {
             channel = world.connect().await;
         }
-        let watch = WatchesClient::new(channel.clone()).watch(WatchRequest::default()).await;
+        let watch = WatchServiceClient::new(channel.clone()).watch(WatchRequest::default()).await;
         open.push(watch.unwrap().into_inner());
     }
     let error = world.watches().watch(WatchRequest::default()).await.unwrap_err();

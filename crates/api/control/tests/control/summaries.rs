@@ -1,6 +1,6 @@
 //! Tests of the compact lists.
 
-use barque_proto::control::v1::summaries_client::SummariesClient;
+use barque_proto::control::v1::summary_service_client::SummaryServiceClient;
 use barque_proto::control::v1::{
     CreateClusterRequest, ListInstanceSummariesRequest, ListTaskSummariesRequest,
 };
@@ -14,7 +14,7 @@ async fn summaries_show_reservations_only_within_the_cluster() {
     let task = world.task().await.task.unwrap();
     let other = CreateClusterRequest { name: "other".into(), tags: Vec::new() };
     world.clusters().create_cluster(other).await.unwrap();
-    let client = || SummariesClient::new(world.channel.clone());
+    let client = || SummaryServiceClient::new(world.channel.clone());
     let instances = async |service: &str| {
         let request = ListInstanceSummariesRequest { service: service.into(), ..Default::default() };
         client().list_instance_summaries(request).await.unwrap().into_inner().instances

@@ -51,7 +51,7 @@ async fn master_with_leader_is_serving() {
     let world = World::start().await;
     let mut health = HealthClient::new(world.channel.clone());
     let check_request = |service: &str| HealthCheckRequest { service: service.into() };
-    for service in ["", "barque.control.v1.Tasks"] {
+    for service in ["", "barque.control.v1.TaskService"] {
         let response = health.check(check_request(service)).await.unwrap().into_inner();
         assert_eq!(response.status(), ServingStatus::Serving);
         let mut changes = health.watch(check_request(service)).await.unwrap().into_inner();

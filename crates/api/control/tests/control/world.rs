@@ -7,17 +7,17 @@ use barque_control::NodeIdentity;
 use barque_identity::{Clients, Sealer, Security};
 use barque_model::{Attribute, ClusterName, Resources, Scope, Verbatim};
 use barque_operations::Operations;
-use barque_proto::control::v1::alarms_client::AlarmsClient;
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::machines_client::MachinesClient;
-use barque_proto::control::v1::masters_client::MastersClient;
-use barque_proto::control::v1::placements_client::PlacementsClient;
-use barque_proto::control::v1::security_groups_client::SecurityGroupsClient;
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
-use barque_proto::control::v1::watches_client::WatchesClient;
+use barque_proto::control::v1::alarm_service_client::AlarmServiceClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
+use barque_proto::control::v1::placement_service_client::PlacementServiceClient;
+use barque_proto::control::v1::security_group_service_client::SecurityGroupServiceClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
+use barque_proto::control::v1::watch_service_client::WatchServiceClient;
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, RunTaskRequest, TaskView};
 use barque_proto::types::v1::{ContainerDefinition, TaskDefinitionSpec};
 use barque_replica::{Replica, ReplicaConfig};
@@ -122,48 +122,48 @@ impl World {
         self.definitions().register_task_definition(request).await.unwrap();
     }
 
-    pub(crate) fn clusters(&self) -> ClustersClient<Channel> {
-        ClustersClient::new(self.channel.clone())
+    pub(crate) fn clusters(&self) -> ClusterServiceClient<Channel> {
+        ClusterServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn instances(&self) -> InstancesClient<Channel> {
-        InstancesClient::new(self.channel.clone())
+    pub(crate) fn instances(&self) -> InstanceServiceClient<Channel> {
+        InstanceServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn machines(&self) -> MachinesClient<Channel> {
-        MachinesClient::new(self.channel.clone())
+    pub(crate) fn machines(&self) -> MachineServiceClient<Channel> {
+        MachineServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn definitions(&self) -> TaskDefinitionsClient<Channel> {
-        TaskDefinitionsClient::new(self.channel.clone())
+    pub(crate) fn definitions(&self) -> TaskDefinitionServiceClient<Channel> {
+        TaskDefinitionServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn tasks(&self) -> TasksClient<Channel> {
-        TasksClient::new(self.channel.clone())
+    pub(crate) fn tasks(&self) -> TaskServiceClient<Channel> {
+        TaskServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn placements(&self) -> PlacementsClient<Channel> {
-        PlacementsClient::new(self.channel.clone())
+    pub(crate) fn placements(&self) -> PlacementServiceClient<Channel> {
+        PlacementServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn services(&self) -> ServicesClient<Channel> {
-        ServicesClient::new(self.channel.clone())
+    pub(crate) fn services(&self) -> ServiceServiceClient<Channel> {
+        ServiceServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn security_groups(&self) -> SecurityGroupsClient<Channel> {
-        SecurityGroupsClient::new(self.channel.clone())
+    pub(crate) fn security_groups(&self) -> SecurityGroupServiceClient<Channel> {
+        SecurityGroupServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn alarms(&self) -> AlarmsClient<Channel> {
-        AlarmsClient::new(self.channel.clone())
+    pub(crate) fn alarms(&self) -> AlarmServiceClient<Channel> {
+        AlarmServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn masters(&self) -> MastersClient<Channel> {
-        MastersClient::new(self.channel.clone())
+    pub(crate) fn masters(&self) -> MasterServiceClient<Channel> {
+        MasterServiceClient::new(self.channel.clone())
     }
 
-    pub(crate) fn watches(&self) -> WatchesClient<Channel> {
-        WatchesClient::new(self.channel.clone())
+    pub(crate) fn watches(&self) -> WatchServiceClient<Channel> {
+        WatchServiceClient::new(self.channel.clone())
     }
 }
 

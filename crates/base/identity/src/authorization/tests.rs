@@ -117,33 +117,33 @@ async fn every_rpc_allows_only_its_intended_callers() {
         barque.agent.v1.TaskService: agent
         barque.backup.v1.VolumeBackupService: master
         barque.blobs.v1.BlobService: master
-        barque.control.v1.Users: operator
-        barque.control.v1.Policies: operator
-        barque.control.v1.Identities: operator
-        barque.control.v1.Audit: operator
-        barque.control.v1.Backups: operator
-        barque.control.v1.Console: operator
-        barque.control.v1.Summaries: operator
-        barque.control.v1.Clusters: operator
-        barque.control.v1.Instances: operator
-        barque.control.v1.CapacityProviders: operator
-        barque.control.v1.TaskDefinitions: operator
-        barque.control.v1.Tasks: operator
-        barque.control.v1.Services: operator
-        barque.control.v1.TaskSets: operator
-        barque.control.v1.Networks: operator
-        barque.control.v1.SecurityGroups: operator
-        barque.control.v1.Alarms: operator
-        barque.control.v1.Placements: operator
-        barque.control.v1.Masters: operator
-        barque.control.v1.Tags: operator
-        barque.control.v1.AccountSettings: operator
-        barque.control.v1.Watches: operator
-        barque.control.v1.Drills: operator
-        barque.control.v1.Machines: operator
-        barque.control.v1.Resources: operator
-        barque.control.v1.VolumeBackups: operator
-        barque.control.v1.Volumes: operator
+        barque.control.v1.UserService: operator
+        barque.control.v1.PolicyService: operator
+        barque.control.v1.IdentityService: operator
+        barque.control.v1.AuditService: operator
+        barque.control.v1.BackupService: operator
+        barque.control.v1.ConsoleService: operator
+        barque.control.v1.SummaryService: operator
+        barque.control.v1.ClusterService: operator
+        barque.control.v1.InstanceService: operator
+        barque.control.v1.CapacityProviderService: operator
+        barque.control.v1.TaskDefinitionService: operator
+        barque.control.v1.TaskService: operator
+        barque.control.v1.ServiceService: operator
+        barque.control.v1.TaskSetService: operator
+        barque.control.v1.NetworkService: operator
+        barque.control.v1.SecurityGroupService: operator
+        barque.control.v1.AlarmService: operator
+        barque.control.v1.PlacementService: operator
+        barque.control.v1.MasterService: operator
+        barque.control.v1.TagService: operator
+        barque.control.v1.AccountSettingService: operator
+        barque.control.v1.WatchService: operator
+        barque.control.v1.DrillService: operator
+        barque.control.v1.MachineService: operator
+        barque.control.v1.ResourceService: operator
+        barque.control.v1.VolumeBackupService: operator
+        barque.control.v1.VolumeService: operator
         barque.raft.v1.RaftService: master
         barque.peer.v1.PeerService: master
         barque.peer.v1.SettingsService: master

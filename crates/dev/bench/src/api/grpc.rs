@@ -4,7 +4,7 @@ use super::operation::Operation;
 use crate::control::Control;
 use crate::peers::{value, write_tag};
 use crate::population::{FAMILY, SERVICE};
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{GetTaskRequest, ListTasksRequest, RunTaskRequest};
 use tonic::Status;
 
@@ -27,7 +27,7 @@ impl Client {
     }
 
     pub(super) async fn call(&self, number: u64) -> Result<(), Status> {
-        let mut tasks = TasksClient::new(self.control.channel.clone());
+        let mut tasks = TaskServiceClient::new(self.control.channel.clone());
         match self.operation {
             Operation::DescribeTasks => {
                 let request = GetTaskRequest { task: self.task.clone(), ..GetTaskRequest::default() };

@@ -185,7 +185,7 @@ impl Masters {
         let masters = self.file()?.masters;
         for address in self.addresses() {
             let Ok(client) = super::Client::connect(super::Peer::Barque, &address).await else { continue };
-            let path = "/barque.control.v1.Masters/GetStatus";
+            let path = "/barque.control.v1.MasterService/GetStatus";
             let request_future =
                 call::<_, GetStatusResponse>(&client.channel, path, GetStatusRequest::default());
             let response = tokio::time::timeout(Duration::from_secs(1), request_future).await;
@@ -217,7 +217,9 @@ pub(crate) fn sibling_binary() -> anyhow::Result<PathBuf> {
 pub(crate) async fn write(channel: &Channel, value: String) -> Result<(), Status> {
     let set = vec![Tag { key: "value".into(), value }];
     let request = ChangeTagsRequest { arn: CLUSTER.into(), set, removed: Vec::new() };
-    call::<_, ChangeTagsResponse>(channel, "/barque.control.v1.Tags/ChangeTags", request).await.map(drop)
+    call::<_, ChangeTagsResponse>(channel, "/barque.control.v1.TagService/ChangeTags", request)
+        .await
+        .map(drop)
 }
 
 /// Makes the cheapest possible call, a gRPC health check.
@@ -227,5 +229,5 @@ pub(super) async fn ping(channel: &Channel) -> Result<(), Status> {
 
 pub(super) async fn read(channel: &Channel) -> Result<(), Status> {
     let request = ListTagsRequest { arn: CLUSTER.into(), ..ListTagsRequest::default() };
-    call::<_, ListTagsResponse>(channel, "/barque.control.v1.Tags/ListTags", request).await.map(drop)
+    call::<_, ListTagsResponse>(channel, "/barque.control.v1.TagService/ListTags", request).await.map(drop)
 }

@@ -6,7 +6,7 @@ use crate::engine::{get, post};
 use crate::processes::{children, signal};
 use anyhow::{Context, ensure};
 use barque_image::ImageStore;
-use barque_proto::control::v1::instances_client::InstancesClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{GetInstanceRequest, PullImageRequest};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ pub(super) struct Puller {
 }
 
 enum Api {
-    Barque { client: InstancesClient<Channel>, instance: String },
+    Barque { client: InstanceServiceClient<Channel>, instance: String },
     Docker { socket: PathBuf },
 }
 
@@ -46,7 +46,7 @@ impl Puller {
         let file = data.path().join("agent.toml");
         std::fs::write(&file, config)?;
         let process = spawn(Command::new(program).arg("agent").arg("--config").arg(file))?;
-        let client = InstancesClient::new(Control::connect(masters).await?.channel);
+        let client = InstanceServiceClient::new(Control::connect(masters).await?.channel);
         until("the agent is connected", WAIT, async || {
             let request = GetInstanceRequest { instance: instance.clone(), ..GetInstanceRequest::default() };
             let view =

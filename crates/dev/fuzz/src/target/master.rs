@@ -226,7 +226,7 @@ pub fn grpc(data: &[u8]) {
         return;
     };
     // These calls concern other masters, and there are none.
-    if service == "Masters" && call != "GetStatus" {
+    if service == "MasterService" && call != "GetStatus" {
         return;
     }
     let service = POOL.get_service_by_name(&format!("barque.control.v1.{service}"));

@@ -241,7 +241,7 @@ fn every_rpc_with_an_aws_action_is_compared() {
     }
 }
 
-/// The other services have no RPCs of their own. Each of their actions is sent through `Resources.Invoke`.
+/// The other services have no RPCs of their own. Each of their actions is sent through `ResourceService.Invoke`.
 #[tokio::test]
 async fn invoke_decides_as_the_aws_api() {
     let mut replay = Replay::start().await;
@@ -266,7 +266,7 @@ async fn invoke_decides_as_the_aws_api() {
         apis.set_policy(&generate(&mut rng, &["*", &permission], &values)).await;
         let is_denied = apis.aws_denies(action, &input).await;
         let invoke = json!({"action": action, "input_json": input.to_string()});
-        assert_eq!(apis.grpc_denies("Resources/Invoke", &invoke).await, is_denied, "{action}");
+        assert_eq!(apis.grpc_denies("ResourceService/Invoke", &invoke).await, is_denied, "{action}");
 
         denials += usize::from(is_denied);
         replay.run(action, input).await;

@@ -5,7 +5,7 @@ use barque_model::{ClusterName, InstanceId, Resources, TaskId, TaskStatus, Times
 use barque_proto::agent::v1::log_service_server::LogService as _;
 use barque_proto::agent::v1::{PutLogsRequest, ShippedLogEvent};
 use barque_proto::control::v1::RegisterTaskDefinitionRequest;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::types::v1 as wire;
 use barque_services::LogServer;
 use barque_state::Command;
@@ -80,7 +80,7 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
     let services = master.services.clone();
     let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
     let register = from(Role::Operator, "root:admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
-    TaskDefinitionsClient::new(routes).register_task_definition(register).await.unwrap();
+    TaskDefinitionServiceClient::new(routes).register_task_definition(register).await.unwrap();
     let definition = barque_model::TaskDefinitionId {
         family: barque_model::Family::new(&format!("task-{number}")).unwrap(),
         revision: 1,

@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::invoke::text;
 use crate::wait::{self, Progress};
 use barque_compose::Service;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ListTasksRequest, TaskView};
 use barque_proto::types::v1::Task;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ pub(super) async fn list(session: &Session) -> Result<Vec<TaskView>, Error> {
         desired_status: "ALL".into(),
         ..ListTasksRequest::default()
     };
-    Ok(task::list(&mut TasksClient::new(session.channel.clone()), request).await?.tasks)
+    Ok(task::list(&mut TaskServiceClient::new(session.channel.clone()), request).await?.tasks)
 }
 
 pub(super) async fn fetch(session: &Session, ids: &[String]) -> Result<Vec<TaskView>, Error> {

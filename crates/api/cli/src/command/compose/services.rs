@@ -12,7 +12,7 @@ use crate::wait::{self, Progress};
 use barque_compose::{Mode, PROJECT_TAG, Project, Resolved, SERVICE_TAG, Service};
 use barque_model::limits::DESCRIBE_SERVICES_MAX;
 use barque_proto::control::v1::TaskView;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -90,7 +90,7 @@ pub(super) async fn list(session: &Session) -> Result<BTreeMap<String, Deployed>
 
 /// Returns the running tasks of a service that are not stopping, oldest first.
 pub(super) async fn running_tasks(session: &Session, name: &str) -> Result<Vec<TaskView>, Error> {
-    let mut client = TasksClient::new(session.channel.clone());
+    let mut client = TaskServiceClient::new(session.channel.clone());
     let mut views =
         list_service_tasks(&mut client, &session.names.cluster, &session.names.service(name)).await?;
 
@@ -105,7 +105,7 @@ pub(super) async fn running_tasks(session: &Session, name: &str) -> Result<Vec<T
 pub(super) async fn latest_hosts(session: &Session, name: &str) -> Result<Vec<String>, Error> {
     let mut views = running_tasks(session, name).await?;
     if views.is_empty() {
-        let mut client = TasksClient::new(session.channel.clone());
+        let mut client = TaskServiceClient::new(session.channel.clone());
         let all =
             list_service_tasks(&mut client, &session.names.cluster, &session.names.service(name)).await?;
         let placed = all.into_iter().filter(|view| !view.instance_name.is_empty());

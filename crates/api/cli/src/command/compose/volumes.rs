@@ -13,8 +13,8 @@ use barque_compose::{DIRECTORY_LABEL, PROJECT_LABEL, Project, SERVICE_LABEL, Sto
 use barque_model::container_labels::RESTART_LABEL;
 use barque_model::persistent_volume::{self, HOST_PATH_LABEL};
 use barque_proto::agent::v1::SharedVolume;
-use barque_proto::control::v1::machines_client::MachinesClient;
-use barque_proto::control::v1::volumes_client::VolumesClient;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
+use barque_proto::control::v1::volume_service_client::VolumeServiceClient;
 use barque_proto::control::v1::{
     CreatePersistentVolumeRequest, DeletePersistentVolumeRequest, DeleteVolumeRequest,
     ListPersistentVolumesRequest, ListVolumesRequest, PersistentVolumeView,
@@ -33,7 +33,7 @@ type Hosts = BTreeMap<String, BTreeSet<String>>;
 /// Returns the cluster's persistent volumes by name.
 pub(super) async fn recorded(session: &Session) -> Result<BTreeMap<String, PersistentVolumeView>, Error> {
     let request = ListPersistentVolumesRequest { cluster: session.names.cluster.clone() };
-    let listed = VolumesClient::new(session.channel.clone()).list_persistent_volumes(request).await?;
+    let listed = VolumeServiceClient::new(session.channel.clone()).list_persistent_volumes(request).await?;
     let views = listed.into_inner().volumes.into_iter();
     Ok(views.filter_map(|view| Some((view.volume.as_ref()?.key.as_ref()?.name.clone(), view))).collect())
 }
@@ -233,7 +233,7 @@ async fn create(
             instance: instance.id.clone(),
             labels: labels.into_iter().collect(),
         };
-        VolumesClient::new(session.channel.clone()).create_persistent_volume(request).await?;
+        VolumeServiceClient::new(session.channel.clone()).create_persistent_volume(request).await?;
     }
     if has_parameter {
         session.write("ssm:DeleteParameter", json!({"Name": parameter})).await?;
@@ -253,7 +253,7 @@ async fn search<'a>(
 ) -> Result<Vec<(&'a ContainerInstance, SharedVolume)>, Error> {
     let listings = instances.iter().filter(|instance| instance.connected).map(async |instance| {
         let request = ListVolumesRequest { cluster: instance.cluster.clone(), instance: instance.id.clone() };
-        (instance, MachinesClient::new(session.channel.clone()).list_volumes(request).await)
+        (instance, MachineServiceClient::new(session.channel.clone()).list_volumes(request).await)
     });
 
     let mut found = Vec::new();
@@ -322,7 +322,8 @@ pub(super) async fn release(
             eprintln!("Kept the volume {name} on {host}; --volumes deletes it.");
         } else if session.announce(format!("- volume {name} on {host}"))? {
             let request = DeletePersistentVolumeRequest { cluster: cluster.clone(), name: name.clone() };
-            let deleted = VolumesClient::new(session.channel.clone()).delete_persistent_volume(request).await;
+            let deleted =
+                VolumeServiceClient::new(session.channel.clone()).delete_persistent_volume(request).await;
             deleted.map_err(|status| failure(name, host, status))?;
         }
     }
@@ -345,7 +346,7 @@ pub(super) async fn release(
                 instance: instance.id.clone(),
                 name: name.clone(),
             };
-            let deleted = MachinesClient::new(session.channel.clone()).delete_volume(request).await;
+            let deleted = MachineServiceClient::new(session.channel.clone()).delete_volume(request).await;
             deleted.map_err(|status| failure(&name, &instance.name, status))?;
         }
     }

@@ -5,8 +5,8 @@
 
 use crate::error::Error;
 use barque_model::limits::ALARMS_MAX;
-use barque_proto::control::v1::alarms_client::AlarmsClient;
-use barque_proto::control::v1::drills_client::DrillsClient;
+use barque_proto::control::v1::alarm_service_client::AlarmServiceClient;
+use barque_proto::control::v1::drill_service_client::DrillServiceClient;
 use barque_proto::control::v1::{ListAlarmsRequest, WriteProbeRequest, WriteProbeResponse};
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
@@ -153,7 +153,7 @@ impl Probe {
         // The page token is a name, and a prefix of the expected name sorts just before it.
         let page_token = expected.get(..expected.len().saturating_sub(1)).unwrap_or_default().to_owned();
         let request = ListAlarmsRequest { page_token, ..Default::default() };
-        let page = AlarmsClient::new(channel.clone()).list_alarms(request).await?.into_inner();
+        let page = AlarmServiceClient::new(channel.clone()).list_alarms(request).await?.into_inner();
         if !page.alarms.iter().any(|alarm| alarm.name == expected) {
             self.history.borrow_mut().stale_reads += 1;
         }
@@ -191,7 +191,7 @@ fn is_expired(name: &str, now_s: i64) -> bool {
 }
 
 async fn send(channel: &Channel, request: WriteProbeRequest) -> Result<WriteProbeResponse, Status> {
-    bounded(DrillsClient::new(channel.clone()).write_probe(request)).await
+    bounded(DrillServiceClient::new(channel.clone()).write_probe(request)).await
 }
 
 async fn delete(channel: &Channel, names: impl IntoIterator<Item = String>) -> Result<(), Status> {
@@ -211,7 +211,7 @@ fn is_throttled(status: &Status) -> bool {
 
 /// Returns the names of the alarms that start with `prefix`.
 async fn list(channel: &Channel, prefix: &str) -> Result<BTreeSet<String>, Status> {
-    let mut client = AlarmsClient::new(channel.clone());
+    let mut client = AlarmServiceClient::new(channel.clone());
     let mut names = BTreeSet::new();
     let mut page_token = prefix.to_owned();
     loop {
@@ -228,7 +228,7 @@ async fn list(channel: &Channel, prefix: &str) -> Result<BTreeSet<String>, Statu
 /// Performs a linearizable read.
 pub(super) async fn read_barrier(channel: &Channel) -> Result<(), Status> {
     let request = ListAlarmsRequest { page_token: char::MAX.to_string(), ..Default::default() };
-    bounded(AlarmsClient::new(channel.clone()).list_alarms(request)).await.map(drop)
+    bounded(AlarmServiceClient::new(channel.clone()).list_alarms(request)).await.map(drop)
 }
 
 /// Applies a timeout to a call, because a master that a fault affects never responds.

@@ -6,8 +6,8 @@ use super::report::{Report, downtime};
 use super::workload::Workload;
 use crate::connection::Target;
 use crate::error::Error;
-use barque_proto::control::v1::drills_client::DrillsClient;
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::drill_service_client::DrillServiceClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{DrillPlan, GetStatusRequest, GetStatusResponse, RunDrillRequest};
 use futures::future::join_all;
 use std::time::Duration;
@@ -90,7 +90,7 @@ impl Scenario<'_> {
 
     /// Injects the fault and returns when it has ended. Dropping the stream ends it early.
     async fn fault(&mut self, report: &mut Report, signals: &mut Signals) -> Result<(), Error> {
-        let mut client = DrillsClient::new(self.coordinator.clone());
+        let mut client = DrillServiceClient::new(self.coordinator.clone());
         let starting = async {
             let request = RunDrillRequest { drill: self.plan.drill.clone() };
             let mut stream = client.run_drill(request).await?.into_inner();
@@ -228,7 +228,7 @@ async fn connect_all(
 }
 
 async fn status(channel: &Channel, stale: bool) -> Result<GetStatusResponse, Status> {
-    bounded(MastersClient::new(channel.clone()).get_status(GetStatusRequest { stale })).await
+    bounded(MasterServiceClient::new(channel.clone()).get_status(GetStatusRequest { stale })).await
 }
 
 /// SIGINT and SIGTERM. They end the current phase rather than the process, so that the probe data is removed.

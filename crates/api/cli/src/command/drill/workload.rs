@@ -3,10 +3,10 @@
 use super::probe::bounded;
 use super::report::TaskSummary;
 use crate::connection::MESSAGE_BYTES_MAX;
-use barque_proto::control::v1::clusters_client::ClustersClient;
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
     DrillInstance, GetInstanceRequest, ListClustersRequest, ListServicesRequest, ListTasksRequest, TaskView,
 };
@@ -26,7 +26,7 @@ pub(super) struct Workload {
 
 impl Workload {
     pub(super) async fn capture(channel: &Channel) -> Result<Self, Status> {
-        let mut client = ClustersClient::new(channel.clone());
+        let mut client = ClusterServiceClient::new(channel.clone());
         let clusters = pages(async |page_token| {
             let request = ListClustersRequest { page_token, ..ListClustersRequest::default() };
             let page = bounded(client.list_clusters(request)).await?;
@@ -51,7 +51,7 @@ impl Workload {
         channel: &Channel,
         instances: &[DrillInstance],
     ) -> Result<Option<String>, Status> {
-        let mut client = InstancesClient::new(channel.clone());
+        let mut client = InstanceServiceClient::new(channel.clone());
         for DrillInstance { id, name, cluster, .. } in instances {
             let request = GetInstanceRequest { cluster: cluster.clone(), instance: id.clone(), stale: false };
             let view = bounded(client.get_instance(request)).await?.instance;
@@ -104,7 +104,7 @@ const TASK_FIELDS: [&str; 7] = [
 
 /// Returns the [`TASK_FIELDS`] of the tasks of all clusters that have this desired status.
 async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Result<Vec<TaskView>, Status> {
-    let mut client = TasksClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut client = TaskServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut tasks = Vec::new();
     for cluster in clusters {
         let views = pages(async |page_token| {
@@ -137,7 +137,7 @@ fn summary(view: &TaskView, task: &Task) -> TaskSummary {
 }
 
 async fn services(channel: &Channel, clusters: &[String]) -> Result<BTreeMap<String, (u32, u32)>, Status> {
-    let mut client = ServicesClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut client = ServiceServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut counts = BTreeMap::new();
     for cluster in clusters {
         let views = pages(async |page_token| {

@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::output::print;
 use crate::selection;
 use barque_proto::control::v1::DeregisterInstanceRequest;
-use barque_proto::control::v1::instances_client::InstancesClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use clap::Args;
 
 /// Options of `barque instance prune`.
@@ -24,7 +24,7 @@ pub struct Prune {
 impl Prune {
     pub(super) async fn run(self) -> Result<(), Error> {
         let channel = self.target.connect().await?;
-        let mut client = InstancesClient::new(channel.clone());
+        let mut client = InstanceServiceClient::new(channel.clone());
         let outcome = if self.force { "Deregistered" } else { "--force would deregister" };
         let mut count = 0_usize;
 

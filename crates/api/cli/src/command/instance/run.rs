@@ -8,7 +8,7 @@ use crate::output::{Output, print, table};
 use crate::selection::{self, Selection};
 use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action as WireAction;
-use barque_proto::control::v1::machines_client::MachinesClient;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
 use barque_proto::control::v1::run_command_response::Message;
 use barque_proto::control::v1::{InstanceView, RunCommandRequest};
 use clap::{Args, ValueEnum};
@@ -188,7 +188,7 @@ async fn stream_command(
     request: RunCommandRequest,
     sink: &mut Sink,
 ) -> Result<i32, RunError> {
-    let mut responses = MachinesClient::new(channel).run_command(request).await?.into_inner();
+    let mut responses = MachineServiceClient::new(channel).run_command(request).await?.into_inner();
     loop {
         match responses.message().await?.and_then(|response| response.message) {
             Some(Message::Output(output)) => {

@@ -1,7 +1,7 @@
 //! Checks that an instance's tasks kept running while its agent restarted.
 
 use crate::error::Error;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{GetTaskRequest, ListTasksRequest};
 use barque_proto::types::v1::Task;
 use tonic::transport::Channel;
@@ -15,7 +15,7 @@ pub(super) struct TaskSnapshot {
 impl TaskSnapshot {
     /// Captures the tasks whose last and desired status are both RUNNING.
     pub(super) async fn capture(channel: Channel, cluster: &str, instance: &str) -> Result<Self, Error> {
-        let mut client = TasksClient::new(channel);
+        let mut client = TaskServiceClient::new(channel);
         let mut tasks = Vec::new();
         let mut page_token = String::new();
         loop {
@@ -42,7 +42,7 @@ impl TaskSnapshot {
     /// Describes the first task that was unexpectedly stopped or restarted. `was_lost` is whether the masters
     /// declared the instance lost in the meantime.
     pub(super) async fn disruption(&self, channel: Channel, was_lost: bool) -> Result<Option<String>, Error> {
-        let mut client = TasksClient::new(channel);
+        let mut client = TaskServiceClient::new(channel);
         for before in &self.tasks {
             let request =
                 GetTaskRequest { cluster: self.cluster.clone(), task: before.id.clone(), stale: false };

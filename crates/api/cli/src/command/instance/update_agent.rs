@@ -7,8 +7,8 @@ use crate::error::Error;
 use crate::output::print;
 use crate::selection::{self, Selection};
 use crate::wait::{self, Progress};
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::machines_client::MachinesClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
 use barque_proto::control::v1::{GetInstanceRequest, InstanceView, UpdateAgentRequest, UpdateAgentResponse};
 use barque_proto::types::v1::ContainerInstance;
 use clap::Args;
@@ -114,7 +114,7 @@ impl UpdateAgent {
             from_master: self.binary.is_none(),
             ..UpdateAgentRequest::default()
         };
-        let mut client = MachinesClient::new(channel);
+        let mut client = MachineServiceClient::new(channel);
         let Some(binary) = &self.binary else {
             return Ok(client.update_agent(futures::stream::iter([first])).await?.into_inner());
         };
@@ -130,7 +130,7 @@ impl UpdateAgent {
         instance: &str,
         update: &str,
     ) -> Result<ContainerInstance, Error> {
-        let mut client = InstancesClient::new(channel);
+        let mut client = InstanceServiceClient::new(channel);
         let report = wait::until(self.timeout, true, async || {
             let request = GetInstanceRequest {
                 cluster: self.selection.cluster.clone(),

@@ -4,7 +4,7 @@ use super::{classic, elb, items};
 use crate::error::Error;
 use crate::invoke::{Invoker, text, timestamp_ms};
 use barque_proto::control::v1::ListResourcesRequest;
-use barque_proto::control::v1::resources_client::ResourcesClient;
+use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -119,7 +119,7 @@ impl Balancer {
             id_prefix: format!("{id}:"),
             ..Default::default()
         };
-        let rows = match ResourcesClient::new(channel).list_resources(request).await {
+        let rows = match ResourceServiceClient::new(channel).list_resources(request).await {
             Err(status) if status.code() == tonic::Code::PermissionDenied => Vec::new(),
             listed => listed?.into_inner().resources,
         };

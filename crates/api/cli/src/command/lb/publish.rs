@@ -12,7 +12,7 @@ use crate::wait::{self, Progress};
 use barque_elb_client::{
     HealthCheck, ListenerSpec, LoadBalancerSpec, Protocol, TargetGroupSpec, ensure_attributes,
 };
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{CreateServiceRequest, GetTaskDefinitionRequest};
 use barque_proto::types::v1::{AdvancedConfiguration, LoadBalancer, Routing, TargetGroup, target_group};
 use clap::{ArgGroup, Args};
@@ -153,7 +153,7 @@ async fn find_container(
     port: Option<u16>,
 ) -> Result<(String, u16, bool), Error> {
     let task_definition = request.task_definition.clone();
-    let mut client = TaskDefinitionsClient::new(channel);
+    let mut client = TaskDefinitionServiceClient::new(channel);
     let found =
         client.get_task_definition(GetTaskDefinitionRequest { task_definition, stale: false }).await?;
     let spec = found.into_inner().task_definition.and_then(|definition| definition.spec).unwrap_or_default();

@@ -4,7 +4,7 @@ use super::join::WholeLines;
 use super::{Log, Logs, Printer};
 use crate::error::Error;
 use barque_proto::agent::v1::LogLine;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Prints lines until the tasks exit or, for a service, until interrupted.
 pub(super) async fn run(
     options: &Logs,
-    client: TasksClient<Channel>,
+    client: TaskServiceClient<Channel>,
     logs: Vec<Log>,
     mut printer: Printer,
 ) -> Result<(), Error> {
@@ -77,7 +77,7 @@ fn is_running(log: &Log) -> bool {
 }
 
 async fn read(
-    mut client: TasksClient<Channel>,
+    mut client: TaskServiceClient<Channel>,
     log: Log,
     sender: mpsc::Sender<(String, LogLine)>,
 ) -> (String, Result<(), Error>) {

@@ -3,8 +3,8 @@
 use super::stored::{Source, Streams, container_and_task};
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{GetServiceRequest, GetTaskDefinitionRequest};
 use barque_proto::types::v1::Task;
 use serde_json::json;
@@ -26,7 +26,8 @@ async fn configured(
     only: &str,
 ) -> Result<Vec<Configured>, Error> {
     let request = GetTaskDefinitionRequest { task_definition: format!("{family}:{revision}"), stale: false };
-    let found = TaskDefinitionsClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
+    let found =
+        TaskDefinitionServiceClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
     let spec = found.task_definition.and_then(|definition| definition.spec).unwrap_or_default();
     let selected = spec.containers.into_iter().filter(|container| only.is_empty() || container.name == only);
     let configured = selected.filter_map(|container| {
@@ -64,7 +65,7 @@ pub(super) async fn of_service(
     only: &str,
 ) -> Result<Vec<Source>, Error> {
     let request = GetServiceRequest { cluster: cluster.into(), service: service.into(), stale: false };
-    let view = ServicesClient::new(channel.clone()).get_service(request).await?.into_inner().service;
+    let view = ServiceServiceClient::new(channel.clone()).get_service(request).await?.into_inner().service;
     let deployments = view.and_then(|view| view.service).unwrap_or_default().deployments;
     let definitions: BTreeSet<_> =
         deployments.iter().map(|each| (each.family.as_str(), each.revision)).collect();

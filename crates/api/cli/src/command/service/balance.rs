@@ -2,13 +2,13 @@
 
 use crate::error::Error;
 use crate::output::{short, table};
-use barque_proto::control::v1::placements_client::PlacementsClient;
+use barque_proto::control::v1::placement_service_client::PlacementServiceClient;
 use barque_proto::control::v1::{PlanRebalancingRequest, PlanRebalancingResponse};
 
 use super::ServiceArgs;
 
 pub(super) async fn show(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Error> {
-    let mut client = PlacementsClient::new(scope.target.connect().await?);
+    let mut client = PlacementServiceClient::new(scope.target.connect().await?);
     let request = PlanRebalancingRequest { cluster: scope.cluster, service, stale: false };
     let planned = client.plan_rebalancing(request).await?.into_inner();
     scope.output.print(&planned, render_moves)

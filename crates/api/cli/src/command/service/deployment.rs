@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::output::{age, table};
-use barque_proto::control::v1::services_client::ServicesClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::{
     ContinueServiceDeploymentRequest, ListServiceDeploymentsRequest, ListServiceDeploymentsResponse,
 };
@@ -88,7 +88,7 @@ pub(super) fn rollout(
 
 /// Continues or rolls back the latest deployment, if it is paused.
 pub(super) async fn resume(ServiceArgs { service, scope }: ServiceArgs, rollback: bool) -> Result<(), Error> {
-    let mut client = ServicesClient::new(scope.target.connect().await?);
+    let mut client = ServiceServiceClient::new(scope.target.connect().await?);
     let request = ListServiceDeploymentsRequest {
         cluster: scope.cluster.clone(),
         service: service.clone(),
@@ -113,7 +113,7 @@ pub(super) async fn resume(ServiceArgs { service, scope }: ServiceArgs, rollback
 }
 
 pub(super) async fn list(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Error> {
-    let mut client = ServicesClient::new(scope.target.connect().await?);
+    let mut client = ServiceServiceClient::new(scope.target.connect().await?);
     let request = ListServiceDeploymentsRequest {
         cluster: scope.cluster,
         service,

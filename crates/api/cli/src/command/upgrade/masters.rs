@@ -5,7 +5,7 @@ use super::plan::{Master, MastersSnapshot};
 use crate::connection::Target;
 use crate::error::Error;
 use crate::wait::{self, Progress};
-use barque_proto::control::v1::masters_client::MastersClient;
+use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{
     GetStatusRequest, GetStatusResponse, ListReleasesRequest, TransferLeadershipRequest, UpdateMasterRequest,
 };
@@ -27,14 +27,14 @@ impl Masters {
         Self { target, timeout_s, by_hand }
     }
 
-    async fn client_for(&self, grpc: &str) -> Result<MastersClient<Channel>, Error> {
+    async fn client_for(&self, grpc: &str) -> Result<MasterServiceClient<Channel>, Error> {
         let target = self.target.with_endpoints(grpc.to_owned())?;
-        Ok(MastersClient::new(target.connect().await?))
+        Ok(MasterServiceClient::new(target.connect().await?))
     }
 
     /// Fetches the leader's view of the masters.
     pub(super) async fn snapshot(&mut self) -> Result<MastersSnapshot, Error> {
-        let mut client = MastersClient::new(self.target.connect().await?);
+        let mut client = MasterServiceClient::new(self.target.connect().await?);
         let status = client.get_status(GetStatusRequest { stale: false }).await?.into_inner();
         // Use all members as endpoints from now on, because any one of them may restart.
         let addresses: Vec<String> =

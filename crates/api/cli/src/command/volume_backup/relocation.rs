@@ -6,9 +6,9 @@ use crate::error::Error;
 use crate::output::{Output, age, print};
 use crate::selection;
 use barque_model::persistent_volume::{DRIVER_LABEL, HOST_PATH_LABEL};
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::volume_backups_client::VolumeBackupsClient;
-use barque_proto::control::v1::volumes_client::VolumesClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::volume_backup_service_client::VolumeBackupServiceClient;
+use barque_proto::control::v1::volume_service_client::VolumeServiceClient;
 use barque_proto::control::v1::{
     GetInstanceRequest, ListPersistentVolumesRequest, MoveVolumeRequest, RestoreVolumeRequest,
     VolumeRelocation,
@@ -101,7 +101,7 @@ async fn move_all(
     request: MoveVolumeRequest,
     report: fn(&str) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let mut client = VolumeBackupsClient::new(channel);
+    let mut client = VolumeBackupServiceClient::new(channel);
     for volume in volumes {
         let messages =
             client.move_volume(MoveVolumeRequest { volume: volume.clone(), ..request.clone() }).await?;
@@ -140,9 +140,10 @@ pub(in crate::command) async fn offer_moves(
     let find = async {
         let request =
             GetInstanceRequest { cluster: cluster.to_owned(), instance: instance.to_owned(), stale: false };
-        let home = InstancesClient::new(channel.clone()).get_instance(request).await?.into_inner().instance;
+        let home =
+            InstanceServiceClient::new(channel.clone()).get_instance(request).await?.into_inner().instance;
         let request = ListPersistentVolumesRequest { cluster: cluster.to_owned() };
-        let listed = VolumesClient::new(channel.clone()).list_persistent_volumes(request).await?;
+        let listed = VolumeServiceClient::new(channel.clone()).list_persistent_volumes(request).await?;
         Ok::<_, tonic::Status>((home.unwrap_or_default(), listed.into_inner().volumes))
     };
     let (home, listed) = match find.await {

@@ -10,8 +10,8 @@ use barque_model::{
     TaskStatus, Verbatim,
 };
 use barque_operations::{Consistency, Page};
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{CreateServiceRequest, RegisterTaskDefinitionRequest, UpdateServiceRequest};
 use barque_proto::types::v1 as wire;
 use barque_proxy_api::dns::zone_service_server::ZoneService;
@@ -106,7 +106,10 @@ impl World {
             ..Default::default()
         };
         let register = request(RegisterTaskDefinitionRequest { spec: Some(spec) });
-        TaskDefinitionsClient::new(self.routes.clone()).register_task_definition(register).await.unwrap();
+        TaskDefinitionServiceClient::new(self.routes.clone())
+            .register_task_definition(register)
+            .await
+            .unwrap();
     }
 
     async fn create(&self, name: &str, routing: wire::Routing) -> Result<(), Status> {
@@ -115,7 +118,7 @@ impl World {
         let routing = Some(routing);
         let create =
             CreateServiceRequest { name, task_definition, routing, desired_count: 2, ..Default::default() };
-        ServicesClient::new(self.routes.clone()).create_service(request(create)).await.map(drop)
+        ServiceServiceClient::new(self.routes.clone()).create_service(request(create)).await.map(drop)
     }
 
     async fn configure(&self, name: &str, desired_count: u32, maximum_percent: u32) {
@@ -312,7 +315,7 @@ async fn protocol_of_an_endpoint_cannot_change_while_it_has_tasks() {
     let deploy = async |service: &str| {
         let task_definition = Some("web:2".into());
         let update = UpdateServiceRequest { service: service.into(), task_definition, ..Default::default() };
-        ServicesClient::new(world.routes.clone()).update_service(request(update)).await.map(drop)
+        ServiceServiceClient::new(world.routes.clone()).update_service(request(update)).await.map(drop)
     };
 
     deploy("idle").await.unwrap();
@@ -324,7 +327,8 @@ async fn protocol_of_an_endpoint_cannot_change_while_it_has_tasks() {
     let service_connect = connect("shop", &[("new", "named")]).service_connect;
     let routing = Some(wire::RoutingChange { service_connect, ..Default::default() });
     let update = UpdateServiceRequest { service: "named".into(), routing, ..Default::default() };
-    let status = ServicesClient::new(world.routes.clone()).update_service(request(update)).await.unwrap_err();
+    let status =
+        ServiceServiceClient::new(world.routes.clone()).update_service(request(update)).await.unwrap_err();
     assert!(status.message().contains("cannot leave the discoveryName old"), "{status}");
 }
 

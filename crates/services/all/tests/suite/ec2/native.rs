@@ -2,7 +2,7 @@
 
 use barque_control::NodeIdentity;
 use barque_identity::{Caller, Peer};
-use barque_proto::control::v1::security_groups_client::SecurityGroupsClient;
+use barque_proto::control::v1::security_group_service_client::SecurityGroupServiceClient;
 use barque_proto::control::v1::{
     ChangeSecurityGroupRulesRequest, CreateSecurityGroupRequest, DeleteSecurityGroupRequest,
 };
@@ -27,8 +27,12 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
     let node = NodeIdentity { cluster_id: "test".into(), version: "1".into() };
     let catalog = barque_services::catalog(&master.services);
     let services = master.services.clone();
-    let client =
-        SecurityGroupsClient::new(barque_control::routes(master.operations.clone(), node, catalog, services));
+    let client = SecurityGroupServiceClient::new(barque_control::routes(
+        master.operations.clone(),
+        node,
+        catalog,
+        services,
+    ));
     let create = async |name: &str| {
         let input = CreateSecurityGroupRequest { name: name.into(), description: "test".into() };
         let created = client.clone().create_security_group(request("root:admin", input)).await.unwrap();

@@ -4,14 +4,14 @@ use crate::master::Master;
 use barque_control::NodeIdentity;
 use barque_identity::{Caller, Identity, Peer, Role};
 use barque_model::{Attribute, ClusterName, InstanceId, Resources, Verbatim};
-use barque_proto::agent::v1::task_service_client::TaskServiceClient;
+use barque_proto::agent::v1::task_service_client::TaskServiceClient as AgentTaskServiceClient;
 use barque_proto::agent::v1::{
     GetRegistryLoginRequest, GetRegistryLoginResponse, GetRoleCredentialsRequest, GetRoleCredentialsResponse,
     GetTaskSecretsRequest, GetTaskSecretsResponse, GetTaskVolumesRequest, GetTaskVolumesResponse,
 };
-use barque_proto::control::v1::instances_client::InstancesClient;
-use barque_proto::control::v1::task_definitions_client::TaskDefinitionsClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
+use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{RegisterTaskDefinitionRequest, SetInstanceProfileRequest, StartTaskRequest};
 use barque_proto::types::v1::{ContainerDefinition, Secret, TaskDefinitionSpec};
 use barque_state::Command;
@@ -134,7 +134,7 @@ impl Cluster {
     pub(super) async fn launch(&self, spec: TaskDefinitionSpec) -> Result<Agent<'_>, Status> {
         let register =
             request(Role::Operator, "root:admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
-        TaskDefinitionsClient::new(self.routes.clone()).register_task_definition(register).await?;
+        TaskDefinitionServiceClient::new(self.routes.clone()).register_task_definition(register).await?;
         self.launch_as("root:admin").await
     }
 
@@ -143,7 +143,7 @@ impl Cluster {
         let task_definition = "web".into();
         let instances = vec![OWN.to_string()];
         let start = StartTaskRequest { task_definition, instances, ..StartTaskRequest::default() };
-        let started = TasksClient::new(self.routes.clone())
+        let started = TaskServiceClient::new(self.routes.clone())
             .start_task(request(Role::Operator, operator, start))
             .await?;
         let started = started.into_inner();
@@ -159,7 +159,7 @@ impl Cluster {
             instance: OWN.to_string(),
             instance_profile: name.into(),
         };
-        let mut client = InstancesClient::new(self.routes.clone());
+        let mut client = InstanceServiceClient::new(self.routes.clone());
         client.set_instance_profile(request(Role::Operator, operator, set)).await.map(drop)
     }
 }
@@ -186,8 +186,8 @@ impl Agent<'_> {
         self.client().get_role_credentials(request).await.map(Response::into_inner)
     }
 
-    fn client(&self) -> TaskServiceClient<Routes> {
-        TaskServiceClient::new(self.cluster.routes.clone())
+    fn client(&self) -> AgentTaskServiceClient<Routes> {
+        AgentTaskServiceClient::new(self.cluster.routes.clone())
     }
 
     fn request<T>(&self, message: fn(String, String) -> T) -> Request<T> {

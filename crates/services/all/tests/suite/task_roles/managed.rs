@@ -11,8 +11,8 @@ use barque_operations::managed::{self, SecretSource};
 use barque_operations::{Caller, ErrorKind, OperationError};
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{ContainerExecRequest, FilesRequest, PortForwardRequest};
-use barque_proto::control::v1::services_client::ServicesClient;
-use barque_proto::control::v1::tasks_client::TasksClient;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{DeleteServiceRequest, GetFileRequest, StopTaskRequest};
 use barque_service_kit::Error;
 use barque_state::Command;
@@ -211,8 +211,8 @@ async fn callers_can_see_but_not_change_or_use_managed_resources() {
     let scaling = cluster.master.rejected("application-autoscaling:RegisterScalableTarget", target).await;
     assert!(scaling.message.contains("EKS"), "{scaling}");
 
-    let mut tasks = TasksClient::new(cluster.routes.clone());
-    let mut services = ServicesClient::new(cluster.routes.clone());
+    let mut tasks = TaskServiceClient::new(cluster.routes.clone());
+    let mut services = ServiceServiceClient::new(cluster.routes.clone());
     let stop = StopTaskRequest { task: id.clone(), ..Default::default() };
     let file = GetFileRequest { task: id.clone(), path: "/pki/key".into(), ..Default::default() };
     let delete = DeleteServiceRequest { service: NAME.into(), force: true, ..Default::default() };
