@@ -87,7 +87,7 @@ pub async fn register_web(installation: &Installation, family: &str, version: &s
     let api = Api::first(installation);
     let spec = Some(definition(&installation.image(), family, &["serve", &PORT.to_string(), version]));
     api.task_definitions()
-        .register_task_definition(RegisterTaskDefinitionRequest { spec })
+        .register_task_definition(RegisterTaskDefinitionRequest { spec, ..Default::default() })
         .await
         .expect("the task definition should be accepted");
 }

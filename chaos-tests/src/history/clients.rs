@@ -121,7 +121,8 @@ async fn write(master: &Api, recorder: &Recorder, register: String, number: u64)
         operations.len() - 1
     };
     let mut definitions = master.task_definitions();
-    let call = definitions.register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec) });
+    let call = definitions
+        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() });
     if let Some(response) = with_timeout(call).await {
         let mut operations = recorder.operations();
         operations[position].ended = Some(recorder.began.elapsed());

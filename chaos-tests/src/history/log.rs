@@ -39,7 +39,9 @@ pub async fn read(masters: &[Api], after_index: u64) -> Vec<Entry> {
     wait::until("the sentinel write is acknowledged", TIMEOUT, async || {
         let spec = Some(workload::definition("guest", &sentinel, &["say", "0"]));
         let mut definitions = masters.first().context("no masters were given")?.task_definitions();
-        let result = definitions.register_task_definition(RegisterTaskDefinitionRequest { spec }).await;
+        let result = definitions
+            .register_task_definition(RegisterTaskDefinitionRequest { spec, ..Default::default() })
+            .await;
         result?;
         anyhow::Ok(())
     })

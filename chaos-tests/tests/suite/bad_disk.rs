@@ -131,7 +131,8 @@ async fn leader_with_slow_disk_steps_down() {
 async fn create_clusters(installation: &Installation, name: &str) -> Vec<Result<(), Status>> {
     let mut results = Vec::new();
     for (number, api) in Api::all(installation).iter().enumerate() {
-        let request = CreateClusterRequest { name: format!("{name}-{number}"), tags: Vec::new() };
+        let request =
+            CreateClusterRequest { name: format!("{name}-{number}"), tags: Vec::new(), ..Default::default() };
         results.push(api.clusters().create_cluster(request).await.map(drop));
     }
     results

@@ -158,6 +158,7 @@ async fn up_adopts_the_volumes_that_instances_have() {
             cluster: "default".into(),
             instance: instance.into(),
             name: format!("shop_{name}"),
+            ..Default::default()
         };
         machines.create_volume(request).await.unwrap();
     }

@@ -279,7 +279,7 @@ async fn backs_up_to_s3_and_requires_passphrase() {
     let mut spec = workload::definition("guest", "retained", &["say"]);
     spec.containers[0].environment.insert("PASSWORD".into(), "planted-secret-marker".into());
     wait::until("the master serves requests", TIMEOUT, async || {
-        let request = RegisterTaskDefinitionRequest { spec: Some(spec.clone()) };
+        let request = RegisterTaskDefinitionRequest { spec: Some(spec.clone()), ..Default::default() };
         api.task_definitions().register_task_definition(request).await.map_err(|status| status.to_string())
     })
     .await;

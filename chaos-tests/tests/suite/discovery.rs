@@ -60,7 +60,7 @@ impl World {
         spec.network_mode = self.network_mode.into();
         let port = &mut spec.containers[0].port_mappings[0];
         (port.name, port.application_protocol) = ("http".into(), application_protocol.into());
-        let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+        let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
         self.api.task_definitions().register_task_definition(request).await.unwrap();
     }
 
@@ -261,7 +261,7 @@ async fn short_names_and_addresses_resolve_in_a_task() {
     spec.network_mode = world.network_mode.into();
     let labels = [("barque.dns.service-prefix", "shop-"), ("barque.dns.aliases", "backend.local=shop-api")];
     spec.containers[0].docker_labels = labels.map(|(name, value)| (name.into(), value.into())).into();
-    let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     world.api.task_definitions().register_task_definition(request).await.unwrap();
     let client = world.create("client", 1, None).await.remove(0);
 

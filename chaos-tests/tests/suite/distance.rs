@@ -28,7 +28,7 @@ fn api_of(installation: &Installation, master: &str) -> Api {
 
 async fn create_cluster(api: &Api, name: String) -> Result<(), String> {
     let mut clusters = api.clusters();
-    let call = clusters.create_cluster(CreateClusterRequest { name, tags: Vec::new() });
+    let call = clusters.create_cluster(CreateClusterRequest { name, tags: Vec::new(), ..Default::default() });
     let result = tokio::time::timeout(Duration::from_secs(3), call).await;
     result.map_err(|_| "timed out".to_owned())?.map(drop).map_err(|status| status.to_string())
 }

@@ -31,7 +31,7 @@ fn idle(installation: &Installation, family: &str) -> TaskDefinitionSpec {
 }
 
 async fn register(api: &Api, spec: TaskDefinitionSpec) {
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
 }
 

@@ -78,7 +78,7 @@ fn full_definition(installation: &Installation, facts: &[&str]) -> TaskDefinitio
 }
 
 async fn register(api: &Api, spec: TaskDefinitionSpec) {
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
 }
 
@@ -151,7 +151,7 @@ async fn check_task(installation: &Installation, api: &Api, task: &str, facts: &
     // The endpoint must report tags that were set after the task started.
     for arn in [arn, file["ContainerInstanceARN"].as_str().unwrap()] {
         let set = vec![Tag { key: "set".into(), value: "later".into() }];
-        let request = ChangeTagsRequest { arn: arn.into(), set, removed: Vec::new() };
+        let request = ChangeTagsRequest { arn: arn.into(), set, removed: Vec::new(), ..Default::default() };
         TagServiceClient::new(api.channel()).change_tags(request).await.unwrap();
     }
     let routes: Vec<_> = table.routes.iter().filter(|route| route.applies(facts)).collect();

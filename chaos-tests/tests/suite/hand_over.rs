@@ -27,7 +27,11 @@ async fn stop(installation: &Installation, leader: &MasterEntry, round: usize) -
         let current_leader = api.status().await.map_err(|status| status.to_string())?.leader;
         // The latency of a retried write counts from its first attempt.
         let started = *first_attempt.get_or_insert_with(Instant::now);
-        let request = CreateClusterRequest { name: format!("write-{round}-{attempt}"), tags: Vec::new() };
+        let request = CreateClusterRequest {
+            name: format!("write-{round}-{attempt}"),
+            tags: Vec::new(),
+            ..Default::default()
+        };
         api.clusters().create_cluster(request).await.map_err(|status| status.to_string())?;
         longest = longest.max(started.elapsed());
         first_attempt = None;

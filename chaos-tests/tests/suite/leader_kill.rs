@@ -44,7 +44,11 @@ async fn kill_leader(installation: &Installation, number: usize) -> (Duration, O
         let mut attempt = 0;
         wait::until("a write succeeds again", FAILOVER_TIMEOUT, async || {
             attempt += 1;
-            let request = CreateClusterRequest { name: format!("after-kill-{number}"), tags: Vec::new() };
+            let request = CreateClusterRequest {
+                name: format!("after-kill-{number}"),
+                tags: Vec::new(),
+                ..Default::default()
+            };
             let result = others[attempt % others.len()].clusters().create_cluster(request).await;
             result.map(|_| ()).map_err(|status| status.to_string())
         })

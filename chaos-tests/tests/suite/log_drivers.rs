@@ -62,7 +62,7 @@ async fn run_logging_task(installation: &Installation, api: &Api, cloud_watch: &
         options: options.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         ..LogConfiguration::default()
     });
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
     let request = RunTaskRequest { task_definition: "talker".into(), count: 1, ..RunTaskRequest::default() };
     wait::until("the restarted agent takes the task", TIMEOUT, async || {
@@ -196,7 +196,10 @@ async fn check_follow_adds_new_task(installation: &Installation, api: &Api) {
 async fn check_long_line(installation: &Installation, api: &Api) {
     let line = "x".repeat(40_000);
     let spec = Some(workload::definition(&installation.image(), "wide", &["say", &line]));
-    api.task_definitions().register_task_definition(RegisterTaskDefinitionRequest { spec }).await.unwrap();
+    api.task_definitions()
+        .register_task_definition(RegisterTaskDefinitionRequest { spec, ..Default::default() })
+        .await
+        .unwrap();
     let request = RunTaskRequest { task_definition: "wide".into(), count: 1, ..RunTaskRequest::default() };
     let task = workload::id(&api.tasks().run_task(request).await.unwrap().into_inner().tasks[0]);
     workload::wait_for_status(api, &task, "STOPPED").await;

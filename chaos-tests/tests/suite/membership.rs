@@ -24,7 +24,7 @@ fn names(members: &[(String, String)]) -> Vec<&str> {
 
 /// Writes through one master and checks the result with a linearizable read through another.
 async fn assert_replicates(writer: &Api, reader: &Api, name: &str) {
-    let request = CreateClusterRequest { name: name.into(), tags: Vec::new() };
+    let request = CreateClusterRequest { name: name.into(), tags: Vec::new(), ..Default::default() };
     wait::until("a write is acknowledged", TIMEOUT, async || {
         let result = writer.clusters().create_cluster(request.clone()).await;
         result.map(|_| ()).map_err(|status| status.to_string())

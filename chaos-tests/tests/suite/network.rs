@@ -48,7 +48,7 @@ async fn assert_tasks_are_reachable(runtime: Runtime) {
         workload::definition(&installation.image(), "web", &["serve", &workload::PORT.to_string()]);
     spec.network_mode = "awsvpc".into();
     (spec.cpu_units, spec.memory_mib) = (Some(256), Some(512));
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
 
     let distinct =

@@ -65,13 +65,25 @@ async fn create_limited_user(api: &Api) -> CreateAccessKeyResponse {
     let document =
         r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"ecs:*","Resource":"*"}]}"#;
     let mut users = UserServiceClient::new(api.channel());
-    users.create_user(CreateUserRequest { name: "eager".into(), tags: Vec::new() }).await.unwrap();
-    let policy = PutPolicyRequest { name: "ecs".into(), document: document.into() };
+    users
+        .create_user(CreateUserRequest { name: "eager".into(), tags: Vec::new(), ..Default::default() })
+        .await
+        .unwrap();
+    let policy = PutPolicyRequest { name: "ecs".into(), document: document.into(), ..Default::default() };
     PolicyServiceClient::new(api.channel()).put_policy(policy).await.unwrap();
     let attached = vec!["ecs".to_owned()];
-    let change = ChangeUserPoliciesRequest { user: "eager".into(), attached, detached: Vec::new() };
+    let change = ChangeUserPoliciesRequest {
+        user: "eager".into(),
+        attached,
+        detached: Vec::new(),
+        ..Default::default()
+    };
     users.change_user_policies(change).await.unwrap();
-    users.create_access_key(CreateAccessKeyRequest { user: "eager".into() }).await.unwrap().into_inner()
+    users
+        .create_access_key(CreateAccessKeyRequest { user: "eager".into(), ..Default::default() })
+        .await
+        .unwrap()
+        .into_inner()
 }
 
 async fn clusters(api: &Api) -> BTreeSet<String> {

@@ -59,7 +59,7 @@ async fn time_to_write(masters: &[MasterEntry], name: &str) -> Duration {
     let masters: Vec<Api> = masters.iter().map(|master| Api::new(&master.grpc)).collect();
     wait::until("a write is acknowledged", TIMEOUT, async || {
         attempt += 1;
-        let request = CreateClusterRequest { name: name.into(), tags: Vec::new() };
+        let request = CreateClusterRequest { name: name.into(), tags: Vec::new(), ..Default::default() };
         let mut clusters = masters[attempt % masters.len()].clusters();
         let result = tokio::time::timeout(Duration::from_secs(1), clusters.create_cluster(request)).await;
         result.map_err(|_| "timed out".to_owned())?.map(drop).map_err(|status| status.to_string())

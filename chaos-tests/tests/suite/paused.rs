@@ -28,7 +28,7 @@ async fn paused_leader_serves_no_stale_reads() {
         paused.signal(Signal::SIGSTOP);
         let name = format!("while-{number}-slept");
         wait::until("a write succeeds without the paused leader", TIMEOUT, async || {
-            let request = CreateClusterRequest { name: name.clone(), tags: Vec::new() };
+            let request = CreateClusterRequest { name: name.clone(), tags: Vec::new(), ..Default::default() };
             other.clusters().create_cluster(request).await.map(|_| ()).map_err(|status| status.to_string())
         })
         .await;

@@ -69,7 +69,7 @@ pub(crate) fn start_writers(
                 let api = &masters[(writer + number) % masters.len()];
                 let spec =
                     workload::definition("guest", &format!("writer-{writer}"), &["say", &number.to_string()]);
-                let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+                let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
                 match api.task_definitions().register_task_definition(request).await {
                     Ok(response) => {
                         let response = response.into_inner().task_definition.unwrap_or_default();

@@ -34,7 +34,7 @@ async fn wait_until_all_exited(installation: &Installation) {
 async fn start_with_service(options: Options) -> Installation {
     let installation = Installation::start(options).await;
     let api = Api::first(&installation);
-    let request = CreateClusterRequest { name: "extra".into(), tags: Vec::new() };
+    let request = CreateClusterRequest { name: "extra".into(), tags: Vec::new(), ..Default::default() };
     api.clusters().create_cluster(request).await.unwrap();
     workload::load_image(&installation);
     workload::register_web(&installation, "web", "1").await;
@@ -156,7 +156,7 @@ async fn rejects_second_run_in_same_directory() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_restart_with_different_options() {
     let mut installation = Installation::start(Options { masters: 1, ..Options::without_agents() }).await;
-    let request = CreateClusterRequest { name: "extra".into(), tags: Vec::new() };
+    let request = CreateClusterRequest { name: "extra".into(), tags: Vec::new(), ..Default::default() };
     Api::first(&installation).clusters().create_cluster(request).await.unwrap();
     let first_port = installation.ports().first();
     installation.stop(Signal::SIGINT).await;
@@ -229,7 +229,7 @@ async fn start_task(
         spec.containers[0].depends_on.push(success);
     }
     let api = Api::first(installation);
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
     workload::start_on(&api, "job", "agent-1").await.unwrap()
 }

@@ -20,7 +20,7 @@ async fn register_idle(installation: &Installation, api: &Api) {
     let mut spec = workload::definition(&installation.image(), "idle", &["count"]);
     spec.network_mode = "none".into();
     spec.containers[0].port_mappings.clear();
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
 }
 

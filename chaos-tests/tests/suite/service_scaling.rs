@@ -55,7 +55,7 @@ async fn create_service(installation: &Installation, api: &Api, port: u16) {
     let mut spec = workload::definition(&installation.image(), "web", &["work", &workload::PORT.to_string()]);
     spec.containers[0].cpu_units = CPU_UNITS;
     api.task_definitions()
-        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec) })
+        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() })
         .await
         .unwrap();
     let ports = format!("{port}:{}", workload::PORT);

@@ -107,7 +107,7 @@ async fn stores_each_line_once_across_agent_and_master_kills() {
     let options = options.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     spec.containers[0].log_configuration =
         Some(LogConfiguration { driver: "awslogs".into(), options, ..LogConfiguration::default() });
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
     workload::create_service(&api, "talker", "talker", 1).await;
     let task = workload::id(&workload::steady(&api, "talker", 1).await[0]);

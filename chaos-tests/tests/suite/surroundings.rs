@@ -23,7 +23,7 @@ async fn run(installation: &Installation, api: &Api, family: &str, role: &str) -
 
 async fn run_spec(api: &Api, spec: TaskDefinitionSpec) -> String {
     let family = spec.family.clone();
-    let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     api.task_definitions().register_task_definition(register).await.unwrap();
     let request = RunTaskRequest { task_definition: family, count: 1, ..RunTaskRequest::default() };
     let launched = api.tasks().run_task(request).await.unwrap().into_inner();

@@ -13,7 +13,7 @@ async fn register(api: &Api, family: &str, image: &str, role: &str) {
     let mut spec = workload::definition(image, family, &["serve", "80"]);
     spec.execution_role_arn = role.into();
     api.task_definitions()
-        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec) })
+        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() })
         .await
         .unwrap();
 }

@@ -42,7 +42,7 @@ async fn register(installation: &Installation, api: &Api) {
     main.health_check =
         Some(HealthCheck { command, interval_s: 5, timeout_s: 5, retries: 3, start_period_s: None });
     api.task_definitions()
-        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec) })
+        .register_task_definition(RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() })
         .await
         .unwrap();
 }

@@ -43,7 +43,8 @@ impl Writer {
                     break;
                 }
                 let name = format!("written-{number}");
-                let request = CreateClusterRequest { name: name.clone(), tags: Vec::new() };
+                let request =
+                    CreateClusterRequest { name: name.clone(), tags: Vec::new(), ..Default::default() };
                 if master.clusters().create_cluster(request).await.is_ok() {
                     written.push(name);
                     counter.fetch_add(1, Ordering::Relaxed);

@@ -55,7 +55,7 @@ impl World {
         let mut spec = workload::definition(&self.installation.image(), family, &["serve", "80", family]);
         spec.network_mode = "awsvpc".into();
         (spec.cpu_units, spec.memory_mib) = (Some(256), Some(512));
-        let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+        let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
         self.api.task_definitions().register_task_definition(register).await.unwrap();
         let network = NetworkConfiguration {
             subnets: vec![vpc.subnet.as_str().unwrap().to_owned()],

@@ -79,7 +79,7 @@ impl Site {
     }
 
     pub(super) async fn register(&self, spec: TaskDefinitionSpec) {
-        let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+        let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
         self.api.task_definitions().register_task_definition(request).await.unwrap();
     }
 

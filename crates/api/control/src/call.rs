@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use barque_model_codec::batch;
 use barque_operations::call::CallHandle;
-use barque_operations::{Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged, Readable};
+use barque_operations::{
+    Caller, Consistency, ErrorKind, OperationError, Operations, Page, Paged, Readable, precondition,
+};
 use barque_service_kit::{Catalog, Services};
-use prost::Message;
+use barque_state::command::ClientToken;
+use prost::{Message, Name};
 use tonic::{Response, Status};
 
 use crate::NodeIdentity;
@@ -106,6 +109,24 @@ impl Api {
         let timeout_message =
             "the call timed out and its outcome is unknown; check the current state before retrying";
         Ok(with_index(with_timeout(call, timeout_message).await?, index))
+    }
+
+    /// Like [`Self::change`], but the change is rejected unless its resource has the expected version.
+    pub(crate) async fn change_if<T>(
+        &self,
+        expected_version: Option<u64>,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<Response<T>, Status> {
+        self.change(precondition::if_version(expected_version, Box::pin(call))).await
+    }
+
+    /// Returns the client token of a creating call, whose field is `token`.
+    pub(crate) fn token<R: Name + std::fmt::Debug>(
+        &self,
+        token: &str,
+        request: &R,
+    ) -> Result<Option<ClientToken>, Status> {
+        self.operations.client_token(R::NAME, token, request).map_err(status)
     }
 
     /// Runs a read-only call after waiting for the requested consistency. `call` must read with

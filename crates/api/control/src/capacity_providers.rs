@@ -1,4 +1,5 @@
 use barque_model::capacity_provider::ProviderSettings;
+use barque_model::id::CapacityProviderName;
 use barque_operations::Consistency;
 use barque_proto::control::v1::capacity_provider_service_server::CapacityProviderService;
 use barque_proto::control::v1::{
@@ -19,12 +20,16 @@ impl CapacityProviderService for Api {
         &self,
         request: Request<CreateCapacityProviderRequest>,
     ) -> Result<Response<CreateCapacityProviderResponse>, Status> {
-        let CreateCapacityProviderRequest { name, group, settings, tags: input_tags } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateCapacityProviderRequest { name, group, settings, tags: input_tags, .. } =
+            request.into_inner();
         self.change(async {
             let settings = value::<Option<ProviderSettings>>(settings)?.unwrap_or_default();
             let caller = self.caller();
             let created =
                 self.operations.create_capacity_provider(caller, &name, &group, settings, tags(input_tags)?);
+            let find = |_| async { self.operations.provider_view(&CapacityProviderName::new(&name)?) };
+            let created = self.operations.once(caller, token, created, find);
             let created = view::capacity_provider(&created.await.map_err(status)?);
             Ok(CreateCapacityProviderResponse { capacity_provider: Some(created) })
         })
@@ -35,8 +40,8 @@ impl CapacityProviderService for Api {
         &self,
         request: Request<UpdateCapacityProviderRequest>,
     ) -> Result<Response<UpdateCapacityProviderResponse>, Status> {
-        let UpdateCapacityProviderRequest { name, settings } = request.into_inner();
-        self.change(async {
+        let UpdateCapacityProviderRequest { name, settings, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let settings: ProviderSettings = value(required(settings, "settings")?)?;
             let updated = self.operations.update_capacity_provider(self.caller(), &name, |_| Ok(settings));
             let updated = view::capacity_provider(&updated.await.map_err(status)?);
@@ -49,8 +54,8 @@ impl CapacityProviderService for Api {
         &self,
         request: Request<DeleteCapacityProviderRequest>,
     ) -> Result<Response<DeleteCapacityProviderResponse>, Status> {
-        let DeleteCapacityProviderRequest { name } = request.into_inner();
-        self.change(async {
+        let DeleteCapacityProviderRequest { name, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let deleted =
                 self.operations.delete_capacity_provider(self.caller(), &name).await.map_err(status)?;
             Ok(DeleteCapacityProviderResponse { capacity_provider: Some(view::capacity_provider(&deleted)) })

@@ -20,9 +20,14 @@ impl ClusterService for Api {
         &self,
         request: Request<CreateClusterRequest>,
     ) -> Result<Response<CreateClusterResponse>, Status> {
-        let CreateClusterRequest { name, tags: input_tags } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateClusterRequest { name, tags: input_tags, .. } = request.into_inner();
         self.change(async {
             let created = self.operations.create_cluster(self.caller(), non_empty(&name), tags(input_tags)?);
+            let find = |_| async {
+                self.operations.cluster_view(&self.operations.scope().parse_cluster(non_empty(&name))?)
+            };
+            let created = self.operations.once(self.caller(), token, created, find);
             let cluster = view::cluster(&created.await.map_err(status)?);
             Ok(CreateClusterResponse { cluster: Some(cluster) })
         })
@@ -33,9 +38,9 @@ impl ClusterService for Api {
         &self,
         request: Request<UpdateClusterRequest>,
     ) -> Result<Response<UpdateClusterResponse>, Status> {
-        let UpdateClusterRequest { cluster, container_insights, execute_command, capacity } =
+        let UpdateClusterRequest { cluster, container_insights, execute_command, capacity, expected_version } =
             request.into_inner();
-        self.change(async {
+        self.change_if(expected_version, async {
             let update = ClusterUpdate {
                 container_insights: parse_enum(
                     &container_insights,
@@ -57,8 +62,8 @@ impl ClusterService for Api {
         &self,
         request: Request<DeleteClusterRequest>,
     ) -> Result<Response<DeleteClusterResponse>, Status> {
-        let DeleteClusterRequest { cluster } = request.into_inner();
-        self.change(async {
+        let DeleteClusterRequest { cluster, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             // Deletion requires an explicit name, so that an omission does not delete the default cluster.
             let name = required(non_empty(&cluster), "cluster")?;
             let deleted = self.operations.delete_cluster(self.caller(), name).await.map_err(status)?;

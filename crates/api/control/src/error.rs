@@ -12,6 +12,9 @@ pub const ERROR_KEY: &str = "barque-error";
 /// Response metadata key for the log index up to which the response is current.
 pub const INDEX_KEY: &str = "barque-index";
 
+/// Status metadata key for the current version of a resource, after a conditional write has failed.
+pub const VERSION_KEY: &str = "barque-version";
+
 /// Converts an error to a status, with the ECS error type in its metadata.
 pub(crate) fn status(error: OperationError) -> Status {
     let (mut code, error_type) = code_and_error_type(error.kind);
@@ -20,6 +23,9 @@ pub(crate) fn status(error: OperationError) -> Status {
     }
     let mut metadata = MetadataMap::new();
     metadata.insert(ERROR_KEY, MetadataValue::from_static(error_type));
+    if let Some(Rejection::VersionConflict(current)) = error.rejection {
+        metadata.insert(VERSION_KEY, current.into());
+    }
     Status::with_metadata(code, error.message, metadata)
 }
 
@@ -93,6 +99,7 @@ fn specific_code(rejection: &Rejection) -> Option<Code> {
         Rejection::Capacity(CapacityRejection::ProviderNotFound(_)) => Some(Code::NotFound),
         Rejection::Capacity(CapacityRejection::ProviderExists(_)) => Some(Code::AlreadyExists),
         Rejection::ServiceExists(_) | Rejection::TaskExists(_) => Some(Code::AlreadyExists),
+        Rejection::VersionConflict(_) => Some(Code::Aborted),
         Rejection::InstanceHasTasks(_)
         | Rejection::InstanceInOtherCluster(..)
         | Rejection::ServiceScaledAboveZero(_) => Some(Code::FailedPrecondition),

@@ -62,8 +62,9 @@ impl InstanceService for Api {
         &self,
         request: Request<SetInstanceStatusRequest>,
     ) -> Result<Response<SetInstanceStatusResponse>, Status> {
-        let SetInstanceStatusRequest { cluster, instance, status: new_status } = request.into_inner();
-        self.change(async {
+        let SetInstanceStatusRequest { cluster, instance, status: new_status, expected_version } =
+            request.into_inner();
+        self.change_if(expected_version, async {
             let caller = self.caller();
             let instances = [instance];
             let set =
@@ -82,8 +83,8 @@ impl InstanceService for Api {
         &self,
         request: Request<DeregisterInstanceRequest>,
     ) -> Result<Response<DeregisterInstanceResponse>, Status> {
-        let DeregisterInstanceRequest { cluster, instance, force } = request.into_inner();
-        self.change(async {
+        let DeregisterInstanceRequest { cluster, instance, force, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let caller = self.caller();
             let deregistered =
                 self.operations.deregister_instance(caller, non_empty(&cluster), &instance, force);
@@ -98,8 +99,9 @@ impl InstanceService for Api {
         &self,
         request: Request<ChangeAttributesRequest>,
     ) -> Result<Response<ChangeAttributesResponse>, Status> {
-        let ChangeAttributesRequest { cluster, instance, set, remove } = request.into_inner();
-        self.change(async {
+        let ChangeAttributesRequest { cluster, instance, set, remove, expected_version } =
+            request.into_inner();
+        self.change_if(expected_version, async {
             let set = value::<Vec<Attribute>>(set)?;
             let updated =
                 self.operations.change_attributes(self.caller(), non_empty(&cluster), &instance, set, remove);
@@ -112,8 +114,9 @@ impl InstanceService for Api {
         &self,
         request: Request<SetInstanceProfileRequest>,
     ) -> Result<Response<SetInstanceProfileResponse>, Status> {
-        let SetInstanceProfileRequest { cluster, instance, instance_profile } = request.into_inner();
-        self.change(async {
+        let SetInstanceProfileRequest { cluster, instance, instance_profile, expected_version } =
+            request.into_inner();
+        self.change_if(expected_version, async {
             let cluster = non_empty(&cluster);
             let profile = non_empty(&instance_profile);
             // `iam:PassRole` is checked when the change is proposed.
@@ -133,13 +136,21 @@ impl InstanceService for Api {
     ) -> Result<Response<GetInstanceProfileResponse>, Status> {
         let GetInstanceProfileRequest { cluster, instance, stale } = request.into_inner();
         self.read(stale, async {
-            self.operations
-                .get_instance(non_empty(&cluster), &instance, Consistency::Stale)
-                .await
-                .map_err(status)?;
+            let view = self.operations.get_instance(non_empty(&cluster), &instance, Consistency::Stale);
+            let id = view.await.map_err(status)?.instance.id;
+            // A version that is read first cannot be newer than the value.
+            let version = self
+                .operations
+                .replica()
+                .with_state(|state| barque_operations::instance_profile::version(state, id));
+
             let found = self.operations.instance_profile(non_empty(&cluster), &instance, Consistency::Stale);
             let profile = found.await.map_err(status)?.unwrap_or_default();
-            Ok(GetInstanceProfileResponse { instance_profile: profile.name, role_arn: profile.role_arn })
+            Ok(GetInstanceProfileResponse {
+                instance_profile: profile.name,
+                role_arn: profile.role_arn,
+                version,
+            })
         })
         .await
     }

@@ -88,7 +88,7 @@ mod watches;
 pub use access::{actions, mutating_action};
 pub use agents::SecretReference;
 pub use call::{CALL_TIMEOUT, CALLS_MAX, MESSAGE_BYTES_MAX, STREAMS_MAX};
-pub use error::{ERROR_KEY, INDEX_KEY};
+pub use error::{ERROR_KEY, INDEX_KEY, VERSION_KEY};
 pub use guard::InProcess;
 pub use intake::{Intake, IntakeLayer};
 pub use telemetry::{REQUEST_ID_KEY, Telemetry, TelemetryLayer};

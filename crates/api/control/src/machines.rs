@@ -36,11 +36,19 @@ impl MachineService for Api {
         &self,
         request: Request<CreateVolumeRequest>,
     ) -> Result<Response<CreateVolumeResponse>, Status> {
-        let CreateVolumeRequest { cluster, instance, name } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateVolumeRequest { cluster, instance, name, .. } = request.into_inner();
         self.change(async {
             let view = self.instance("barque:CreateVolume", non_empty(&cluster), &instance, Some(&name));
             let instance = view.await?.instance.id;
-            self.operations.create_volume(self.caller(), instance, &name).await.map_err(status)?;
+            let created = async {
+                self.operations.require_unused_token().await?;
+                self.operations.create_volume(self.caller(), instance, &name).await
+            };
+            self.operations
+                .once(self.caller(), token, created, |_| async { Ok(()) })
+                .await
+                .map_err(status)?;
             Ok(CreateVolumeResponse {})
         })
         .await

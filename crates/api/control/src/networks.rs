@@ -29,8 +29,8 @@ impl NetworkService for Api {
         &self,
         request: Request<SetNetworkEncryptionRequest>,
     ) -> Result<Response<SetNetworkEncryptionResponse>, Status> {
-        let SetNetworkEncryptionRequest { enabled, force } = request.into_inner();
-        self.change(async {
+        let SetNetworkEncryptionRequest { enabled, force, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             self.operations.set_network_encryption(self.caller(), enabled, force).await.map_err(status)?;
             Ok(SetNetworkEncryptionResponse {})
         })
@@ -41,8 +41,8 @@ impl NetworkService for Api {
         &self,
         request: Request<SetNetworkRangeRequest>,
     ) -> Result<Response<SetNetworkRangeResponse>, Status> {
-        let range = request.into_inner().range;
-        self.change(async {
+        let SetNetworkRangeRequest { range, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let network = self.operations.set_network_range(self.caller(), &range).await.map_err(status)?;
             Ok(SetNetworkRangeResponse { network: Some(view(&network)) })
         })
@@ -69,5 +69,7 @@ fn view(network: &NetworkView) -> wire::NetworkView {
         range: network.range.to_string(),
         subnets: subnets_of(VpcId::DEFAULT),
         vpcs: network.vpcs.iter().map(vpc).collect(),
+        encrypted: network.is_encrypted,
+        version: network.version,
     }
 }

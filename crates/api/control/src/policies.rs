@@ -17,8 +17,8 @@ impl PolicyService for Api {
         &self,
         request: Request<PutPolicyRequest>,
     ) -> Result<Response<PutPolicyResponse>, Status> {
-        let PutPolicyRequest { name, document } = request.into_inner();
-        self.change(async {
+        let PutPolicyRequest { name, document, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let put = self.operations.put_policy(self.caller(), &name, &document).await.map_err(status)?;
             Ok(PutPolicyResponse { policy: Some(put.to_proto()) })
         })
@@ -29,8 +29,8 @@ impl PolicyService for Api {
         &self,
         request: Request<DeletePolicyRequest>,
     ) -> Result<Response<DeletePolicyResponse>, Status> {
-        let DeletePolicyRequest { name } = request.into_inner();
-        self.change(async {
+        let DeletePolicyRequest { name, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             self.operations.delete_policy(self.caller(), &name).await.map_err(status)?;
             Ok(DeletePolicyResponse {})
         })

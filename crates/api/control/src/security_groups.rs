@@ -1,3 +1,4 @@
+use barque_model::SecurityGroupId;
 use barque_model::security_group::{Direction, Traffic};
 use barque_model_codec::ToProto;
 use barque_operations::security_group::RuleInput;
@@ -34,9 +35,12 @@ impl SecurityGroupService for Api {
         &self,
         request: Request<CreateSecurityGroupRequest>,
     ) -> Result<Response<CreateSecurityGroupResponse>, Status> {
-        let CreateSecurityGroupRequest { name, description } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateSecurityGroupRequest { name, description, .. } = request.into_inner();
         self.change(async {
             let created = self.operations.create_security_group(self.caller(), &name, &description);
+            let find = |_| async { self.operations.local_security_group(SecurityGroupId::of(&name)) };
+            let created = self.operations.once(self.caller(), token, created, find);
             Ok(CreateSecurityGroupResponse { group: Some(created.await.map_err(status)?.to_proto()) })
         })
         .await
@@ -46,8 +50,8 @@ impl SecurityGroupService for Api {
         &self,
         request: Request<ChangeSecurityGroupRulesRequest>,
     ) -> Result<Response<ChangeSecurityGroupRulesResponse>, Status> {
-        let ChangeSecurityGroupRulesRequest { group, allow, revoke } = request.into_inner();
-        self.change(async {
+        let ChangeSecurityGroupRulesRequest { group, allow, revoke, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let allow = rule_inputs(allow)?;
             let revoke = rule_inputs(revoke)?;
             let changed = self.operations.change_security_group_rules(self.caller(), &group, &allow, &revoke);
@@ -60,8 +64,8 @@ impl SecurityGroupService for Api {
         &self,
         request: Request<DeleteSecurityGroupRequest>,
     ) -> Result<Response<DeleteSecurityGroupResponse>, Status> {
-        let group = request.into_inner().group;
-        self.change(async {
+        let DeleteSecurityGroupRequest { group, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             self.operations.delete_security_group(self.caller(), &group).await.map_err(status)?;
             Ok(DeleteSecurityGroupResponse {})
         })

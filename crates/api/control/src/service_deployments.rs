@@ -53,8 +53,8 @@ pub(crate) async fn stop(
     api: &Api,
     request: StopServiceDeploymentRequest,
 ) -> Result<Response<StopServiceDeploymentResponse>, Status> {
-    let StopServiceDeploymentRequest { service_deployment, stop_type } = request;
-    api.change(async {
+    let StopServiceDeploymentRequest { service_deployment, stop_type, expected_version } = request;
+    api.change_if(expected_version, async {
         let stop_mode = match stop_type.as_str() {
             "" | "ROLLBACK" => StopType::Rollback,
             "ABORT" => StopType::Abort,
@@ -70,8 +70,8 @@ pub(crate) async fn resume(
     api: &Api,
     request: ContinueServiceDeploymentRequest,
 ) -> Result<Response<ContinueServiceDeploymentResponse>, Status> {
-    let ContinueServiceDeploymentRequest { service_deployment, pause, action } = request;
-    api.change(async {
+    let ContinueServiceDeploymentRequest { service_deployment, pause, action, expected_version } = request;
+    api.change_if(expected_version, async {
         let action = parse_enum(&action, "action", HookAction::parse)?.unwrap_or(HookAction::Continue);
         let hook = pause.to_string();
         let resumed =
@@ -85,8 +85,8 @@ pub(crate) async fn roll_back(
     api: &Api,
     request: RollBackServiceRequest,
 ) -> Result<Response<RollBackServiceResponse>, Status> {
-    let RollBackServiceRequest { cluster, service, revision } = request;
-    api.change(async {
+    let RollBackServiceRequest { cluster, service, revision, expected_version } = request;
+    api.change_if(expected_version, async {
         let cluster = non_empty(&cluster);
         let to = non_empty(&revision);
         let rolled = api.operations.roll_back_service(api.caller(), cluster, &service, to);

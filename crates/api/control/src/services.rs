@@ -38,7 +38,7 @@ impl ServiceService for Api {
         request: Request<UpdateServiceRequest>,
     ) -> Result<Response<UpdateServiceResponse>, Status> {
         let request = request.into_inner();
-        self.change(async {
+        self.change_if(request.expected_version, async {
             let changes = ServiceUpdate {
                 task_definition: request.task_definition,
                 desired_count: request.desired_count,
@@ -69,8 +69,8 @@ impl ServiceService for Api {
         &self,
         request: Request<DeleteServiceRequest>,
     ) -> Result<Response<DeleteServiceResponse>, Status> {
-        let DeleteServiceRequest { cluster, service, force } = request.into_inner();
-        self.change(async {
+        let DeleteServiceRequest { cluster, service, force, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let caller = self.caller();
             let deleted = self.operations.delete_service(caller, non_empty(&cluster), &service, force);
             Ok(DeleteServiceResponse { service: Some(view::service(&deleted.await.map_err(status)?)) })

@@ -17,7 +17,7 @@ impl TagService for Api {
         let ListTagsRequest { arn, stale } = request.into_inner();
         self.read(stale, async {
             let tags = self.operations.list_tags(&arn, Consistency::Stale).await.map_err(status)?;
-            Ok(ListTagsResponse { tags: tags.to_proto() })
+            Ok(ListTagsResponse { tags: tags.to_proto(), version: barque_state::version::of_tags(&tags) })
         })
         .await
     }
@@ -26,8 +26,8 @@ impl TagService for Api {
         &self,
         request: Request<ChangeTagsRequest>,
     ) -> Result<Response<ChangeTagsResponse>, Status> {
-        let ChangeTagsRequest { arn, set, removed } = request.into_inner();
-        self.change(async {
+        let ChangeTagsRequest { arn, set, removed, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let changed = self.operations.change_tags(self.caller(), &arn, tags(set)?, removed).await;
             Ok(ChangeTagsResponse { tags: changed.map_err(status)?.to_proto() })
         })

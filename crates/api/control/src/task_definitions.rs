@@ -1,7 +1,7 @@
 use barque_model::{TaskDefinition, TaskDefinitionStatus};
 use barque_model_codec::ToProto;
-use barque_operations::Consistency;
 use barque_operations::task_definition::{FamilyFilter, TaskDefinitionFilter};
+use barque_operations::{Consistency, resolve};
 use barque_proto::control::v1::task_definition_service_server::TaskDefinitionService;
 use barque_proto::control::v1::{
     DeleteTaskDefinitionsRequest, DeleteTaskDefinitionsResponse, DeregisterTaskDefinitionRequest,
@@ -29,10 +29,19 @@ impl TaskDefinitionService for Api {
         &self,
         request: Request<RegisterTaskDefinitionRequest>,
     ) -> Result<Response<RegisterTaskDefinitionResponse>, Status> {
-        let RegisterTaskDefinitionRequest { spec } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let RegisterTaskDefinitionRequest { spec, .. } = request.into_inner();
         self.change(async {
             let spec = input::task_definition(spec)?;
             let registered = self.operations.register_task_definition(self.caller(), spec);
+            let find = |id: String| async move {
+                // The caller need not be allowed to describe what it has registered.
+                let scope = self.operations.scope();
+                self.operations
+                    .replica()
+                    .with_state(|state| resolve::task_definition(state, scope, &id).cloned())
+            };
+            let registered = self.operations.once(self.caller(), token, registered, find);
             let registered = registered.await.map_err(status)?;
             Ok(RegisterTaskDefinitionResponse {
                 arn: self.definition_arn(&registered),

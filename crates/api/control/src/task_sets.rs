@@ -43,9 +43,9 @@ impl TaskSetService for Api {
         &self,
         request: Request<wire::ScaleTaskSetRequest>,
     ) -> Result<Response<wire::ScaleTaskSetResponse>, Status> {
-        let wire::ScaleTaskSetRequest { cluster, service, task_set, scale_thousandths } =
+        let wire::ScaleTaskSetRequest { cluster, service, task_set, scale_thousandths, expected_version } =
             request.into_inner();
-        self.change(async {
+        self.change_if(expected_version, async {
             let caller = self.caller();
             let scale = share(scale_thousandths)?;
             let scaled =
@@ -59,8 +59,9 @@ impl TaskSetService for Api {
         &self,
         request: Request<wire::PromoteTaskSetRequest>,
     ) -> Result<Response<wire::PromoteTaskSetResponse>, Status> {
-        let wire::PromoteTaskSetRequest { cluster, service, task_set } = request.into_inner();
-        self.change(async {
+        let wire::PromoteTaskSetRequest { cluster, service, task_set, expected_version } =
+            request.into_inner();
+        self.change_if(expected_version, async {
             let promoted =
                 self.operations.promote_task_set(self.caller(), non_empty(&cluster), &service, &task_set);
             Ok(wire::PromoteTaskSetResponse { task_set: Some(view(&promoted.await.map_err(status)?)) })
@@ -72,8 +73,9 @@ impl TaskSetService for Api {
         &self,
         request: Request<wire::DeleteTaskSetRequest>,
     ) -> Result<Response<wire::DeleteTaskSetResponse>, Status> {
-        let wire::DeleteTaskSetRequest { cluster, service, task_set, force } = request.into_inner();
-        self.change(async {
+        let wire::DeleteTaskSetRequest { cluster, service, task_set, force, expected_version } =
+            request.into_inner();
+        self.change_if(expected_version, async {
             let caller = self.caller();
             let deleted =
                 self.operations.delete_task_set(caller, non_empty(&cluster), &service, &task_set, force);

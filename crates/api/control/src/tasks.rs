@@ -52,12 +52,20 @@ impl TaskService for Api {
         let cluster = take(&mut request.cluster);
         let definition = take(&mut request.task_definition);
         let instances = take(&mut request.instances);
+        let client_token = take(&mut request.client_token);
         self.change(async {
             let caller = self.caller();
             let launch = start_task_launch(request)?;
             let started = self
                 .operations
-                .start_task(caller, non_empty(&cluster), &definition, &instances, launch)
+                .start_task(
+                    caller,
+                    non_empty(&cluster),
+                    &definition,
+                    &instances,
+                    launch,
+                    non_empty(&client_token),
+                )
                 .await;
             let started = started.map_err(status)?;
             Ok(StartTaskResponse {
@@ -72,8 +80,8 @@ impl TaskService for Api {
         &self,
         request: Request<StopTaskRequest>,
     ) -> Result<Response<StopTaskResponse>, Status> {
-        let StopTaskRequest { cluster, task, reason } = request.into_inner();
-        self.change(async {
+        let StopTaskRequest { cluster, task, reason, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let stopped = self
                 .operations
                 .stop_task(self.caller(), non_empty(&cluster), &task, non_empty(&reason))
@@ -87,8 +95,12 @@ impl TaskService for Api {
         &self,
         request: Request<ProtectTasksRequest>,
     ) -> Result<Response<ProtectTasksResponse>, Status> {
-        let ProtectTasksRequest { cluster, tasks, minutes } = request.into_inner();
-        self.change(async {
+        let ProtectTasksRequest { cluster, tasks, minutes, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
+            if expected_version.is_some() && tasks.len() != 1 {
+                return Err(input::invalid("expected_version requires exactly one task"));
+            }
+
             let minutes = Some(minutes).filter(|minutes| *minutes != 0);
             let protected =
                 self.operations.protect_tasks(self.caller(), non_empty(&cluster), &tasks, minutes).await;

@@ -1,6 +1,8 @@
+use barque_model::UserName;
 use barque_model_codec::ToProto;
 use barque_operations::Consistency;
-use barque_operations::user_store::UserDetails;
+use barque_operations::access_key::NewAccessKey;
+use barque_operations::user_store::{UserDetails, not_found};
 use barque_proto::control::v1::user_service_server::UserService;
 use barque_proto::control::v1::{
     AccessKeyView, ChangeUserPoliciesRequest, ChangeUserPoliciesResponse, CreateAccessKeyRequest,
@@ -21,9 +23,12 @@ impl UserService for Api {
         &self,
         request: Request<CreateUserRequest>,
     ) -> Result<Response<CreateUserResponse>, Status> {
-        let CreateUserRequest { name, tags: input_tags } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateUserRequest { name, tags: input_tags, .. } = request.into_inner();
         self.change(async {
-            let created = self.operations.create_user(self.caller(), &name, tags(input_tags)?).await;
+            let created = self.operations.create_user(self.caller(), &name, tags(input_tags)?);
+            let find = |_| async { self.operations.local_user(&UserName::new(&name)?) };
+            let created = self.operations.once(self.caller(), token, created, find).await;
             Ok(CreateUserResponse { user: Some(user_view(created.map_err(status)?)) })
         })
         .await
@@ -33,8 +38,8 @@ impl UserService for Api {
         &self,
         request: Request<DeleteUserRequest>,
     ) -> Result<Response<DeleteUserResponse>, Status> {
-        let DeleteUserRequest { name } = request.into_inner();
-        self.change(async {
+        let DeleteUserRequest { name, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             self.operations.delete_user(self.caller(), &name).await.map_err(status)?;
             Ok(DeleteUserResponse {})
         })
@@ -75,8 +80,8 @@ impl UserService for Api {
         &self,
         request: Request<ChangeUserPoliciesRequest>,
     ) -> Result<Response<ChangeUserPoliciesResponse>, Status> {
-        let ChangeUserPoliciesRequest { user, attached, detached } = request.into_inner();
-        self.change(async {
+        let ChangeUserPoliciesRequest { user, attached, detached, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let changed = self.operations.change_user_policies(self.caller(), &user, &attached, &detached);
             Ok(ChangeUserPoliciesResponse { user: Some(user_view(changed.await.map_err(status)?)) })
         })
@@ -87,9 +92,16 @@ impl UserService for Api {
         &self,
         request: Request<CreateAccessKeyRequest>,
     ) -> Result<Response<CreateAccessKeyResponse>, Status> {
-        let CreateAccessKeyRequest { user } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateAccessKeyRequest { user, .. } = request.into_inner();
         self.change(async {
-            let created = self.operations.create_access_key(self.caller(), &user).await.map_err(status)?;
+            let created = self.operations.create_access_key(self.caller(), &user);
+            let find = |id: String| async move {
+                let found = self.operations.access_key_secret(&id);
+                let (user, secret) = found.ok_or_else(|| not_found("active access key", &id))?;
+                Ok(NewAccessKey { user, id, secret })
+            };
+            let created = self.operations.once(self.caller(), token, created, find).await.map_err(status)?;
             Ok(CreateAccessKeyResponse { access_key_id: created.id, secret_access_key: created.secret })
         })
         .await
@@ -99,8 +111,8 @@ impl UserService for Api {
         &self,
         request: Request<SetAccessKeyStatusRequest>,
     ) -> Result<Response<SetAccessKeyStatusResponse>, Status> {
-        let SetAccessKeyStatusRequest { access_key_id, is_active } = request.into_inner();
-        self.change(async {
+        let SetAccessKeyStatusRequest { access_key_id, is_active, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             let set = self.operations.set_access_key_status(self.caller(), &access_key_id, is_active);
             set.await.map_err(status)?;
             Ok(SetAccessKeyStatusResponse {})
@@ -112,8 +124,8 @@ impl UserService for Api {
         &self,
         request: Request<DeleteAccessKeyRequest>,
     ) -> Result<Response<DeleteAccessKeyResponse>, Status> {
-        let DeleteAccessKeyRequest { access_key_id } = request.into_inner();
-        self.change(async {
+        let DeleteAccessKeyRequest { access_key_id, expected_version } = request.into_inner();
+        self.change_if(expected_version, async {
             self.operations.delete_access_key(self.caller(), &access_key_id).await.map_err(status)?;
             Ok(DeleteAccessKeyResponse {})
         })
@@ -122,12 +134,20 @@ impl UserService for Api {
 }
 
 fn user_view(details: UserDetails) -> UserView {
-    let UserDetails { user, arn, aws_managed_policies, inline_policies, groups, permissions_boundary } =
-        details;
+    let UserDetails {
+        user,
+        arn,
+        aws_managed_policies,
+        inline_policies,
+        groups,
+        permissions_boundary,
+        version,
+    } = details;
     let keys = user.access_keys.iter().map(|key| AccessKeyView {
         id: key.id.clone(),
         is_active: key.is_active,
         created_at_ms: key.created_at.0,
+        version: key.version,
     });
     UserView {
         name: user.name.to_string(),
@@ -142,5 +162,6 @@ fn user_view(details: UserDetails) -> UserView {
         inline_policies,
         groups,
         permissions_boundary,
+        version,
     }
 }

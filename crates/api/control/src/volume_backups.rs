@@ -1,7 +1,8 @@
 //! The `VolumeBackups` service. Each long operation runs inside its response stream, and so ends with the call.
 
 use barque_backup::volume::VolumeBackup as StoredBackup;
-use barque_operations::OperationError;
+use barque_operations::user_store::not_found;
+use barque_operations::{OperationError, precondition};
 use barque_proto::control::v1::volume_backup_service_server::VolumeBackupService;
 use barque_proto::control::v1::{
     CreateVolumeBackupRequest, CreateVolumeBackupResponse, DeleteVolumeBackupRequest,
@@ -9,6 +10,7 @@ use barque_proto::control::v1::{
     MoveVolumeResponse, RestoreVolumeRequest, RestoreVolumeResponse, SetVolumeBackupScheduleRequest,
     SetVolumeBackupScheduleResponse, VolumeBackup, VolumeBackupSchedule, VolumeOperationProgress,
 };
+use barque_state::command::ClientToken;
 use barque_volumes::{CreatedBackup, Progress, Restore, Volume};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
@@ -34,12 +36,13 @@ impl VolumeBackupService for Api {
         &self,
         request: Request<CreateVolumeBackupRequest>,
     ) -> Result<Response<Self::CreateVolumeBackupStream>, Status> {
-        let CreateVolumeBackupRequest { cluster, volume } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreateVolumeBackupRequest { cluster, volume, .. } = request.into_inner();
         let volume = self.volume("barque:CreateVolumeBackup", &cluster, &volume).await?;
 
         let report = |progress| CreateVolumeBackupResponse { progress, ..Default::default() };
         self.run_with_progress(volume.progress.clone(), report, async move {
-            let CreatedBackup { backup, paused_ms, lacking_masters } = volume.back_up(false).await?;
+            let CreatedBackup { backup, paused_ms, lacking_masters } = back_up_once(&volume, token).await?;
             Ok(CreateVolumeBackupResponse {
                 progress: None,
                 backup: Some(view(backup)),
@@ -57,12 +60,19 @@ impl VolumeBackupService for Api {
         self.read(true, async {
             let volume = self.volume("barque:ListVolumeBackups", &cluster, &volume).await?;
             let listing = volume.list_backups().await.map_err(status)?;
+            // A version that is read first cannot be newer than the value.
+            self.operations
+                .ready(barque_operations::Consistency::Linearizable)
+                .await
+                .map_err(|error| status(error.into()))?;
+            let schedule_version = volume.schedule_version();
             let schedule = volume.schedule().await.map_err(status)?;
 
             Ok(ListVolumeBackupsResponse {
                 backups: listing.backups.into_iter().map(view).collect(),
                 schedule: schedule
                     .map(|found| VolumeBackupSchedule { interval_s: found.interval_s, keep: found.keep }),
+                schedule_version,
                 unreachable_masters: listing.unreachable.into_iter().map(|(master, _)| master).collect(),
             })
         })
@@ -86,8 +96,9 @@ impl VolumeBackupService for Api {
         &self,
         request: Request<SetVolumeBackupScheduleRequest>,
     ) -> Result<Response<SetVolumeBackupScheduleResponse>, Status> {
-        let SetVolumeBackupScheduleRequest { cluster, volume, schedule } = request.into_inner();
-        self.change(async {
+        let SetVolumeBackupScheduleRequest { cluster, volume, schedule, expected_version } =
+            request.into_inner();
+        self.change_if(expected_version, async {
             let volume = self.volume("barque:SetVolumeBackupSchedule", &cluster, &volume).await?;
             let changed = match schedule {
                 Some(schedule) => volume.set_schedule(schedule.interval_s, schedule.keep).await,
@@ -200,6 +211,24 @@ impl Api {
 
 async fn lookup<T>(found: impl Future<Output = Result<T, OperationError>>) -> Result<T, Status> {
     with_timeout(async { found.await.map_err(status) }, "timed out looking up the volume").await
+}
+
+/// Backs a volume up, unless an earlier call with `token` has.
+async fn back_up_once(volume: &Volume, token: Option<ClientToken>) -> Result<CreatedBackup, OperationError> {
+    let create = async {
+        volume.master.require_unused_token().await?;
+
+        // The token must be recorded after the backup, not with a change that the backup makes on its way.
+        let created = precondition::if_version(None, volume.back_up(false)).await?;
+        precondition::name_created(&created.backup.id);
+        Ok(created)
+    };
+    let find = |id: String| async move {
+        let backup = volume.list_backups().await?.backups.into_iter().find(|backup| backup.id == id);
+        let backup = backup.ok_or_else(|| not_found("backup", &id))?;
+        Ok(CreatedBackup { backup, paused_ms: 0, lacking_masters: Vec::new() })
+    };
+    volume.master.once(&volume.caller, token, create, find).await
 }
 
 fn view(backup: StoredBackup) -> VolumeBackup {

@@ -31,11 +31,13 @@ impl VolumeService for Api {
         &self,
         request: Request<CreatePersistentVolumeRequest>,
     ) -> Result<Response<CreatePersistentVolumeResponse>, Status> {
-        let CreatePersistentVolumeRequest { cluster, name, instance, labels } = request.into_inner();
+        let token = self.token(&request.get_ref().client_token, request.get_ref())?;
+        let CreatePersistentVolumeRequest { cluster, name, instance, labels, .. } = request.into_inner();
         self.change(async {
             let cluster = non_empty(&cluster);
             let created =
                 self.operations.create_persistent_volume(self.caller(), cluster, &name, &instance, labels);
+            let created = self.operations.once(self.caller(), token, created, |_| async { Ok(()) });
             created.await.map(|()| CreatePersistentVolumeResponse {}).map_err(status)
         })
         .await

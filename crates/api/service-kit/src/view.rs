@@ -143,6 +143,15 @@ impl<'a> View<'a> {
         self.row(&R::key(id)).map(Stored::decode).transpose()
     }
 
+    /// Returns the log index of a resource's last change, or 0 if it does not exist.
+    #[must_use]
+    pub fn version<R: Resource>(&self, id: &str) -> u64 {
+        let key = R::key(id);
+        let version = self.store.get(&key).map_or(0, |versioned| versioned.version);
+        self.record_read(Selector::Key(key));
+        version
+    }
+
     /// Lists the resources whose IDs start with `prefix`.
     ///
     /// A transaction conflicts with any change under the prefix, even if it consumes only part of the list.

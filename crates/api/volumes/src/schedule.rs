@@ -1,9 +1,10 @@
 //! The backup schedule of a volume.
 
 use crate::{BackupSchedule, Volume, check_copyable};
+use barque_context::precondition::require_version;
 use barque_context::{Consistency, OperationError};
 use barque_model::VolumeKey;
-use barque_service_kit::{Resource, StoreError, read, transact};
+use barque_service_kit::{Resource, read, transact};
 use std::ops::RangeInclusive;
 
 const INTERVAL_S_MIN: u32 = 5;
@@ -57,7 +58,11 @@ impl Volume {
         check_copyable(&*self.record().await?)?;
 
         let schedule = BackupSchedule { volume: self.key.to_string(), interval_s, keep };
-        Ok(transact::<_, StoreError>(&self.master, &self.caller, |tx| tx.put(&schedule)).await?)
+        transact(&self.master, &self.caller, |tx| {
+            require_version(tx.version::<BackupSchedule>(&schedule.volume))?;
+            Ok(tx.put(&schedule)?)
+        })
+        .await
     }
 
     /// Removes the backup schedule, if there is one. The backups are kept.
@@ -67,6 +72,17 @@ impl Volume {
     /// Returns an error if there is no quorum.
     pub async fn remove_schedule(&self) -> Result<(), OperationError> {
         let id = self.key.to_string();
-        Ok(transact(&self.master, &self.caller, |tx| tx.delete::<BackupSchedule>(&id).map(drop)).await?)
+        transact(&self.master, &self.caller, |tx| {
+            require_version(tx.version::<BackupSchedule>(&id))?;
+            Ok(tx.delete::<BackupSchedule>(&id).map(drop)?)
+        })
+        .await
+    }
+
+    /// Returns the version of the schedule in the local state.
+    #[must_use]
+    pub fn schedule_version(&self) -> u64 {
+        let key = BackupSchedule::key(&self.key.to_string());
+        self.master.replica().with_state(|state| barque_state::version::of_row(state, &key))
     }
 }

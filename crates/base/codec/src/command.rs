@@ -6,6 +6,7 @@ mod attribute;
 mod audit;
 mod capacity_provider;
 mod cluster;
+mod conditional;
 mod deployment_step;
 mod instance;
 mod master;
@@ -82,6 +83,7 @@ impl ToProto<Replicated> for Command {
             Self::RecordCalls(command) => Wire::RecordCalls(command.to_proto()),
             Self::RecordMasterEvent(command) => Wire::RecordMasterEvent(command.to_proto()),
             Self::Commit(command) => Wire::Commit(command.to_proto()),
+            Self::Conditional(command) => Wire::Conditional(command.to_proto().into()),
             Self::CommitWith(command) => Wire::CommitWith(command.to_proto().into()),
             Self::RaiseFeatureLevel(level) => {
                 Wire::RaiseFeatureLevel(log::RaiseFeatureLevel { level: *level })
@@ -145,6 +147,7 @@ impl FromProto<Replicated> for Command {
             Wire::RecordCalls(proto) => Self::RecordCalls(decode(proto)?),
             Wire::RecordMasterEvent(proto) => Self::RecordMasterEvent(decode(proto)?),
             Wire::Commit(proto) => Self::Commit(decode(proto)?),
+            Wire::Conditional(proto) => Self::Conditional(decode(*proto)?),
             Wire::CommitWith(proto) => Self::CommitWith(decode(*proto)?),
             Wire::RaiseFeatureLevel(proto) => Self::RaiseFeatureLevel(proto.level),
         })

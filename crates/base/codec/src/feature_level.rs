@@ -94,6 +94,7 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::SetTargetHealth(_) => BASE_LEVEL,
         Command::ChangeNetwork(change) => change.commit.level.max(BASE_LEVEL),
         Command::Commit(commit) => commit.level.max(BASE_LEVEL),
+        Command::Conditional(wrapper) => level_of(&wrapper.command),
         Command::CommitWith(both) => both.commit.level.max(level_of(&both.command)),
     }
 }

@@ -70,6 +70,7 @@ impl ToProto<Replicated> for Rejection {
             Self::TokenConflict(tasks) => {
                 Reason::TokenConflict(wire::TokenConflict { tasks: id::to_strings(tasks) })
             }
+            Self::VersionConflict(current) => Reason::VersionConflict(*current),
             Self::FeatureLevelTooLow(level) => Reason::FeatureLevelTooLow(*level),
             Self::Capacity(rejection) => Reason::Capacity(rejection.to_proto()),
             Self::Network(rejection) => Reason::Network(rejection.to_proto()),
@@ -146,6 +147,7 @@ impl FromProto<Replicated> for Rejection {
             Reason::TokenConflict(wire::TokenConflict { tasks }) => {
                 Self::TokenConflict(id::tasks(&tasks, "tasks")?)
             }
+            Reason::VersionConflict(current) => Self::VersionConflict(current),
             Reason::FeatureLevelTooLow(level) => Self::FeatureLevelTooLow(level),
             Reason::Capacity(rejection) => Self::Capacity(FromProto::from_proto(rejection)?),
             Reason::Network(rejection) => Self::Network(FromProto::from_proto(rejection)?),

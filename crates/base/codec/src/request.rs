@@ -22,6 +22,7 @@ impl ToProto<Replicated> for (String, TokenRecord) {
             used_at_ms: used.used_at.0,
             tasks: id::to_strings(&used.tasks),
             failures: used.failures.to_proto(),
+            resource: used.resource.clone(),
         }
     }
 }
@@ -35,6 +36,7 @@ impl FromProto<Replicated> for (String, TokenRecord) {
             used_at: Timestamp(proto.used_at_ms),
             tasks: id::tasks(&proto.tasks, "tasks")?,
             failures: Vec::from_proto(proto.failures)?,
+            resource: proto.resource,
         };
         Ok((proto.token, used))
     }

@@ -11,13 +11,14 @@ impl ToProto for Cluster {
     type Proto = wire::Cluster;
 
     fn to_proto(&self) -> wire::Cluster {
-        let Self { name, active, created_at, tags, settings } = self;
+        let Self { name, active, created_at, tags, settings, version } = self;
         wire::Cluster {
             name: name.to_string(),
             active: *active,
             created_at_ms: created_at.0,
             tags: tags.to_proto(),
             settings: Some(settings.to_proto()),
+            version: *version,
         }
     }
 }
@@ -32,6 +33,7 @@ impl FromProto for Cluster {
             created_at: Timestamp(proto.created_at_ms),
             tags: Vec::from_proto(proto.tags)?,
             settings: required(proto.settings, "settings")?,
+            version: proto.version,
         })
     }
 }

@@ -19,6 +19,7 @@ impl ToProto for SecurityGroup {
             description: self.description.clone(),
             rules: self.rules.iter().map(ToProto::to_proto).collect(),
             created_at_ms: self.created_at.0,
+            version: self.version,
             vpc: optional_vpc_text(self.vpc),
             details: self.details.iter().map(|(rule, details)| (*rule, details.clone()).to_proto()).collect(),
         }
@@ -41,6 +42,7 @@ impl FromProto for SecurityGroup {
                 .into_iter()
                 .collect(),
             created_at: Timestamp(proto.created_at_ms),
+            version: proto.version,
         })
     }
 }

@@ -13,6 +13,7 @@ impl ToProto for Policy {
             document: self.document.clone(),
             created_at_ms: self.created_at.0,
             updated_at_ms: self.updated_at.0,
+            version: self.version,
         }
     }
 }

@@ -23,6 +23,8 @@ pub struct Cluster {
     pub tags: Vec<Tag>,
     /// Cluster settings.
     pub settings: ClusterSettings,
+    /// Index of the log entry that last changed it.
+    pub version: u64,
 }
 
 impl Cluster {

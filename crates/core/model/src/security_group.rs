@@ -43,6 +43,8 @@ pub struct SecurityGroup {
     pub details: BTreeMap<SecurityGroupRule, RuleDetails>,
     /// Creation time.
     pub created_at: Timestamp,
+    /// Index of the log entry that last changed it.
+    pub version: u64,
 }
 
 /// The properties of a rule that have no effect on traffic.
@@ -76,7 +78,16 @@ impl SecurityGroup {
         let id = SecurityGroupId::of(name);
         let name = name.into();
         let description = description.into();
-        Ok(Self { id, vpc: VpcId::DEFAULT, name, description, rules, details: BTreeMap::new(), created_at })
+        Ok(Self {
+            id,
+            vpc: VpcId::DEFAULT,
+            name,
+            description,
+            rules,
+            details: BTreeMap::new(),
+            created_at,
+            version: 0,
+        })
     }
 
     /// Returns this new group as a group of `vpc`.
@@ -122,6 +133,7 @@ impl SecurityGroup {
             description: "Tasks that name no security group".into(),
             rules: [Direction::Ingress, Direction::Egress].map(SecurityGroupRule::allow_all).into(),
             created_at: Timestamp::default(),
+            version: 0,
         }
     }
 

@@ -99,6 +99,8 @@ pub struct AccessKey {
     pub is_active: bool,
     /// Creation time.
     pub created_at: Timestamp,
+    /// Index of the log entry that last changed it.
+    pub version: u64,
 }
 
 /// A named policy document.
@@ -112,6 +114,8 @@ pub struct Policy {
     pub created_at: Timestamp,
     /// When the document was last set.
     pub updated_at: Timestamp,
+    /// Index of the log entry that last changed it.
+    pub version: u64,
 }
 
 /// Validates a user's tags. Policies substitute tag values into patterns, so the values must not contain `*`,

@@ -8,6 +8,7 @@ mod audit;
 mod capacity_provider;
 mod change;
 mod cluster;
+mod conditional;
 mod instance;
 mod network;
 mod repeat;
@@ -127,6 +128,7 @@ fn dispatch(change: &mut Change<'_>, command: &Command) -> Result<Output, Reject
         Command::RecordMasterEvent(command) => Ok(record_master_event(change, command)),
         Command::Commit(command) => store::commit(change, command),
         Command::CommitWith(command) => store::commit_with(change, command),
+        Command::Conditional(command) => conditional::apply(change, command),
         Command::RaiseFeatureLevel(level) => raise_feature_level(change, *level),
     }
 }

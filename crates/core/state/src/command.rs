@@ -8,6 +8,7 @@ pub mod attribute;
 pub mod audit;
 pub mod capacity_provider;
 pub mod cluster;
+pub mod conditional;
 pub mod instance;
 pub mod master;
 pub mod network;
@@ -31,6 +32,7 @@ pub use capacity_provider::{
     CreateCapacityProvider, DeleteCapacityProvider, ScaleFleet, UpdateCapacityProvider,
 };
 pub use cluster::{CreateCluster, DeleteCluster, UpdateCluster};
+pub use conditional::{Conditional, Precondition};
 pub use instance::{DeregisterInstance, RegisterInstance, SetInstanceStatus, SetInstancesConnected};
 pub use master::RecordMasterEvent;
 pub use network::{ChangeNetwork, NetworkChange, SetNetworkRange};
@@ -156,14 +158,23 @@ pub enum Command {
     Commit(Commit),
     /// See [`CommitWith`].
     CommitWith(CommitWith),
+    /// See [`Conditional`].
+    Conditional(Conditional),
     /// Raises the feature level, which enables that level's commands. The level never decreases.
     RaiseFeatureLevel(u32),
 }
 
 impl Command {
-    /// Returns the command that a [`CommitWith`] wraps, or any other command itself.
+    /// Returns the command that a [`Conditional`] and a [`CommitWith`] wrap, or any other command itself.
     #[must_use]
     pub fn inner(&self) -> &Self {
-        if let Self::CommitWith(wrapper) = self { &wrapper.command } else { self }
+        let command = self.unconditional();
+        if let Self::CommitWith(wrapper) = command { &wrapper.command } else { command }
+    }
+
+    /// Returns the command that a [`Conditional`] wraps, or any other command itself.
+    #[must_use]
+    pub fn unconditional(&self) -> &Self {
+        if let Self::Conditional(wrapper) = self { &wrapper.command } else { self }
     }
 }

@@ -75,6 +75,13 @@ pub(crate) fn fold_repeat(state: &State, entry: &Entry) -> u64 {
     fold.0
 }
 
+/// Returns a nonzero digest of `texts` that every JSON parser represents exactly.
+pub(crate) fn of_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> u64 {
+    let mut fold = Fold(1);
+    texts.into_iter().for_each(|text| fold.text(text));
+    (fold.0 >> 12) + 1
+}
+
 fn begin(state: &State, entry: &Entry) -> Fold {
     let mut fold = Fold(state.digest);
     fold.write_u64(entry.index);

@@ -10,7 +10,7 @@ use barque_store::{BASE_LEVEL, Commit, Key, Row, Write};
 /// The capability of a host that takes part in the task network.
 const TASK_ENI: &str = "ecs.capability.task-eni";
 
-fn key() -> Key {
+pub(crate) fn key() -> Key {
     Key::new("barque:network-encryption", "enabled")
 }
 

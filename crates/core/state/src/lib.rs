@@ -29,7 +29,7 @@
 //!
 //! **Modules**
 //! - Input and output: [`command`], [`entry`], [`event`] with its [`Subject`], [`rejection`], and [`request`]
-//!   for deduplication.
+//!   for deduplication. [`version`] defines what conditional commands compare.
 //! - The resources of services other than ECS: [`store`], and [`iam`] for the rows of users and policies.
 //! - Transitions and storage: `apply/` has one file per aggregate, and `table/` the maps and their indexes.
 //! - Verification: `check` tests the invariants, and `digest` hashes the applied entries.
@@ -87,6 +87,7 @@ mod routing;
 mod state;
 mod subject;
 mod table;
+pub mod version;
 pub mod volume;
 
 pub use apply::{NetworkTables, after_step};

@@ -94,6 +94,8 @@ pub enum Rejection {
     TokenConflict(Vec<TaskId>),
     /// The requested feature level is not above the current one.
     FeatureLevelTooLow(u32),
+    /// The resource has this version instead of the expected one.
+    VersionConflict(u64),
     /// See [`CapacityRejection`].
     Capacity(CapacityRejection),
     /// See [`NetworkRejection`].
@@ -121,6 +123,7 @@ impl From<NetworkRejection> for Rejection {
 }
 
 impl fmt::Display for Rejection {
+    #[expect(clippy::too_many_lines, reason = "one message for each rejection")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Invalid(invalid) => write!(f, "{invalid}"),
@@ -186,6 +189,9 @@ impl fmt::Display for Rejection {
             }
             Self::TokenConflict(_) => f.write_str("The client token was used before with other parameters."),
             Self::FeatureLevelTooLow(level) => write!(f, "The feature level is {level} already."),
+            Self::VersionConflict(current) => {
+                write!(f, "The resource has changed, and its version is now {current}. Read it again.")
+            }
             Self::Capacity(rejection) => rejection.fmt(f),
             Self::Network(rejection) => rejection.fmt(f),
             Self::Store(rejection) => rejection.fmt(f),

@@ -9,6 +9,7 @@
 //! *current* state.
 
 use crate::rejection::Rejection;
+use alloc::string::String;
 use alloc::vec::Vec;
 use barque_model::id::{ClusterName, InstanceId, ServiceKey, TaskDefinitionId, TaskId};
 use barque_model::{Failure, Timestamp};
@@ -59,11 +60,13 @@ pub struct TokenRecord {
     pub tasks: Vec<TaskId>,
     /// Reasons why the remaining tasks were not started.
     pub failures: Vec<Failure>,
+    /// ID of the resource that the call created, if its request does not name it.
+    pub resource: String,
 }
 
 impl TokenRecord {
     /// Creates the record of a call that started no tasks.
     pub(crate) const fn new(parameters_digest: u128, used_at: Timestamp) -> Self {
-        Self { parameters_digest, used_at, tasks: Vec::new(), failures: Vec::new() }
+        Self { parameters_digest, used_at, tasks: Vec::new(), failures: Vec::new(), resource: String::new() }
     }
 }

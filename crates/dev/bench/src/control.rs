@@ -59,7 +59,7 @@ impl Control {
             containers: vec![container],
             ..TaskDefinitionSpec::default()
         };
-        let register = RegisterTaskDefinitionRequest { spec: Some(spec) };
+        let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
         let mut definitions = TaskDefinitionServiceClient::new(self.channel.clone());
         definitions.register_task_definition(register).await.map(drop).map_err(status_message)
     }

@@ -25,7 +25,8 @@ struct Writer(Control);
 impl Caller for Writer {
     async fn call(&self, number: u64) -> anyhow::Result<()> {
         let set = vec![Tag { key: "value".to_owned(), value: number.to_string() }];
-        let request = ChangeTagsRequest { arn: CLUSTER.to_owned(), set, removed: Vec::new() };
+        let request =
+            ChangeTagsRequest { arn: CLUSTER.to_owned(), set, removed: Vec::new(), ..Default::default() };
         TagServiceClient::new(self.0.channel.clone())
             .change_tags(request)
             .await

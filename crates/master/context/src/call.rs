@@ -27,7 +27,7 @@ pub use handle::CallHandle;
 use crate::access::{Authorizer, Permission, Requester};
 use crate::audit::{ABANDONED, OK};
 use crate::error::{ErrorKind, OperationError};
-use crate::{Caller, Consistency, MasterContext};
+use crate::{Caller, Consistency, MasterContext, precondition};
 use barque_model::{AuditRecord, Timestamp};
 use barque_policy::RequestContext;
 use barque_replica::ReadError;
@@ -284,6 +284,7 @@ impl MasterContext {
         let requester = context.as_ref().and_then(|context| Some(&context.restricted.get()?.requester));
         let log_grants = Box::pin(self.log_grant_writes(requester, command.inner())).await?;
         let command = self.attach_claims(self.attach_pending_commit(command), log_grants)?;
+        let command = precondition::attach(command);
 
         let records = context
             .as_ref()
@@ -297,6 +298,9 @@ impl MasterContext {
         };
         if let Some(context) = carrier {
             context.set_recorded(outcome.is_ok());
+        }
+        if outcome.is_ok() {
+            precondition::clear();
         }
         outcome
     }

@@ -117,7 +117,7 @@ impl From<Rejection> for OperationError {
             Rejection::ClusterContainsTasks(_) => ErrorKind::ClusterContainsTasks,
             Rejection::ServiceNotFound(_) => ErrorKind::ServiceNotFound,
             Rejection::ServiceNotActive(_) => ErrorKind::ServiceNotActive,
-            Rejection::TokenConflict(_) => ErrorKind::Conflict,
+            Rejection::TokenConflict(_) | Rejection::VersionConflict(_) => ErrorKind::Conflict,
             Rejection::TooManyTaskSets(_) => ErrorKind::LimitExceeded,
             Rejection::InstanceNotFound(_)
             | Rejection::TaskNotFound(_)

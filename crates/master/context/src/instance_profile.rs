@@ -2,7 +2,7 @@
 //! so that an agent cannot choose its own.
 
 use crate::{Caller, Consistency, ErrorKind, MasterContext, OperationError, resolve};
-use barque_model::ContainerInstance;
+use barque_model::{ContainerInstance, InstanceId};
 use barque_proto::types::v1::InstanceProfileAssociation;
 use barque_state::store::{BASE_LEVEL, Commit, Key, Row, Selector, Write};
 use barque_state::{Command, State};
@@ -23,6 +23,12 @@ pub struct InstanceProfile {
     pub name: String,
     /// The ARN of its role; empty if it has none or no longer exists.
     pub role_arn: String,
+}
+
+/// Returns the version of an instance's association, which a conditional call compares.
+#[must_use]
+pub fn version(state: &State, instance: InstanceId) -> u64 {
+    barque_state::version::of_row(state, &Key::new(KIND, instance.to_string()))
 }
 
 impl MasterContext {

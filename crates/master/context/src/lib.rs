@@ -4,6 +4,7 @@
 //! **Invariants**
 //! - A caller's call changes nothing before it has been authorized ([`access`]). Surfaces check rate limits ([`rate`]).
 //! - A caller's state change and the audit record of the call are written in the same log entry ([`call`]).
+//! - A call's expected version or client token is checked in the log entry of its first change ([`precondition`]).
 //! - Only EKS can change, use or access the services and tasks that it manages ([`managed`]).
 //! - Rejections are mapped to error types in one place: [`error`].
 //! - Services reach ECS through traits ([`ecs`], [`ecs_api`]), so a change to an ECS operation rebuilds none of them.
@@ -24,6 +25,7 @@ pub mod function;
 pub mod instance_profile;
 pub mod log_grant;
 pub mod managed;
+pub mod precondition;
 pub mod rate;
 pub mod resolve;
 pub mod resource_usage;

@@ -22,6 +22,8 @@ pub struct UserDetails {
     pub groups: Vec<String>,
     /// The ARN of the permissions boundary, or empty.
     pub permissions_boundary: String,
+    /// The version of the user's row.
+    pub version: u64,
 }
 
 /// A change to users, access keys or policies.

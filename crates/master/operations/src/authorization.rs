@@ -69,6 +69,7 @@ impl Operations {
         if let Some(call) = &self.call {
             // Boxing keeps the futures of all operations small.
             Box::pin(call.authorize(self, consistency, required)).await?;
+            Box::pin(self.require_unused_token()).await?;
         }
         Ok(Authorized(Self { call: None, ..self.clone() }))
     }

@@ -15,7 +15,19 @@ impl Operations {
     pub async fn create_backup(&self) -> Result<StoredBackup, OperationError> {
         self.authorize(Permission::new("barque:CreateBackup")).await?;
 
-        Ok(self.backups()?.create().await?)
+        let backup = self.backups()?.create().await?;
+        crate::precondition::name_created(&backup.name);
+        Ok(backup)
+    }
+
+    /// Returns a retained backup, without authorization.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this master's store does not have it or is unreachable.
+    pub async fn find_backup(&self, name: &str) -> Result<StoredBackup, OperationError> {
+        let found = self.backups()?.list().await?.into_iter().find(|backup| backup.name == name);
+        found.ok_or_else(|| crate::user_store::not_found("backup", name))
     }
 
     /// Returns the backup location and the retained backups, newest first.

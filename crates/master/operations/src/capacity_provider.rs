@@ -259,7 +259,12 @@ impl Operations {
         Ok(name)
     }
 
-    fn provider_view(&self, name: &CapacityProviderName) -> Result<CapacityProviderView, OperationError> {
+    /// Returns a capacity provider from the local state, without authorization.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it does not exist.
+    pub fn provider_view(&self, name: &CapacityProviderName) -> Result<CapacityProviderView, OperationError> {
         self.replica().with_state(|state| {
             let provider = state.capacity_provider(name).ok_or_else(|| not_found(name))?;
             Ok(self.view_of_provider(state, provider))

@@ -334,7 +334,12 @@ impl Operations {
         Ok(ClusterView { removed_providers, ..view })
     }
 
-    fn cluster_view(&self, name: &ClusterName) -> Result<ClusterView, OperationError> {
+    /// Returns a cluster from the local state, without authorization.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it does not exist.
+    pub fn cluster_view(&self, name: &ClusterName) -> Result<ClusterView, OperationError> {
         self.replica().with_state(|state| {
             let cluster = state.cluster(name).ok_or(Rejection::ClusterNotFound(name.clone()))?;
             Ok(view(self, state, cluster))

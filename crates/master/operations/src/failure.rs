@@ -99,6 +99,7 @@ pub(crate) fn from_rejection(
         | Rejection::TooManyTaskSets(_)
         | Rejection::TokenConflict(_)
         | Rejection::FeatureLevelTooLow(_)
+        | Rejection::VersionConflict(_)
         | Rejection::Network(NetworkRejection::InUse | NetworkRejection::Change(_))
         | Rejection::Store(_)
         | Rejection::Capacity(_) => "REFUSED",

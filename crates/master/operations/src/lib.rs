@@ -62,12 +62,11 @@ mod token;
 pub use authorization::{Authorized, Readable};
 pub use barque_context::{
     Caller, DEFAULT_LOAD_BALANCER_DOMAIN, ErrorKind, MasterContext, OperationError, access, access_key,
-    audit, bearer_token, blobs, call, ecs_api, error, function, instance_profile, managed, rate,
-    resource_usage, role_session, routing_validator, settings, user_store, webhook,
+    audit, bearer_token, blobs, call, ecs_api, error, function, instance_profile, managed, precondition,
+    rate, resolve, resource_usage, role_session, routing_validator, settings, user_store, webhook,
 };
 pub use page::{Page, Paged};
 
-use barque_context::resolve;
 use barque_model::Scope;
 use barque_replica::Replica;
 use barque_streams::Streams;

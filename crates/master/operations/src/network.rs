@@ -20,6 +20,10 @@ pub struct NetworkView {
     pub vpcs: Vec<Vpc>,
     /// The subnets of all VPCs, starting with those of the default one.
     pub subnets: Vec<SubnetView>,
+    /// Whether task traffic between hosts is encrypted.
+    pub is_encrypted: bool,
+    /// The version of `range` and `is_encrypted`.
+    pub version: u64,
 }
 
 /// A subnet and its address usage.
@@ -80,8 +84,11 @@ impl Operations {
         )
         .await?;
 
-        if self.read(Consistency::Linearizable, |state| Ok(state.is_network_encrypted())).await? == is_enabled
-        {
+        let is_encrypted = self.read(Consistency::Linearizable, |state| {
+            crate::precondition::require_version(barque_state::version::of_network(state))?;
+            Ok(state.is_network_encrypted())
+        });
+        if is_encrypted.await? == is_enabled {
             return Ok(());
         }
 
@@ -120,7 +127,13 @@ fn view(state: &State) -> NetworkView {
         subnet: subnet.clone(),
     };
     let subnets = network.all_subnets().map(subnet).collect();
-    NetworkView { range: network.range(), vpcs: network.vpcs().collect(), subnets }
+    NetworkView {
+        is_encrypted: state.is_network_encrypted(),
+        version: barque_state::version::of_network(state),
+        range: network.range(),
+        vpcs: network.vpcs().collect(),
+        subnets,
+    }
 }
 
 /// Validates a network configuration against the task definition and the existing subnets and security

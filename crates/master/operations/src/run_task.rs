@@ -221,6 +221,7 @@ impl Operations {
         task_definition: &str,
         instances: &[String],
         launch: Launch,
+        client_token: Option<&str>,
     ) -> Result<Started, OperationError> {
         let required = |state: &State| {
             let start = Permission::new("ecs:StartTask").for_each(
@@ -239,11 +240,32 @@ impl Operations {
             return Err(OperationError::invalid("Container instances cannot have more than 10 elements."));
         }
         check_launch(&launch, limits::START_TASK_STARTED_BY_LENGTH_MAX)?;
-        let resolved = self
-            .read(Consistency::Linearizable, |state| {
-                self.resolve_launch(state, cluster, task_definition, &launch, &Capacity::AnyInstance)
-            })
-            .await?;
+
+        let name = self.scope().parse_cluster(cluster.filter(|text| !text.is_empty()))?;
+        let parameters = (task_definition, instances, &launch);
+        let length_max = limits::RUN_TASK_TOKEN_LENGTH_MAX;
+        let token = token::client_token("StartTask", name.as_str(), client_token, length_max, &parameters)?;
+        let call = self.read(Consistency::Linearizable, |state| {
+            if let Some(started) = self.previous_result(state, &name, token.as_ref())? {
+                return Ok(TokenCheck::Repeated(started));
+            }
+            let resolved =
+                self.resolve_launch(state, cluster, task_definition, &launch, &Capacity::AnyInstance)?;
+            Ok(TokenCheck::New(Box::new(resolved)))
+        });
+        match call.await? {
+            TokenCheck::Repeated(started) => Ok(started),
+            TokenCheck::New(resolved) => self.start_on(caller, &resolved, instances, token).await,
+        }
+    }
+
+    async fn start_on(
+        &self,
+        caller: &Caller,
+        resolved: &ResolvedLaunch,
+        instances: &[String],
+        token: Option<ClientToken>,
+    ) -> Result<Started, OperationError> {
         let mut started = Started { tasks: Vec::new(), failures: Vec::new() };
         let mut targets = Vec::new();
         for text in instances {
@@ -272,16 +294,21 @@ impl Operations {
         }
         let tasks: Vec<NewTask> = targets
             .into_iter()
-            .map(|instance| new_task(&resolved, TaskAssignment::on(instance), false))
+            .map(|instance| new_task(resolved, TaskAssignment::on(instance), false))
             .collect();
-        let Batches { accepted, rejected, error, .. } =
-            self.start(caller, &resolved.cluster, &tasks, None).await?;
+        let Batches { accepted, rejected, with_token, error } =
+            self.start(caller, &resolved.cluster, &tasks, token.clone()).await?;
         started.failures.extend(error.as_ref().map(failure::from_error));
         started.tasks = self.task_views(&accepted);
         started.failures.extend(rejected.iter().filter_map(|(id, rejection)| {
             let instance = tasks.iter().find(|task| task.id == *id)?.instance?;
             Some(from_rejection(self.scope(), &resolved.cluster, instance, rejection))
         }));
+
+        // The tasks of a concurrent duplicate of this call are recorded by that call.
+        if accepted.iter().all(|task| tasks.iter().any(|new| new.id == task.id)) {
+            self.complete_call(caller, token, &started, with_token).await;
+        }
         Ok(started)
     }
 
@@ -386,9 +413,19 @@ impl Operations {
                 Outcome::Repeated(started) => return Ok(started),
                 Outcome::Started { started, token_task_count } => (started, token_task_count),
             };
-        let Some(ClientToken { token, .. }) = token.filter(|_| token_task_count > 0) else {
-            return Ok(started);
-        };
+        self.complete_call(caller, token, &started, token_task_count).await;
+        Ok(started)
+    }
+
+    /// Stores the result under the client token, if it goes beyond the `token_task_count` tasks that are stored.
+    async fn complete_call(
+        &self,
+        caller: &Caller,
+        token: Option<ClientToken>,
+        started: &Started,
+        token_task_count: usize,
+    ) {
+        let Some(ClientToken { token, .. }) = token.filter(|_| token_task_count > 0) else { return };
         if started.tasks.len() > token_task_count || !started.failures.is_empty() {
             let tasks = started.tasks.iter().map(|view| view.task.id).collect();
             let command = CompleteCall { token, tasks, failures: started.failures.clone() };
@@ -397,7 +434,6 @@ impl Operations {
                 tracing::debug!(%error, "failed to store the full result; a retry would return only the first tasks");
             }
         }
-        Ok(started)
     }
 
     async fn place_in_rounds(

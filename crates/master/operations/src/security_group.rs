@@ -141,8 +141,12 @@ impl Operations {
         Ok(())
     }
 
-    /// Reads a group back after a change. Fails if the group has been deleted since.
-    fn local_security_group(&self, id: SecurityGroupId) -> Result<Arc<SecurityGroup>, OperationError> {
+    /// Returns a security group from the local state, without authorization.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it does not exist.
+    pub fn local_security_group(&self, id: SecurityGroupId) -> Result<Arc<SecurityGroup>, OperationError> {
         let group = self.replica().with_state(|state| state.security_group(id).cloned());
         group.ok_or_else(|| SecurityGroupId::not_found(&id.to_string()).into())
     }

@@ -1,9 +1,31 @@
 //! Client tokens, which make retried calls idempotent.
 
+use crate::Operations;
 use crate::error::OperationError;
 use barque_state::command::ClientToken;
 use sha2::{Digest, Sha256};
 use std::fmt::Debug;
+
+/// Maximum length of the token of a call that ECS does not define one for.
+const LENGTH_MAX: usize = 64;
+
+impl Operations {
+    /// Returns the token with which [`MasterContext::once`](crate::MasterContext::once) recognizes a repeated
+    /// `request`, or `None` if `token` is empty. Each user and role has its own tokens.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidParameterException` for a malformed token.
+    pub fn client_token(
+        &self,
+        operation: &str,
+        token: &str,
+        request: &impl Debug,
+    ) -> Result<Option<ClientToken>, OperationError> {
+        let owner = self.call.as_ref().map(|call| call.requester().principal.payer());
+        client_token(operation, &owner.unwrap_or_default(), Some(token), LENGTH_MAX, request)
+    }
+}
 
 /// Builds the token for `operation` in `cluster`, with a digest of all parameters.
 ///

@@ -5,7 +5,7 @@ use crate::authorization::{applicable, user_permissions};
 use crate::error::{ErrorKind, OperationError};
 use crate::page::{Page, Paged};
 use crate::user_store::{UserCommand, UserDetails};
-use crate::{Caller, Consistency, Operations};
+use crate::{Caller, Consistency, Operations, precondition};
 use barque_context::access::{Permission, ResourceType};
 use barque_model::user::validate_tags;
 use barque_model::{PolicyName, Tag, UserName};
@@ -175,6 +175,7 @@ impl Operations {
 
         let user = UserName::new(user)?;
         let (id, secret) = NewAccessKey::generate(random_string);
+        precondition::name_created(&id);
         let key = NewAccessKey { user, id, secret };
         self.change_access(caller, UserCommand::CreateAccessKey(key.clone())).await?;
         Ok(key)
@@ -214,7 +215,12 @@ impl Operations {
         self.change_access(caller, UserCommand::DeleteAccessKey(id.to_owned())).await
     }
 
-    fn local_user(&self, name: &UserName) -> Result<UserDetails, OperationError> {
+    /// Returns a user from the local state, without authorization.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it does not exist.
+    pub fn local_user(&self, name: &UserName) -> Result<UserDetails, OperationError> {
         self.replica().with_state(|state| self.find_user(state, name))
     }
 

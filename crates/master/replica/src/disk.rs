@@ -170,6 +170,7 @@ fn probe(data_dir: &Path) -> std::io::Result<()> {
 /// Returns whether a command may be proposed while a disk is nearly full: commands from masters and agents,
 /// and those that remove something.
 pub(crate) fn is_allowed_when_disk_full(state: &State, principal: &str, command: &Command) -> bool {
+    let command = command.unconditional();
     principal.starts_with("barque:")
         || matches!(
             command,

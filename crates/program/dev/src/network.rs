@@ -25,7 +25,7 @@ pub(super) async fn assign_range(layout: &Layout) -> Result<(), Error> {
     let mut client = NetworkServiceClient::new(channel);
     let current = client.get_network(GetNetworkRequest::default()).await?.into_inner().network;
     if current.is_some_and(|network| network.range == Network::default().range().to_string()) {
-        let request = SetNetworkRangeRequest { range: range(&layout.data_dir) };
+        let request = SetNetworkRangeRequest { range: range(&layout.data_dir), ..Default::default() };
         client.set_network_range(request).await?;
     }
     Ok(())

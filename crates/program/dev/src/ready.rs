@@ -101,7 +101,7 @@ async fn all_report_healthy_masters(channels: &[Channel]) -> bool {
 }
 
 async fn create_cluster(channel: Channel) -> bool {
-    let request = CreateClusterRequest { name: "default".into(), tags: Vec::new() };
+    let request = CreateClusterRequest { name: "default".into(), tags: Vec::new(), ..Default::default() };
     ClusterServiceClient::new(channel).create_cluster(request).await.is_ok()
 }
 

@@ -68,7 +68,10 @@ fn own_user(master: &str) -> String {
 
 /// Deletes the user that was created for a master that leaves.
 pub(super) async fn delete_user(channel: Channel, master: &str) -> Result<(), Status> {
-    match UserServiceClient::new(channel).delete_user(DeleteUserRequest { name: own_user(master) }).await {
+    match UserServiceClient::new(channel)
+        .delete_user(DeleteUserRequest { name: own_user(master), ..Default::default() })
+        .await
+    {
         Err(status) if status.code() != Code::NotFound => Err(status),
         Ok(_) | Err(_) => Ok(()),
     }
@@ -91,9 +94,17 @@ async fn access_key(
     let is_first = !config.masters.is_empty() && shared.access_keys.is_empty();
     let user = if is_first { ADMINISTRATOR.to_owned() } else { own_user(&config.name) };
     if let [oldest, _, ..] = own.access_keys.as_slice() {
-        users.delete_access_key(DeleteAccessKeyRequest { access_key_id: oldest.id.clone() }).await?;
+        users
+            .delete_access_key(DeleteAccessKeyRequest {
+                access_key_id: oldest.id.clone(),
+                ..Default::default()
+            })
+            .await?;
     }
-    match users.create_user(CreateUserRequest { name: user.clone(), tags: Vec::new() }).await {
+    match users
+        .create_user(CreateUserRequest { name: user.clone(), tags: Vec::new(), ..Default::default() })
+        .await
+    {
         Err(status) if status.code() != Code::AlreadyExists => return Err(status),
         Ok(_) | Err(_) => {}
     }
@@ -103,14 +114,24 @@ async fn access_key(
         Ok(_) => {}
         Err(status) if status.code() == Code::NotFound => {
             policies
-                .put_policy(PutPolicyRequest { name: name.clone(), document: ALLOW_ALL_DOCUMENT.into() })
+                .put_policy(PutPolicyRequest {
+                    name: name.clone(),
+                    document: ALLOW_ALL_DOCUMENT.into(),
+                    ..Default::default()
+                })
                 .await?;
         }
         Err(status) => return Err(status),
     }
-    let attach = ChangeUserPoliciesRequest { user: user.clone(), attached: vec![name], detached: Vec::new() };
+    let attach = ChangeUserPoliciesRequest {
+        user: user.clone(),
+        attached: vec![name],
+        detached: Vec::new(),
+        ..Default::default()
+    };
     users.change_user_policies(attach).await?;
-    let key = users.create_access_key(CreateAccessKeyRequest { user }).await?.into_inner();
+    let key =
+        users.create_access_key(CreateAccessKeyRequest { user, ..Default::default() }).await?.into_inner();
     Ok((key.access_key_id, key.secret_access_key))
 }
 

@@ -381,7 +381,7 @@ impl MasterPlan {
         }
 
         let mut networks = NetworkServiceClient::new(admin.channel(&self.config.control_addr)?);
-        let request = SetNetworkEncryptionRequest { enabled: true, force: false };
+        let request = SetNetworkEncryptionRequest { enabled: true, force: false, ..Default::default() };
         let encrypted = networks.set_network_encryption(request).await;
         encrypted.map_err(|status| format!("failed to turn on encryption: {}", status.message()))?;
         Ok(())

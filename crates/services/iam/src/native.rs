@@ -46,13 +46,15 @@ impl UserStore for Iam {
         scope: &Scope,
         name: &PolicyName,
     ) -> Result<Option<barque_model::Policy>, OperationError> {
-        Ok(get_policy(&view(state, scope), name)?.map(|policy| {
+        let view = view(state, scope);
+        Ok(get_policy(&view, name)?.map(|policy| {
             let version = policy.versions.get(&policy.default_version);
             barque_model::Policy {
                 name: name.clone(),
                 document: policy.document().to_owned(),
                 created_at: Timestamp(policy.created_at_ms),
                 updated_at: Timestamp(version.map_or(policy.created_at_ms, |version| version.created_at_ms)),
+                version: view.version::<Policy>(&policy.id()),
             }
         }))
     }
@@ -107,6 +109,7 @@ fn details(
     let (customer_managed, aws_managed_policies): (Vec<String>, _) =
         policies.attached.iter().cloned().partition(|arn| Policy::stored_id(arn).is_some());
     let keys = AccessKey::of(view, &user)?.into_iter().map(|key| barque_model::AccessKey {
+        version: view.version::<AccessKey>(&key.id),
         id: key.id,
         is_active: key.is_active,
         created_at: Timestamp(key.created_at_ms),
@@ -126,5 +129,6 @@ fn details(
         inline_policies: policies.inline.values().map(|policy| policy.name.clone()).collect(),
         groups: Group::of(view, &user).map_err(server_error)?.into_iter().map(|group| group.name).collect(),
         permissions_boundary: policies.boundary.clone(),
+        version: view.version::<User>(&user.id()),
     })
 }

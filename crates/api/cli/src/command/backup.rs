@@ -31,7 +31,8 @@ impl Backup {
         match self {
             Self::Create { target, output } => {
                 let mut client = BackupServiceClient::new(target.connect().await?);
-                let created = client.create_backup(CreateBackupRequest {}).await?.into_inner();
+                let created =
+                    client.create_backup(CreateBackupRequest { ..Default::default() }).await?.into_inner();
                 output.print(&created, |created| {
                     created.backup.as_ref().map(|created| created.name.clone()).unwrap_or_default()
                 })

@@ -85,6 +85,7 @@ impl Capacity {
                     group,
                     settings: Some(settings),
                     tags: Vec::new(),
+                    ..Default::default()
                 };
                 let mut providers = CapacityProviderServiceClient::new(channel.clone());
                 let created = providers.create_capacity_provider(request).await?.into_inner();
@@ -112,7 +113,7 @@ impl Capacity {
                     })
                     .await?;
                 }
-                let request = DeleteCapacityProviderRequest { name };
+                let request = DeleteCapacityProviderRequest { name, ..Default::default() };
                 let deleted = providers.delete_capacity_provider(request).await?.into_inner();
                 to.output.print(&deleted, |deleted| render_table(deleted.capacity_provider.as_slice()))
             }

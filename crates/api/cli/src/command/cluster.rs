@@ -77,7 +77,7 @@ impl Cluster {
                 output.print(&found, |found| render_table(found.cluster.as_slice()))
             }
             Self::Create { name, target, output } => {
-                let request = CreateClusterRequest { name, tags: Vec::new() };
+                let request = CreateClusterRequest { name, tags: Vec::new(), ..Default::default() };
                 let created = ClusterServiceClient::new(target.connect().await?)
                     .create_cluster(request)
                     .await?
@@ -85,7 +85,7 @@ impl Cluster {
                 output.print(&created, |created| render_table(created.cluster.as_slice()))
             }
             Self::Rm { name, target, output } => {
-                let request = DeleteClusterRequest { cluster: name };
+                let request = DeleteClusterRequest { cluster: name, ..Default::default() };
                 let deleted = ClusterServiceClient::new(target.connect().await?)
                     .delete_cluster(request)
                     .await?

@@ -127,7 +127,12 @@ impl Instance {
                 profile(one, set.or_else(|| remove.then(String::new))).await
             }
             Self::Deregister { one: InstanceArgs { instance, scope }, force } => {
-                let request = DeregisterInstanceRequest { cluster: scope.cluster, instance, force };
+                let request = DeregisterInstanceRequest {
+                    cluster: scope.cluster,
+                    instance,
+                    force,
+                    ..Default::default()
+                };
                 let mut client = InstanceServiceClient::new(scope.target.connect().await?);
                 let deregistered = client.deregister_instance(request).await?.into_inner();
                 scope
@@ -167,7 +172,12 @@ async fn drain(one: InstanceArgs, move_volumes_to: Option<String>) -> Result<(),
 }
 
 async fn set_status(InstanceArgs { instance, scope }: InstanceArgs, status: &str) -> Result<(), Error> {
-    let request = SetInstanceStatusRequest { cluster: scope.cluster, instance, status: status.into() };
+    let request = SetInstanceStatusRequest {
+        cluster: scope.cluster,
+        instance,
+        status: status.into(),
+        ..Default::default()
+    };
     let mut client = InstanceServiceClient::new(scope.target.connect().await?);
     let changed = client.set_instance_status(request).await?.into_inner();
     scope.output.print(&changed, |changed| render_table(changed.instance.as_slice()))
@@ -183,7 +193,8 @@ async fn attributes(
         None => Attribute { name: text, value: None },
     };
     let set = set.into_iter().map(attribute).collect();
-    let request = ChangeAttributesRequest { cluster: scope.cluster, instance, set, remove };
+    let request =
+        ChangeAttributesRequest { cluster: scope.cluster, instance, set, remove, ..Default::default() };
     let mut client = InstanceServiceClient::new(scope.target.connect().await?);
     let updated = client.change_attributes(request).await?.into_inner();
     scope.output.print(&updated, |updated| {
@@ -205,6 +216,7 @@ async fn profile(InstanceArgs { instance, scope }: InstanceArgs, new: Option<Str
             cluster: cluster.clone(),
             instance: instance.clone(),
             instance_profile,
+            ..Default::default()
         };
         client.set_instance_profile(request).await?;
     }

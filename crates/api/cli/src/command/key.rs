@@ -55,7 +55,10 @@ impl Key {
         match self {
             Self::Create { user, scope: CommonArgs { target, output } } => {
                 let mut client = UserServiceClient::new(target.connect().await?);
-                let created = client.create_access_key(CreateAccessKeyRequest { user }).await?.into_inner();
+                let created = client
+                    .create_access_key(CreateAccessKeyRequest { user, ..Default::default() })
+                    .await?
+                    .into_inner();
                 // The output can be pasted into a shell.
                 output.print(&created, |created| {
                     format!(
@@ -75,7 +78,7 @@ impl Key {
             Self::Deactivate { id, scope } => set(id, false, scope).await,
             Self::Delete { id, scope: CommonArgs { target, output } } => {
                 let mut client = UserServiceClient::new(target.connect().await?);
-                let request = DeleteAccessKeyRequest { access_key_id: id.clone() };
+                let request = DeleteAccessKeyRequest { access_key_id: id.clone(), ..Default::default() };
                 let deleted = client.delete_access_key(request).await?.into_inner();
                 output.print(&deleted, |_| format!("access key {id} is deleted"))
             }
@@ -85,7 +88,7 @@ impl Key {
 
 async fn set(id: String, is_active: bool, CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
     let mut client = UserServiceClient::new(target.connect().await?);
-    let request = SetAccessKeyStatusRequest { access_key_id: id.clone(), is_active };
+    let request = SetAccessKeyStatusRequest { access_key_id: id.clone(), is_active, ..Default::default() };
     let set = client.set_access_key_status(request).await?.into_inner();
     output.print(&set, |_| format!("access key {id} is {}", status_label(is_active)))
 }

@@ -54,7 +54,7 @@ impl Network {
             }
             Self::Encrypt { off, force, target, output } => {
                 let mut client = NetworkServiceClient::new(target.connect().await?);
-                let request = SetNetworkEncryptionRequest { enabled: !off, force };
+                let request = SetNetworkEncryptionRequest { enabled: !off, force, ..Default::default() };
                 let set = client.set_network_encryption(request).await?.into_inner();
                 let text = if off {
                     "Task traffic between hosts is not encrypted."
@@ -65,7 +65,10 @@ impl Network {
             }
             Self::Range { range, target, output } => {
                 let mut client = NetworkServiceClient::new(target.connect().await?);
-                let set = client.set_network_range(SetNetworkRangeRequest { range }).await?.into_inner();
+                let set = client
+                    .set_network_range(SetNetworkRangeRequest { range, ..Default::default() })
+                    .await?
+                    .into_inner();
                 output.print(&set, |set| render_table(set.network.as_ref()))
             }
         }

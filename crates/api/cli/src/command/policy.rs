@@ -73,7 +73,10 @@ impl Policy {
             Self::Put { name, file, scope: CommonArgs { target, output } } => {
                 let document = crate::file::text(&file)?;
                 let mut client = PolicyServiceClient::new(target.connect().await?);
-                let put = client.put_policy(PutPolicyRequest { name, document }).await?.into_inner();
+                let put = client
+                    .put_policy(PutPolicyRequest { name, document, ..Default::default() })
+                    .await?
+                    .into_inner();
                 output.print(&put, |put| render_table(put.policy.as_slice()))
             }
             Self::Ls { scope } => list(scope).await,
@@ -83,16 +86,26 @@ impl Policy {
                 output.print(&found, render_details)
             }
             Self::Attach { user, policies, scope } => {
-                let request = ChangeUserPoliciesRequest { user, attached: policies, detached: Vec::new() };
+                let request = ChangeUserPoliciesRequest {
+                    user,
+                    attached: policies,
+                    detached: Vec::new(),
+                    ..Default::default()
+                };
                 change(request, scope).await
             }
             Self::Detach { user, policies, scope } => {
-                let request = ChangeUserPoliciesRequest { user, attached: Vec::new(), detached: policies };
+                let request = ChangeUserPoliciesRequest {
+                    user,
+                    attached: Vec::new(),
+                    detached: policies,
+                    ..Default::default()
+                };
                 change(request, scope).await
             }
             Self::Delete { name, scope: CommonArgs { target, output } } => {
                 let mut client = PolicyServiceClient::new(target.connect().await?);
-                let request = DeletePolicyRequest { name: name.clone() };
+                let request = DeletePolicyRequest { name: name.clone(), ..Default::default() };
                 let deleted = client.delete_policy(request).await?.into_inner();
                 output.print(&deleted, |_| format!("policy {name} is deleted"))
             }

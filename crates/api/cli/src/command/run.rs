@@ -153,7 +153,7 @@ impl Run {
             spec.network_mode = "awsvpc".into();
             (spec.cpu_units, spec.memory_mib) = (Some(cpu_units), Some(memory_mib));
         }
-        let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+        let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
         let registered =
             TaskDefinitionServiceClient::new(channel).register_task_definition(request).await?.into_inner();
         Ok(registered.arn)

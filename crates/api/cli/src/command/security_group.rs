@@ -127,7 +127,8 @@ impl Rules {
         let (allow, revoke) =
             if is_allowed { (self.rules(), Vec::new()) } else { (Vec::new(), self.rules()) };
         let mut client = SecurityGroupServiceClient::new(self.target.connect().await?);
-        let request = ChangeSecurityGroupRulesRequest { group: self.group, allow, revoke };
+        let request =
+            ChangeSecurityGroupRulesRequest { group: self.group, allow, revoke, ..Default::default() };
         let changed = client.change_security_group_rules(request).await?.into_inner();
         let all = list(&mut client).await?;
         self.output.print(&changed, |changed| rules(changed.group.as_ref(), &all.groups))
@@ -144,7 +145,7 @@ impl SecurityGroup {
             }
             Self::Create { name, description, target, output } => {
                 let mut client = SecurityGroupServiceClient::new(target.connect().await?);
-                let request = CreateSecurityGroupRequest { name, description };
+                let request = CreateSecurityGroupRequest { name, description, ..Default::default() };
                 let created = client.create_security_group(request).await?.into_inner();
                 output.print(&created, |created| render_table(created.group.as_slice()))
             }
@@ -161,7 +162,9 @@ impl SecurityGroup {
             Self::Revoke(rules) => rules.change(false).await,
             Self::Delete { group, target } => {
                 let mut client = SecurityGroupServiceClient::new(target.connect().await?);
-                client.delete_security_group(DeleteSecurityGroupRequest { group }).await?;
+                client
+                    .delete_security_group(DeleteSecurityGroupRequest { group, ..Default::default() })
+                    .await?;
                 Ok(())
             }
         }

@@ -282,6 +282,7 @@ impl Service {
                     cluster: one.scope.cluster.clone(),
                     service: one.service.clone(),
                     revision: to.unwrap_or_default(),
+                    ..Default::default()
                 };
                 let view = client.roll_back_service(request).await?.into_inner().service;
                 finish(&mut client, &one, view, &waiting).await
@@ -359,8 +360,11 @@ async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(),
     let invoker = Invoker::new(channel);
     let cluster = one.scope.cluster.clone();
     let service = one.service.clone();
-    let view =
-        client.delete_service(DeleteServiceRequest { cluster, service, force }).await?.into_inner().service;
+    let view = client
+        .delete_service(DeleteServiceRequest { cluster, service, force, ..Default::default() })
+        .await?
+        .into_inner()
+        .service;
     let deleted = view.as_ref().and_then(|view| view.service.clone()).unwrap_or_default();
     let is_published = unpublish::is_published(&invoker, &one.scope.cluster, &deleted).await?;
     // The load balancer must outlast the requests that the tasks are finishing.
@@ -377,7 +381,8 @@ async fn update(one: ServiceArgs, request: UpdateServiceRequest, rollout: &Rollo
     let view = client.update_service(request).await?.into_inner().service;
     if rollout.on_disconnect.is_some() {
         let arn = view.as_ref().map(|view| view.arn.clone()).unwrap_or_default();
-        let change = ChangeTagsRequest { arn, set: rollout.tags(), removed: Vec::new() };
+        let change =
+            ChangeTagsRequest { arn, set: rollout.tags(), removed: Vec::new(), ..Default::default() };
         TagServiceClient::new(channel).change_tags(change).await?;
     }
     finish(&mut client, &one, view, &rollout.waiting).await

@@ -47,7 +47,7 @@ impl Setting {
                 output.print(&listed, |listed| render_table(&listed.settings))
             }
             Self::Set { name, value, principal, target, output } => {
-                let request = SetAccountSettingRequest { name, principal, value };
+                let request = SetAccountSettingRequest { name, principal, value, ..Default::default() };
                 let mut client = AccountSettingServiceClient::new(target.connect().await?);
                 let set = client.set_account_setting(request).await?.into_inner();
                 output.print(&set, |set| render_table(set.setting.as_slice()))

@@ -57,10 +57,20 @@ impl Tag {
             }
             Self::Set { arn, tags, target, output } => {
                 let set = tags.iter().map(|text| tag(text)).collect();
-                change(ChangeTagsRequest { arn, set, removed: Vec::new() }, &target, output).await
+                change(
+                    ChangeTagsRequest { arn, set, removed: Vec::new(), ..Default::default() },
+                    &target,
+                    output,
+                )
+                .await
             }
             Self::Rm { arn, keys, target, output } => {
-                change(ChangeTagsRequest { arn, set: Vec::new(), removed: keys }, &target, output).await
+                change(
+                    ChangeTagsRequest { arn, set: Vec::new(), removed: keys, ..Default::default() },
+                    &target,
+                    output,
+                )
+                .await
             }
         }
     }

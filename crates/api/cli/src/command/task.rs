@@ -127,7 +127,12 @@ impl Task {
                 let mut client = client(&scope.target).await?;
                 let found = get(&mut client, &scope.cluster, &task).await?;
                 let tasks = vec![id(found.task.as_ref())];
-                let request = ProtectTasksRequest { cluster: scope.cluster.clone(), tasks, minutes };
+                let request = ProtectTasksRequest {
+                    cluster: scope.cluster.clone(),
+                    tasks,
+                    minutes,
+                    ..Default::default()
+                };
                 let protected = client.protect_tasks(request).await?.into_inner();
                 if let Some(failure) = protected.failures.first() {
                     return Err(Error::Input(failure.detail.clone()));
@@ -136,7 +141,8 @@ impl Task {
             }
             Self::Stop { one: TaskArgs { task, scope }, reason, wait, timeout } => {
                 let mut client = client(&scope.target).await?;
-                let request = StopTaskRequest { cluster: scope.cluster.clone(), task, reason };
+                let request =
+                    StopTaskRequest { cluster: scope.cluster.clone(), task, reason, ..Default::default() };
                 let mut stopped = client.stop_task(request).await?.into_inner();
                 if wait {
                     let id = id(stopped.task.as_ref());

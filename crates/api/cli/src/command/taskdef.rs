@@ -100,7 +100,7 @@ impl Taskdef {
             Self::Register { file, scope } => {
                 let spec = read_definition(&file, decode)?;
                 let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
-                let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+                let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
                 let registered = client.register_task_definition(request).await?.into_inner();
                 scope
                     .output

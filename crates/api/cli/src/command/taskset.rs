@@ -104,20 +104,36 @@ impl Taskset {
                 let cluster = of.cluster;
                 let service = of.service;
                 let scale_thousandths = thousandths(scale)?;
-                let request = ScaleTaskSetRequest { cluster, service, task_set, scale_thousandths };
+                let request = ScaleTaskSetRequest {
+                    cluster,
+                    service,
+                    task_set,
+                    scale_thousandths,
+                    ..Default::default()
+                };
                 let scaled = client.scale_task_set(request).await?.into_inner();
                 of.output.print(&scaled, |scaled| render_table(scaled.task_set.as_slice()))
             }
             Self::Promote(TaskSetArgs { of, task_set }) => {
                 let mut client = TaskSetServiceClient::new(of.target.connect().await?);
-                let request = PromoteTaskSetRequest { cluster: of.cluster, service: of.service, task_set };
+                let request = PromoteTaskSetRequest {
+                    cluster: of.cluster,
+                    service: of.service,
+                    task_set,
+                    ..Default::default()
+                };
                 let promoted = client.promote_task_set(request).await?.into_inner();
                 of.output.print(&promoted, |promoted| render_table(promoted.task_set.as_slice()))
             }
             Self::Rm { one: TaskSetArgs { of, task_set }, force } => {
                 let mut client = TaskSetServiceClient::new(of.target.connect().await?);
-                let request =
-                    DeleteTaskSetRequest { cluster: of.cluster, service: of.service, task_set, force };
+                let request = DeleteTaskSetRequest {
+                    cluster: of.cluster,
+                    service: of.service,
+                    task_set,
+                    force,
+                    ..Default::default()
+                };
                 let deleted = client.delete_task_set(request).await?.into_inner();
                 of.output.print(&deleted, |deleted| render_table(deleted.task_set.as_slice()))
             }

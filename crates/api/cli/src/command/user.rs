@@ -51,7 +51,10 @@ impl User {
             Self::Create { name, tags, scope: CommonArgs { target, output } } => {
                 let tags = tags.iter().map(|text| super::tag::tag(text)).collect();
                 let mut client = UserServiceClient::new(target.connect().await?);
-                let created = client.create_user(CreateUserRequest { name, tags }).await?.into_inner();
+                let created = client
+                    .create_user(CreateUserRequest { name, tags, ..Default::default() })
+                    .await?
+                    .into_inner();
                 output.print(&created, |created| render_table(created.user.as_slice()))
             }
             Self::Ls { scope: CommonArgs { target, output } } => {
@@ -64,8 +67,10 @@ impl User {
             }
             Self::Delete { name, scope: CommonArgs { target, output } } => {
                 let mut client = UserServiceClient::new(target.connect().await?);
-                let deleted =
-                    client.delete_user(DeleteUserRequest { name: name.clone() }).await?.into_inner();
+                let deleted = client
+                    .delete_user(DeleteUserRequest { name: name.clone(), ..Default::default() })
+                    .await?
+                    .into_inner();
                 output.print(&deleted, |_| format!("user {name} is deleted"))
             }
         }

@@ -102,7 +102,7 @@ async fn create(
             VolumeServiceClient::new(channel.clone()).create_persistent_volume(request).await?;
         } else {
             MachineServiceClient::new(channel.clone())
-                .create_volume(CreateVolumeRequest { cluster, instance, name })
+                .create_volume(CreateVolumeRequest { cluster, instance, name, ..Default::default() })
                 .await?;
         }
         print(&done)?;

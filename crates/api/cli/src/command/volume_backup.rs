@@ -110,7 +110,12 @@ impl Backups {
                 let schedule = (!off).then_some(VolumeBackupSchedule { interval_s: every, keep });
 
                 client
-                    .set_volume_backup_schedule(SetVolumeBackupScheduleRequest { cluster, volume, schedule })
+                    .set_volume_backup_schedule(SetVolumeBackupScheduleRequest {
+                        cluster,
+                        volume,
+                        schedule,
+                        ..Default::default()
+                    })
                     .await?;
                 print(&describe(schedule))
             }
@@ -129,7 +134,9 @@ impl Backups {
 
 async fn back_up(volume: Selected, output: Output) -> Result<(), Error> {
     let (mut client, cluster, volume) = volume.connect().await?;
-    let messages = client.create_volume_backup(CreateVolumeBackupRequest { cluster, volume }).await?;
+    let messages = client
+        .create_volume_backup(CreateVolumeBackupRequest { cluster, volume, ..Default::default() })
+        .await?;
     let created = follow(messages.into_inner(), |message| message.progress.take()).await?;
     let backup = created.backup.clone().unwrap_or_default();
 

@@ -92,7 +92,9 @@ async fn operator_acts_as_own_principal() {
     create_administrator(&world, "ann").await;
     let listener = TlsListener::open(&world).await;
     let mut ann = ClusterServiceClient::new(listener.operator("ann").await);
-    ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
+    ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![], ..Default::default() })
+        .await
+        .unwrap();
     let page = barque_operations::Page::default();
     let events = world.operations.list_past_events(&Default::default(), &page).await.unwrap().items;
     let event = events.iter().find(|event| event.concerns.iter().any(|about| about == "hers")).unwrap();
@@ -209,8 +211,12 @@ async fn audit_records_name_all_changed_resources() {
     };
     world.instances().change_attributes(change(&["rack"], &[])).await.unwrap();
     world.instances().change_attributes(change(&["row"], &["rack"])).await.unwrap();
-    let attach =
-        ChangeUserPoliciesRequest { user: "ann".into(), attached: vec!["all".into()], detached: vec![] };
+    let attach = ChangeUserPoliciesRequest {
+        user: "ann".into(),
+        attached: vec!["all".into()],
+        detached: vec![],
+        ..Default::default()
+    };
     UserServiceClient::new(world.channel.clone()).change_user_policies(attach).await.unwrap();
     world.definition(crate::world::web()).await;
     let deregister = DeregisterTaskDefinitionRequest { task_definition: "web:1".into() };
@@ -240,8 +246,12 @@ async fn audits_successful_and_rejected_mutations() {
     create_administrator(&world, "ann").await;
     let listener = TlsListener::open(&world).await;
     let mut ann = ClusterServiceClient::new(listener.operator("ann").await);
-    ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![] }).await.unwrap();
-    ann.create_cluster(CreateClusterRequest { name: "no name".into(), tags: vec![] }).await.unwrap_err();
+    ann.create_cluster(CreateClusterRequest { name: "hers".into(), tags: vec![], ..Default::default() })
+        .await
+        .unwrap();
+    ann.create_cluster(CreateClusterRequest { name: "no name".into(), tags: vec![], ..Default::default() })
+        .await
+        .unwrap_err();
     ann.get_cluster(GetClusterRequest { cluster: "hers".into(), stale: false }).await.unwrap();
     world.operations.flush_audit_trail().await;
     let trail = world.operations.audit_trail(0, 100, barque_operations::Consistency::Linearizable);

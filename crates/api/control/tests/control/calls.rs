@@ -28,7 +28,7 @@ fn error_of<T: std::fmt::Debug>(response: Result<Response<T>, Status>) -> (Code,
 async fn creates_lists_and_deletes_clusters() {
     let world = World::start().await;
     let tags = vec![Tag { key: "team".into(), value: "sea".into() }];
-    let request = CreateClusterRequest { name: "prod".into(), tags: tags.clone() };
+    let request = CreateClusterRequest { name: "prod".into(), tags: tags.clone(), ..Default::default() };
     let created = world.clusters().create_cluster(request).await.unwrap();
     let view = created.get_ref().cluster.clone().unwrap();
     assert_eq!(view.arn, "arn:aws:ecs:us-east-1:000000000000:cluster/prod");
@@ -59,7 +59,7 @@ async fn creates_lists_and_deletes_clusters() {
         "cluster is missing",
         "omitting the name must not delete the default cluster"
     );
-    let request = DeleteClusterRequest { cluster: "prod".into() };
+    let request = DeleteClusterRequest { cluster: "prod".into(), ..Default::default() };
     let deleted = world.clusters().delete_cluster(request).await.unwrap().into_inner();
     assert!(!deleted.cluster.unwrap().cluster.unwrap().active);
 }
@@ -292,6 +292,7 @@ async fn continue_requires_paused_deployment() {
         service_deployment: format!("default/front/{id}"),
         pause: 1,
         action: String::new(),
+        ..Default::default()
     };
     let known = world.services().continue_service_deployment(resume(listed.deployments[0].id)).await;
     assert_eq!(error_of(known).0, Code::InvalidArgument);
@@ -325,7 +326,11 @@ async fn security_groups_resolve_by_name() {
     let world = World::start().await;
     let mut groups = world.security_groups();
     for name in ["web", "db"] {
-        let request = CreateSecurityGroupRequest { name: name.into(), description: String::new() };
+        let request = CreateSecurityGroupRequest {
+            name: name.into(),
+            description: String::new(),
+            ..Default::default()
+        };
         groups.create_security_group(request).await.unwrap();
     }
     let rule = |peer: &str| SecurityGroupRule {
@@ -339,6 +344,7 @@ async fn security_groups_resolve_by_name() {
         group: "db".into(),
         allow: allow.iter().map(|peer| rule(peer)).collect(),
         revoke: revoke.iter().map(|peer| rule(peer)).collect(),
+        ..Default::default()
     };
     let changed = groups.change_security_group_rules(change(&["web", "10.0.0.0/8"], &[])).await.unwrap();
     let changed = changed.into_inner().group.unwrap();
@@ -356,7 +362,7 @@ async fn security_groups_resolve_by_name() {
         error_of(groups.change_security_group_rules(change(&[], &["db"])).await).0,
         Code::InvalidArgument
     );
-    let delete = |group: &str| DeleteSecurityGroupRequest { group: group.into() };
+    let delete = |group: &str| DeleteSecurityGroupRequest { group: group.into(), ..Default::default() };
     let in_use = groups.delete_security_group(delete("web")).await.unwrap_err();
     assert_eq!(in_use.message(), "The security group 'web' is in use by a rule of the security group 'db'");
     groups.change_security_group_rules(change(&[], &["web"])).await.unwrap();
@@ -366,7 +372,8 @@ async fn security_groups_resolve_by_name() {
 #[tokio::test]
 async fn start_task_and_task_sets_accept_security_group_names() {
     let world = World::start().await;
-    let request = CreateSecurityGroupRequest { name: "web".into(), description: String::new() };
+    let request =
+        CreateSecurityGroupRequest { name: "web".into(), description: String::new(), ..Default::default() };
     let group =
         world.security_groups().create_security_group(request).await.unwrap().into_inner().group.unwrap();
     let mut spec = web();
@@ -456,7 +463,7 @@ async fn errors_carry_grpc_code_and_ecs_type() {
     assert_eq!(error_of(tasks.run_task(overrides).await), invalid("InvalidParameter"));
     assert_eq!(error_of(clusters.list_clusters(page).await), invalid("InvalidParameter"));
     assert_eq!(error_of(tasks.list_tasks(status).await), invalid("InvalidParameter"));
-    let empty = RegisterTaskDefinitionRequest { spec: None };
+    let empty = RegisterTaskDefinitionRequest { spec: None, ..Default::default() };
     let error = error_of(world.definitions().register_task_definition(empty).await);
     assert_eq!(error, invalid("InvalidParameter"));
 }
@@ -491,12 +498,13 @@ async fn shortens_pages_to_fit_message_limit() {
 #[tokio::test]
 async fn rejects_oversized_message() {
     let world = World::start().await;
-    let request = CreateClusterRequest { name: "x".repeat(MESSAGE_BYTES_MAX), tags: vec![] };
+    let request =
+        CreateClusterRequest { name: "x".repeat(MESSAGE_BYTES_MAX), tags: vec![], ..Default::default() };
     let status = world.clusters().create_cluster(request).await.unwrap_err();
     assert_eq!(status.code(), Code::OutOfRange, "{status}");
     let mut spec = web();
     spec.containers[0].environment.insert("LONG".into(), "x".repeat(70_000));
-    let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+    let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
     let error = error_of(world.definitions().register_task_definition(request).await);
     assert_eq!(error.0, Code::InvalidArgument);
 }

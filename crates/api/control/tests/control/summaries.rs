@@ -12,7 +12,7 @@ use crate::world::World;
 async fn summaries_show_reservations_only_within_the_cluster() {
     let world = World::start().await;
     let task = world.task().await.task.unwrap();
-    let other = CreateClusterRequest { name: "other".into(), tags: Vec::new() };
+    let other = CreateClusterRequest { name: "other".into(), tags: Vec::new(), ..Default::default() };
     world.clusters().create_cluster(other).await.unwrap();
     let client = || SummaryServiceClient::new(world.channel.clone());
     let instances = async |service: &str| {

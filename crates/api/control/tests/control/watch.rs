@@ -25,7 +25,7 @@ async fn collect_until(changes: &mut Streaming<WatchResponse>, kind: &str) -> (V
 }
 
 async fn create(world: &World, name: &str) {
-    let request = CreateClusterRequest { name: name.into(), tags: vec![] };
+    let request = CreateClusterRequest { name: name.into(), tags: vec![], ..Default::default() };
     world.clusters().create_cluster(request).await.unwrap();
 }
 
@@ -65,7 +65,7 @@ async fn list_then_watch_misses_no_change() {
 #[tokio::test]
 async fn mutation_index_precedes_its_change() {
     let world = World::start().await;
-    let request = CreateClusterRequest { name: "mine".into(), tags: vec![] };
+    let request = CreateClusterRequest { name: "mine".into(), tags: vec![], ..Default::default() };
     let created = world.clusters().create_cluster(request).await.unwrap();
     let index = created.metadata().get(INDEX_KEY).unwrap().to_str().unwrap().parse().unwrap();
     let mut changes = watch(&world, index, "").await;

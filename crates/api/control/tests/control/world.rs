@@ -118,7 +118,7 @@ impl World {
     }
 
     pub(crate) async fn definition(&self, spec: TaskDefinitionSpec) {
-        let request = RegisterTaskDefinitionRequest { spec: Some(spec) };
+        let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
         self.definitions().register_task_definition(request).await.unwrap();
     }
 

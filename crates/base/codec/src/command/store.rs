@@ -5,10 +5,10 @@ use barque_model_codec::{DecodeError, FromProto, ToProto};
 use barque_proto::log::v1 as log;
 use barque_proto::log::v1::row_condition::Selector as WireSelector;
 use barque_proto::log::v1::row_write::Write as WireWrite;
-use barque_state::Command;
 use barque_state::command::CommitWith;
 use barque_state::store::{Commit, Condition, Key, Selector, Write};
 
+use super::conditional::{nest, unnest};
 use crate::marker::Replicated;
 
 impl ToProto<Replicated> for Commit {
@@ -36,8 +36,7 @@ impl ToProto<Replicated> for CommitWith {
     type Proto = log::CommitWith;
 
     fn to_proto(&self) -> log::CommitWith {
-        let entry = log::Entry { command: Some(Command::to_proto(&self.command)), ..log::Entry::default() };
-        log::CommitWith { commit: Some(self.commit.to_proto()), entry: Some(entry.into()) }
+        log::CommitWith { commit: Some(self.commit.to_proto()), entry: Some(nest(&self.command)) }
     }
 }
 
@@ -46,12 +45,8 @@ impl FromProto<Replicated> for CommitWith {
 
     fn from_proto(proto: log::CommitWith) -> Result<Self, DecodeError> {
         let log::CommitWith { commit, entry } = proto;
-        let mut entry = *entry.ok_or(DecodeError::UnknownCommand)?;
-        let command = Command::from_proto(entry.command.take().ok_or(DecodeError::UnknownCommand)?)?;
-        if entry != log::Entry::default() {
-            return Err(DecodeError::UnknownField { message_name: "CommitWith" });
-        }
-        Ok(Self { commit: required(commit, "commit")?, command: command.into() })
+        let command = unnest(entry, "CommitWith")?;
+        Ok(Self { commit: required(commit, "commit")?, command })
     }
 }
 

@@ -120,8 +120,15 @@ fn providers() -> impl Strategy<Value = Vec<StrategyItem>> {
 }
 
 fn cluster() -> impl Strategy<Value = Cluster> {
-    (name(), any::<bool>(), time(), tags(), cluster_settings()).prop_map(
-        |(name, active, created_at, tags, settings)| Cluster { name, active, created_at, tags, settings },
+    (name(), any::<bool>(), time(), tags(), cluster_settings(), any::<u64>()).prop_map(
+        |(name, active, created_at, tags, settings, version)| Cluster {
+            name,
+            active,
+            created_at,
+            tags,
+            settings,
+            version,
+        },
     )
 }
 
@@ -516,8 +523,9 @@ fn security_group_rule() -> impl Strategy<Value = SecurityGroupRule> {
 }
 
 fn security_group() -> impl Strategy<Value = SecurityGroup> {
-    (security_group_id(), text(), text(), vec(security_group_rule(), 0..4), time()).prop_map(
-        |(id, name, description, rules, created_at)| SecurityGroup {
+    (security_group_id(), text(), text(), vec(security_group_rule(), 0..4), time(), any::<u64>()).prop_map(
+        |(id, name, description, rules, created_at, version)| SecurityGroup {
+            version,
             vpc: VpcId::DEFAULT,
             details: BTreeMap::new(),
             id,
@@ -1196,6 +1204,7 @@ pub(crate) fn rejection() -> impl Strategy<Value = Rejection> {
             task_id().prop_map(Rejection::TaskNotFound),
             vec(task_id(), 0..4).prop_map(Rejection::TokenConflict),
             any::<u32>().prop_map(Rejection::FeatureLevelTooLow),
+            any::<u64>().prop_map(Rejection::VersionConflict),
             capacity_rejection().prop_map(Rejection::Capacity),
             network_rejection().prop_map(Rejection::Network),
         ],
@@ -1326,9 +1335,9 @@ fn failure() -> impl Strategy<Value = Failure> {
 }
 
 fn token_use() -> impl Strategy<Value = (String, TokenRecord)> {
-    (text(), any::<u128>(), time(), vec(task_id(), 0..4), vec(failure(), 0..3)).prop_map(
-        |(token, parameters_digest, used_at, tasks, failures)| {
-            (token, TokenRecord { parameters_digest, used_at, tasks, failures })
+    (text(), any::<u128>(), time(), vec(task_id(), 0..4), vec(failure(), 0..3), text()).prop_map(
+        |(token, parameters_digest, used_at, tasks, failures, resource)| {
+            (token, TokenRecord { parameters_digest, used_at, tasks, failures, resource })
         },
     )
 }

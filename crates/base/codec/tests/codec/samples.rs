@@ -687,7 +687,20 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     all.extend(crate::hooks::commands(&all));
     all.push(("change_network", crate::vpc::sample()));
     all.push(("commit_with", crate::store::sample_with_command()));
+    all.extend(conditional_commands());
     all
+}
+
+fn conditional_commands() -> [(&'static str, Command); 2] {
+    use barque_state::command::{Conditional, Precondition};
+    let conditional = |precondition| {
+        Command::Conditional(Conditional {
+            precondition,
+            command: crate::store::sample_with_command().into(),
+        })
+    };
+    let unused_token = Precondition::UnusedToken { token: token(), resource: "web".into() };
+    [("conditional", conditional(Precondition::Version(0))), ("conditional-token", conditional(unused_token))]
 }
 
 fn audit_record() -> AuditRecord {
@@ -752,6 +765,7 @@ fn rejections() -> Vec<Rejection> {
         Rejection::TooManyTaskSets(key()),
         Rejection::TokenConflict(vec![TASK]),
         Rejection::FeatureLevelTooLow(1),
+        Rejection::VersionConflict(7),
     ]
     .into_iter()
     .chain(capacity_rejections().map(Rejection::Capacity))
@@ -987,6 +1001,7 @@ fn token_use(failures: Vec<Failure>) -> TokenRecord {
         used_at: Timestamp(1_700_000_000_000),
         tasks: vec![TASK],
         failures,
+        resource: String::new(),
     }
 }
 
@@ -1014,6 +1029,7 @@ pub(crate) fn deleted_provider_parts() -> StateParts {
 /// Returns a state with the kinds of values that were added after [`parts`] was frozen.
 pub(crate) fn later_parts() -> StateParts {
     let group = SecurityGroup {
+        version: 0,
         vpc: VpcId::DEFAULT,
         details: BTreeMap::new(),
         id: SecurityGroupId::of("web"),
@@ -1045,6 +1061,7 @@ pub(crate) fn parts() -> StateParts {
         feature_level: 1,
         digest: 0x0bad_cafe_0bad_cafe,
         clusters: vec![Arc::new(Cluster {
+            version: 0,
             name: cluster(),
             active: true,
             created_at: Timestamp(1_700_000_000_000),

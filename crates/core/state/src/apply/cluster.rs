@@ -21,6 +21,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCluster) -> Result
         created_at: change.now(),
         tags: command.tags.clone(),
         settings: ClusterSettings::default(),
+        version: change.index,
     });
     change.state.clusters.insert(command.name.clone(), Arc::clone(&cluster));
     change.emit(Event::ClusterCreated(command.name.clone()));
@@ -47,6 +48,7 @@ pub(super) fn update(change: &mut Change<'_>, command: &UpdateCluster) -> Result
     settings.verbatim.update(&command.verbatim);
     settings.verbatim.validate()?;
     if next != *cluster {
+        Arc::make_mut(&mut next).version = change.index;
         change.state.clusters.insert(command.name.clone(), Arc::clone(&next));
         change.emit(Event::ClusterUpdated(command.name.clone()));
     }
@@ -76,6 +78,7 @@ pub(super) fn delete(change: &mut Change<'_>, command: &DeleteCluster) -> Result
     let mut cluster = Arc::clone(cluster);
     let deleted = Arc::make_mut(&mut cluster);
     deleted.active = false;
+    deleted.version = change.index;
     // Release the capacity providers for other clusters.
     deleted.settings.capacity = ClusterCapacity::default();
     state.clusters.insert(name.clone(), Arc::clone(&cluster));

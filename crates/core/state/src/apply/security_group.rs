@@ -32,7 +32,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateSecurityGroup) -> 
         return Err(Invalid::client("The maximum number of security groups has been reached: 2500.").into());
     }
     let id = group.id;
-    groups.put(Arc::new(group));
+    groups.put(Arc::new(SecurityGroup { version: change.index, ..group }));
     change.emit(Event::SecurityGroupChanged(id));
     Ok(Output::Done)
 }
@@ -56,7 +56,7 @@ pub(super) fn change_rules(
     if group == *before {
         return Ok(Output::Done);
     }
-    change.state.security_groups.put(Arc::new(group));
+    change.state.security_groups.put(Arc::new(SecurityGroup { version: change.index, ..group }));
     if let Some(message) = find_unenforceable(change.state, &change.state.security_groups, command.group) {
         change.state.security_groups.put(before);
         return Err(Invalid::client(message).into());

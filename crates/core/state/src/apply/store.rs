@@ -30,7 +30,10 @@ pub(super) fn commit(change: &mut Change<'_>, command: &Commit) -> Result<Output
 pub(super) fn commit_with(change: &mut Change<'_>, wrapper: &CommitWith) -> Result<Output, Rejection> {
     let CommitWith { commit, command } = wrapper;
     if writes_iam(commit)
-        || matches!(**command, Command::Commit(_) | Command::CommitWith(_) | Command::ChangeNetwork(_))
+        || matches!(
+            **command,
+            Command::Commit(_) | Command::CommitWith(_) | Command::ChangeNetwork(_) | Command::Conditional(_)
+        )
     {
         let message = "A command cannot be combined with a change to IAM or with a second commit.";
         return Err(Rejection::Store(StoreRejection::Invalid(message.into())));

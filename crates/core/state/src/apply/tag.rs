@@ -74,7 +74,7 @@ pub(super) fn change(change: &mut Change<'_>, command: &ChangeTags) -> Result<Ou
         let message = format!("Too many tags: {count} of at most {}", limits::TAGS_MAX);
         return Err(Invalid::parameter(message).into());
     }
-    put(change.state, resource, after);
+    put(change.state, change.index, resource, after);
     change.emit(Event::TagsChanged(resource.clone()));
     Ok(Output::Done)
 }
@@ -85,12 +85,14 @@ fn has_stopped(state: &State, resource: &TaggedResource) -> bool {
     state.tasks.get(*id).is_some_and(|task| task.last_status == TaskStatus::Stopped)
 }
 
-/// Replaces the tags of an existing resource.
-fn put(state: &mut State, resource: &TaggedResource, tags: Vec<Tag>) {
+/// Replaces the tags of an existing resource, in the log entry `index`.
+fn put(state: &mut State, index: u64, resource: &TaggedResource, tags: Vec<Tag>) {
     match resource {
         TaggedResource::Cluster(name) => {
             if let Some(cluster) = state.clusters.get_mut(name) {
-                Arc::make_mut(cluster).tags = tags;
+                let cluster = Arc::make_mut(cluster);
+                cluster.tags = tags;
+                cluster.version = index;
             }
         }
         TaggedResource::Instance(_, id) => {

@@ -40,7 +40,14 @@ pub(super) fn change(change: &mut Change<'_>, command: &ChangeNetwork) -> Result
     }
     let groups: BTreeSet<_> =
         before.security_groups().chain(tables.security_groups()).map(|group| group.id).collect();
-    for id in groups.into_iter().filter(|id| before.security_group(*id) != tables.security_group(*id)) {
+    let changed = Vec::from_iter(
+        groups.into_iter().filter(|id| before.security_group(*id) != tables.security_group(*id)),
+    );
+    for id in changed {
+        if let Some(mut group) = tables.security_groups.get(id).cloned() {
+            Arc::make_mut(&mut group).version = change.index;
+            tables.security_groups.put(group);
+        }
         change.emit(Event::SecurityGroupChanged(id));
     }
     if !command.changes.is_empty() {

@@ -58,6 +58,7 @@ pub(super) fn of_command(command: &Command) -> u64 {
         Command::Commit(_) => 760,
         Command::CommitWith(_) => 761,
         Command::ChangeVolume(_) => 880,
+        Command::Conditional(_) => 900,
     }
 }
 
@@ -129,6 +130,7 @@ pub(super) fn of_rejection(rejection: &Rejection) -> u64 {
         Rejection::FeatureLevelTooLow(_) => 28,
         Rejection::AttributeMissing { .. } => 100,
         Rejection::TooManyTaskSets(_) => 380,
+        Rejection::VersionConflict(_) => 900,
         Rejection::Capacity(rejection) => of_capacity(rejection),
         Rejection::Network(rejection) => of_network(rejection),
         Rejection::Store(rejection) => of_store(rejection),

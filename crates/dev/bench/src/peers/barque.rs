@@ -216,7 +216,7 @@ pub(crate) fn sibling_binary() -> anyhow::Result<PathBuf> {
 
 pub(crate) async fn write(channel: &Channel, value: String) -> Result<(), Status> {
     let set = vec![Tag { key: "value".into(), value }];
-    let request = ChangeTagsRequest { arn: CLUSTER.into(), set, removed: Vec::new() };
+    let request = ChangeTagsRequest { arn: CLUSTER.into(), set, removed: Vec::new(), ..Default::default() };
     call::<_, ChangeTagsResponse>(channel, "/barque.control.v1.TagService/ChangeTags", request)
         .await
         .map(drop)

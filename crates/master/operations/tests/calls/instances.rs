@@ -110,7 +110,8 @@ async fn set_status_validates_status_and_count() {
 #[tokio::test]
 async fn deregister_with_tasks_requires_force() {
     let world = World::new().await;
-    let started = world.operations.start_task(&world.caller, None, "web", &[id(1)], launch()).await.unwrap();
+    let started =
+        world.operations.start_task(&world.caller, None, "web", &[id(1)], launch(), None).await.unwrap();
     let deregister = async |text: &str, force: bool| {
         world.operations.deregister_instance(&world.caller, None, text, force).await
     };
@@ -141,7 +142,7 @@ async fn start_task_reports_failure_per_instance() {
     world.operations.set_instances_status(&world.caller, None, &[id(5)], "DRAINING").await.unwrap();
     world.disconnect(6).await;
     let start = async |definition: &str, instances: &[String]| {
-        world.operations.start_task(&world.caller, None, definition, instances, launch()).await
+        world.operations.start_task(&world.caller, None, definition, instances, launch(), None).await
     };
     let requested: Vec<String> = (1..=6).map(id).chain([UNKNOWN.into()]).collect();
     let started = start("web", &requested).await.unwrap();
@@ -183,7 +184,7 @@ async fn start_task_reports_failure_per_instance() {
     let long_started_by =
         barque_operations::run_task::Launch { started_by: Some("x".repeat(37)), ..launch() };
     assert_rejected(
-        world.operations.start_task(&world.caller, None, "web", &[id(1)], long_started_by).await,
+        world.operations.start_task(&world.caller, None, "web", &[id(1)], long_started_by, None).await,
         expect!["InvalidParameter: startedBy cannot be above 36 characters."],
     );
 }

@@ -79,7 +79,11 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
     let catalog = barque_services::catalog(&master.services);
     let services = master.services.clone();
     let routes = barque_control::routes(master.operations.clone(), node, catalog, services);
-    let register = from(Role::Operator, "root:admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
+    let register = from(
+        Role::Operator,
+        "root:admin",
+        RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() },
+    );
     TaskDefinitionServiceClient::new(routes).register_task_definition(register).await.unwrap();
     let definition = barque_model::TaskDefinitionId {
         family: barque_model::Family::new(&format!("task-{number}")).unwrap(),

@@ -74,7 +74,7 @@ async fn run(ecs: &Ecs, input: StartTaskRequest, caller: Caller) -> Result<Start
     let cluster = input.cluster.as_deref();
     let definition = launch::task_definition(input.task_definition)?;
     let instances = input.container_instances.unwrap_or_default();
-    let started = ecs.operations.start_task(&caller, cluster, &definition, &instances, launch).await?;
+    let started = ecs.operations.start_task(&caller, cluster, &definition, &instances, launch, None).await?;
     Ok(StartTaskResponse {
         tasks: Some(tasks(&ecs.operations, &started.tasks, true)),
         failures: failures(started.failures),

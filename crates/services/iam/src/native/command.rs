@@ -1,6 +1,7 @@
 //! Applies the native commands to IAM's rows.
 
 use barque_context::access_key::NewAccessKey;
+use barque_context::precondition::require_version;
 use barque_context::user_store::{UserCommand, not_found};
 use barque_context::{ErrorKind, OperationError};
 use barque_model::{PolicyName, Tag, UserName, limits};
@@ -94,6 +95,8 @@ fn create_access_key(tx: &mut Transaction<'_>, key: &NewAccessKey) -> Result<(),
 
 /// Creates a policy, or adds a default version to it. The oldest version makes room if necessary.
 fn put_policy(tx: &mut Transaction<'_>, name: &PolicyName, document: &str) -> Result<(), OperationError> {
+    require_version(tx.version::<Policy>(&entity::id(name.as_str())))?;
+
     let mut policy = match tx.get::<Policy>(&entity::id(name.as_str()))? {
         None => Policy::new(tx, name.as_str(), None),
         Some(existing) if existing.name != name.as_str() => {
@@ -126,12 +129,18 @@ fn delete_policy(tx: &mut Transaction<'_>, name: &PolicyName) -> Result<(), Oper
 
 fn find_user(view: &View<'_>, name: &UserName) -> Result<User, OperationError> {
     let user = User::get_exact(view, name.as_str())?.map(|user| user.value);
-    user.ok_or_else(|| not_found("user", name.as_str()))
+    let user = user.ok_or_else(|| not_found("user", name.as_str()))?;
+
+    require_version(view.version::<User>(&user.id()))?;
+    Ok(user)
 }
 
 fn find_key(view: &View<'_>, id: &str) -> Result<AccessKey, OperationError> {
     let key = view.get::<AccessKey>(id)?.map(|key| key.value);
-    key.ok_or_else(|| not_found("access key", id))
+    let key = key.ok_or_else(|| not_found("access key", id))?;
+
+    require_version(view.version::<AccessKey>(id))?;
+    Ok(key)
 }
 
 fn find_policy(view: &View<'_>, name: &PolicyName) -> Result<Policy, OperationError> {

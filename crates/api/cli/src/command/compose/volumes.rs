@@ -232,6 +232,7 @@ async fn create(
             name: name.to_owned(),
             instance: instance.id.clone(),
             labels: labels.into_iter().collect(),
+            ..Default::default()
         };
         VolumeServiceClient::new(session.channel.clone()).create_persistent_volume(request).await?;
     }

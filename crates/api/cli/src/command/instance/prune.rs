@@ -41,8 +41,12 @@ impl Prune {
             for view in instances {
                 if self.force {
                     let instance = selection::id(&view);
-                    let request =
-                        DeregisterInstanceRequest { cluster: cluster.clone(), instance, force: true };
+                    let request = DeregisterInstanceRequest {
+                        cluster: cluster.clone(),
+                        instance,
+                        force: true,
+                        ..Default::default()
+                    };
                     client.deregister_instance(request).await?;
                 }
                 print(&format!("{outcome} {} of cluster {cluster}.", selection::name(&view)))?;

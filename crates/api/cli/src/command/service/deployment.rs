@@ -107,6 +107,7 @@ pub(super) async fn resume(ServiceArgs { service, scope }: ServiceArgs, rollback
         service_deployment: format!("{}/{service}/{}", scope.cluster, latest.id),
         pause: open.id,
         action: if rollback { "ROLLBACK".into() } else { "CONTINUE".into() },
+        ..Default::default()
     };
     let resumed = client.continue_service_deployment(request).await?.into_inner();
     scope.output.print(&resumed, |resumed| resumed.service_deployment.clone())

@@ -105,7 +105,7 @@ impl World {
             containers: vec![container],
             ..Default::default()
         };
-        let register = request(RegisterTaskDefinitionRequest { spec: Some(spec) });
+        let register = request(RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() });
         TaskDefinitionServiceClient::new(self.routes.clone())
             .register_task_definition(register)
             .await

@@ -34,7 +34,11 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
         services,
     ));
     let create = async |name: &str| {
-        let input = CreateSecurityGroupRequest { name: name.into(), description: "test".into() };
+        let input = CreateSecurityGroupRequest {
+            name: name.into(),
+            description: "test".into(),
+            ..Default::default()
+        };
         let created = client.clone().create_security_group(request("root:admin", input)).await.unwrap();
         created.into_inner().group.unwrap().id
     };
@@ -59,12 +63,18 @@ async fn denials_by_arn_tag_and_direction_apply_and_tags_are_not_inherited() {
         let protocol = "tcp".into();
         let peer = "10.0.0.0/8".into();
         let allow = vec![SecurityGroupRule { egress, protocol, first_port: 80, last_port: 80, peer }];
-        let input = ChangeSecurityGroupRulesRequest { group: group.into(), allow, revoke: Vec::new() };
+        let input = ChangeSecurityGroupRulesRequest {
+            group: group.into(),
+            allow,
+            revoke: Vec::new(),
+            ..Default::default()
+        };
         let changed = client.clone().change_security_group_rules(request("ann", input)).await;
         assert_eq!(changed.err().map(|status| status.code()), expected, "{group} {egress}");
     }
     for (user, expected) in [("ann", denied), ("root:admin", None)] {
-        let input = request(user, DeleteSecurityGroupRequest { group: "tagged".into() });
+        let input =
+            request(user, DeleteSecurityGroupRequest { group: "tagged".into(), ..Default::default() });
         assert_eq!(client.clone().delete_security_group(input).await.err().map(|it| it.code()), expected);
     }
     assert_eq!(create("tagged").await, tagged);

@@ -132,8 +132,11 @@ impl Cluster {
 
     /// Registers a definition and starts a task of it on [`OWN`].
     pub(super) async fn launch(&self, spec: TaskDefinitionSpec) -> Result<Agent<'_>, Status> {
-        let register =
-            request(Role::Operator, "root:admin", RegisterTaskDefinitionRequest { spec: Some(spec) });
+        let register = request(
+            Role::Operator,
+            "root:admin",
+            RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() },
+        );
         TaskDefinitionServiceClient::new(self.routes.clone()).register_task_definition(register).await?;
         self.launch_as("root:admin").await
     }
@@ -158,6 +161,7 @@ impl Cluster {
             cluster: String::new(),
             instance: OWN.to_string(),
             instance_profile: name.into(),
+            ..Default::default()
         };
         let mut client = InstanceServiceClient::new(self.routes.clone());
         client.set_instance_profile(request(Role::Operator, operator, set)).await.map(drop)
