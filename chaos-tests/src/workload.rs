@@ -38,7 +38,7 @@ pub fn definition(image: &str, family: &str, command: &[&str]) -> TaskDefinition
             image: image.into(),
             memory_mib: Some(32),
             cpu_units: 16,
-            essential: true,
+            essential: Some(true),
             command: command.iter().map(|arg| (*arg).to_owned()).collect(),
             port_mappings: vec![PortMapping {
                 container_port: PORT,

@@ -224,7 +224,12 @@ async fn start_task(
     if let Some(command) = dependency {
         let command = command.iter().map(|&word| word.to_owned()).collect();
         let main = spec.containers[0].clone();
-        spec.containers.push(ContainerDefinition { name: "setup".into(), essential: false, command, ..main });
+        spec.containers.push(ContainerDefinition {
+            name: "setup".into(),
+            essential: Some(false),
+            command,
+            ..main
+        });
         let success = ContainerDependency { container_name: "setup".into(), condition: "SUCCESS".into() };
         spec.containers[0].depends_on.push(success);
     }

@@ -1,4 +1,3 @@
-use barque_model::capacity_provider::ProviderSettings;
 use barque_model::id::CapacityProviderName;
 use barque_operations::Consistency;
 use barque_proto::control::v1::capacity_provider_service_server::CapacityProviderService;
@@ -11,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use crate::call::{Api, page};
 use crate::error::status;
-use crate::input::{non_empty, required, tags, value};
+use crate::input::{non_empty, provider_settings, required, tags};
 use crate::view;
 
 #[tonic::async_trait]
@@ -24,7 +23,7 @@ impl CapacityProviderService for Api {
         let CreateCapacityProviderRequest { name, group, settings, tags: input_tags, .. } =
             request.into_inner();
         self.change(async {
-            let settings = value::<Option<ProviderSettings>>(settings)?.unwrap_or_default();
+            let settings = provider_settings(settings.unwrap_or_default())?;
             let caller = self.caller();
             let created =
                 self.operations.create_capacity_provider(caller, &name, &group, settings, tags(input_tags)?);
@@ -42,7 +41,7 @@ impl CapacityProviderService for Api {
     ) -> Result<Response<UpdateCapacityProviderResponse>, Status> {
         let UpdateCapacityProviderRequest { name, settings, expected_version } = request.into_inner();
         self.change_if(expected_version, async {
-            let settings: ProviderSettings = value(required(settings, "settings")?)?;
+            let settings = provider_settings(required(settings, "settings")?)?;
             let updated = self.operations.update_capacity_provider(self.caller(), &name, |_| Ok(settings));
             let updated = view::capacity_provider(&updated.await.map_err(status)?);
             Ok(UpdateCapacityProviderResponse { capacity_provider: Some(updated) })

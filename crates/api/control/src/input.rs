@@ -1,6 +1,7 @@
 //! Converts request fields to operation inputs. Empty values mean absent, and omitted values get ECS's
 //! defaults.
 
+use barque_model::capacity_provider::{ManagedScaling, ProviderSettings};
 use barque_model::limits;
 use barque_model::task_definition::TaskDefinitionSpec;
 use barque_model::{Invalid, LaunchType, NetworkConfiguration, Tag, TaskOverride};
@@ -96,8 +97,8 @@ pub(crate) fn overrides(overrides: Option<wire::TaskOverride>) -> Result<TaskOve
     value(overrides)
 }
 
-/// Decodes a task definition, defaulting to network mode `bridge`, protocol `tcp` and ECS's health check
-/// timings.
+/// Decodes a task definition, defaulting to network mode `bridge`, essential containers, protocol `tcp` and ECS's
+/// health check timings.
 pub(crate) fn task_definition(spec: Option<wire::TaskDefinitionSpec>) -> Result<TaskDefinitionSpec, Status> {
     let mut spec = required(spec, "spec")?;
     let size = spec.encoded_len();
@@ -110,6 +111,7 @@ pub(crate) fn task_definition(spec: Option<wire::TaskDefinitionSpec>) -> Result<
     spec.network_mode_given = !spec.network_mode.is_empty();
     default_if_empty(&mut spec.network_mode, "bridge");
     for container in &mut spec.containers {
+        container.essential.get_or_insert(true);
         for mapping in &mut container.port_mappings {
             default_if_empty(&mut mapping.protocol, "tcp");
         }
@@ -120,6 +122,21 @@ pub(crate) fn task_definition(spec: Option<wire::TaskDefinitionSpec>) -> Result<
         }
     }
     value(spec)
+}
+
+/// Decodes the settings of a capacity provider, with ECS's defaults.
+pub(crate) fn provider_settings(
+    mut settings: wire::CapacityProviderSettings,
+) -> Result<ProviderSettings, Status> {
+    settings.managed_draining.get_or_insert(true);
+
+    let defaults = ManagedScaling::default();
+    let scaling = settings.managed_scaling.get_or_insert_default();
+    default_if_zero(&mut scaling.target_capacity_percent, defaults.target_percent);
+    default_if_zero(&mut scaling.step_min, defaults.step_min);
+    default_if_zero(&mut scaling.step_max, defaults.step_max);
+    scaling.instance_warmup_s.get_or_insert(defaults.warmup_s);
+    value(settings)
 }
 
 fn default_if_empty(text: &mut String, default: &str) {

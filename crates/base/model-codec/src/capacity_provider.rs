@@ -76,7 +76,7 @@ impl ToProto for ProviderSettings {
         wire::CapacityProviderSettings {
             managed_scaling: Some(scaling.to_proto()),
             managed_termination_protection: termination_protection,
-            managed_draining: draining,
+            managed_draining: Some(draining),
         }
     }
 }
@@ -88,7 +88,7 @@ impl FromProto for ProviderSettings {
         Ok(Self {
             scaling: required(proto.managed_scaling, "managed_scaling")?,
             termination_protection: proto.managed_termination_protection,
-            draining: proto.managed_draining,
+            draining: proto.managed_draining.unwrap_or_default(),
         })
     }
 }
@@ -103,7 +103,7 @@ impl ToProto for ManagedScaling {
             target_capacity_percent: target_percent,
             step_min,
             step_max,
-            instance_warmup_s: warmup_s,
+            instance_warmup_s: Some(warmup_s),
         }
     }
 }
@@ -117,7 +117,7 @@ impl FromProto for ManagedScaling {
             target_percent: proto.target_capacity_percent,
             step_min: proto.step_min,
             step_max: proto.step_max,
-            warmup_s: proto.instance_warmup_s,
+            warmup_s: proto.instance_warmup_s.unwrap_or_default(),
         })
     }
 }

@@ -124,7 +124,7 @@ pub(crate) fn small_container(image: &str) -> ContainerDefinition {
         name: "main".to_owned(),
         image: image.to_owned(),
         memory_mib: Some(8),
-        essential: true,
+        essential: Some(true),
         ..ContainerDefinition::default()
     }
 }

@@ -91,7 +91,7 @@ fn definition(log: LogConfiguration) -> TaskDefinitionSpec {
             image: demo_image::NAME.into(),
             memory_mib: Some(64),
             cpu_units: 64,
-            essential: true,
+            essential: Some(true),
             log_configuration: Some(log),
             port_mappings: vec![PortMapping {
                 container_port: PORT.into(),

@@ -70,14 +70,13 @@ impl Capacity {
                 let scaling = ManagedScaling {
                     enabled: target.is_some(),
                     target_capacity_percent: target.unwrap_or(100),
-                    step_min: 1,
-                    step_max: 10_000,
-                    instance_warmup_s: warmup,
+                    instance_warmup_s: Some(warmup),
+                    ..ManagedScaling::default()
                 };
                 let settings = CapacityProviderSettings {
                     managed_scaling: Some(scaling),
                     managed_termination_protection: target.is_some(),
-                    managed_draining: true,
+                    managed_draining: None,
                 };
                 let channel = to.target.connect().await?;
                 let request = CreateCapacityProviderRequest {

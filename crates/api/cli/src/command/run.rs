@@ -137,7 +137,7 @@ impl Run {
             name: "main".into(),
             image: image.into(),
             memory_mib: Some(self.memory),
-            essential: true,
+            essential: Some(true),
             command: self.command.clone(),
             port_mappings: self.ports.iter().map(|text| port(text)).collect::<Result<_, _>>()?,
             ..ContainerDefinition::default()
@@ -202,7 +202,7 @@ async fn has_health_check(channel: &Channel, task_definition: String) -> Result<
         TaskDefinitionServiceClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
 
     let spec = response.task_definition.and_then(|definition| definition.spec).unwrap_or_default();
-    Ok(spec.containers.iter().any(|container| container.essential && container.health_check.is_some()))
+    Ok(spec.containers.iter().any(|container| container.essential() && container.health_check.is_some()))
 }
 
 /// Derives a family name from an image: `ghcr.io/team/web:1.2` becomes `web`.

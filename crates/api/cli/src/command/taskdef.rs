@@ -204,7 +204,7 @@ fn render_details(found: &GetTaskDefinitionResponse) -> String {
             container.image.clone(),
             container.cpu_units.to_string(),
             memory.map_or_else(|| "-".into(), |mib| format!("{mib} MiB")),
-            if container.essential { "yes".into() } else { "no".into() },
+            if container.essential() { "yes".into() } else { "no".into() },
             if ports.is_empty() { "-".into() } else { ports.join(", ") },
             [container.entry_point.clone(), container.command.clone()].concat().join(" "),
         ]

@@ -223,7 +223,7 @@ fn container(container: &ContainerDefinition) -> Facts {
     });
     Facts::default()
         .fact("Image", Html::code(&container.image))
-        .fact("Essential", if container.essential { "Yes" } else { "No" })
+        .fact("Essential", if container.essential() { "Yes" } else { "No" })
         .fact("CPU", (container.cpu_units > 0).then(|| format::cpu(container.cpu_units)))
         .fact(
             "Memory",

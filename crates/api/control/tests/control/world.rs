@@ -193,7 +193,6 @@ pub(crate) fn web() -> TaskDefinitionSpec {
         name: "web".into(),
         image: "web:1".into(),
         memory_mib: Some(64),
-        essential: true,
         ..ContainerDefinition::default()
     };
     TaskDefinitionSpec { family: "web".into(), containers: vec![container], ..TaskDefinitionSpec::default() }

@@ -59,7 +59,7 @@ async fn stopped_task(master: &Master, number: u128, group: &str, role: &str) ->
         name: "main".into(),
         image: "web:1".into(),
         memory_mib: Some(64),
-        essential: true,
+        essential: Some(true),
         log_configuration: Some(wire::LogConfiguration {
             driver: "awslogs".into(),
             options,

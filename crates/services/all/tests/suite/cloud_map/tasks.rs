@@ -90,7 +90,7 @@ impl World {
             name: "main".into(),
             image: "web:1".into(),
             memory_mib: Some(64),
-            essential: true,
+            essential: Some(true),
             port_mappings: vec![wire::PortMapping {
                 name,
                 protocol,

@@ -54,7 +54,7 @@ pub(super) fn definition(execution_role: &str, references: &[&str]) -> TaskDefin
         name: "web".into(),
         image: "web:1".into(),
         memory_mib: Some(64),
-        essential: true,
+        essential: Some(true),
         secrets: references.iter().enumerate().map(secret).collect(),
         ..ContainerDefinition::default()
     };
