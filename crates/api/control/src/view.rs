@@ -1,5 +1,6 @@
 //! Converts operation results to response messages.
 
+use barque_model::{Service, Task};
 use barque_model_codec::ToProto;
 use barque_model_codec::task::partial_task_to_proto;
 use barque_operations::capacity_provider::CapacityProviderView;
@@ -11,6 +12,7 @@ use barque_operations::task::TaskView;
 use barque_operations::usage::{ClusterUsage, ServiceUsage, TaskUsage};
 use barque_operations::{Described, ErrorKind, Failure, OperationError};
 use barque_proto::control::v1 as wire;
+use barque_proto::types::v1 as types;
 use tonic::Status;
 
 use crate::error::status;
@@ -57,13 +59,7 @@ pub(crate) fn task(view: &TaskView) -> wire::TaskView {
 
 /// Converts a task without building the fields that `selection` omits entirely.
 pub(crate) fn partial_task(view: &TaskView, selection: &Selection) -> wire::TaskView {
-    let task = |selection: &Selection| {
-        let mut task = partial_task_to_proto(&view.task, |name| selection.field(name).is_some());
-        if !task.last_status.is_empty() {
-            view.task.visible_status().as_str().clone_into(&mut task.last_status);
-        }
-        task
-    };
+    let task = |selection: &Selection| task_message(&view.task, selection);
     let text = |name, value: &String| selection.field(name).map(|_| value.clone()).unwrap_or_default();
     wire::TaskView {
         task: selection.field("task").map(task),
@@ -74,18 +70,32 @@ pub(crate) fn partial_task(view: &TaskView, selection: &Selection) -> wire::Task
     }
 }
 
+/// Converts a task as lists and watches show it.
+pub(crate) fn task_message(task: &Task, selection: &Selection) -> types::Task {
+    let mut message = partial_task_to_proto(task, |name| selection.field(name).is_some());
+    if !message.last_status.is_empty() {
+        task.visible_status().as_str().clone_into(&mut message.last_status);
+    }
+    message
+}
+
+/// Converts a service as lists and watches show it.
+pub(crate) fn service_message(service: &Service) -> types::Service {
+    let mut message = service.to_proto();
+    // These have their own RPC and would bloat list responses.
+    message.history.clear();
+    message.revisions.clear();
+    message
+}
+
 pub(crate) fn service(view: &ServiceView) -> wire::ServiceView {
     let deployments = view.service.deployments.iter().map(|deployment| {
         let (running_count, pending_count) =
             view.deployments.get(&deployment.id).copied().unwrap_or_default();
         wire::DeploymentCounts { id: deployment.id.0, running_count, pending_count }
     });
-    let mut service = view.service.to_proto();
-    // These have their own RPC and would bloat list responses.
-    service.history.clear();
-    service.revisions.clear();
     wire::ServiceView {
-        service: Some(service),
+        service: Some(service_message(&view.service)),
         arn: view.arn.clone(),
         running_count: view.running_count,
         pending_count: view.pending_count,

@@ -1,5 +1,7 @@
 //! Streams state changes as they are applied.
 
+mod filter;
+
 use std::collections::VecDeque;
 use std::iter::Peekable;
 use std::time::Duration;
@@ -13,18 +15,19 @@ use barque_proto::control::v1::watch_service_server::WatchService;
 use barque_proto::control::v1::{
     Change, CursorExpired, ListPastEventsRequest, ListPastEventsResponse, WatchRequest, WatchResponse,
 };
-use barque_state::{Event, State, Subject};
+use barque_state::{Event, Subject};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::{Request, Response, Status};
 
 use crate::call::Api;
 use crate::error::status;
-use crate::input::{invalid, non_empty};
-use crate::past_events;
 use crate::quota::Permit;
+use crate::read_mask::Selection;
+use crate::{past_events, view};
+use filter::Filter;
 
-/// Interval at which an idle watch reports its index, so that a client can resume from a recent one.
+/// Interval at which an idle watch reports its index, so that a client can detect a dead connection.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Time that a watch waits for a leader, so that an ordinary election does not end it.
@@ -43,24 +46,18 @@ impl WatchService for Api {
     type WatchStream = Responses;
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Responses>, Status> {
-        let WatchRequest { after_index, cluster } = request.into_inner();
+        let after_index = request.get_ref().after_index;
         let permit = self.admit_stream()?;
-        let cluster = match non_empty(&cluster) {
-            None => None,
-            Some(text) => {
-                let name = self.operations.scope().parse_cluster(Some(text));
-                Some(name.map_err(|error| invalid(error.message()))?)
-            }
-        };
-        let watch = self
-            .operations
-            .watch(cluster.as_ref().map(ClusterName::as_str), (after_index != 0).then_some(after_index));
+        let filter = Filter::parse(self, request.into_inner())?;
+
+        let cluster = filter.cluster.as_ref().map(ClusterName::as_str);
+        let watch = self.operations.watch(cluster, (after_index != 0).then_some(after_index));
         let watch = watch.await.map_err(status)?;
         let initial = WatchResponse { index: watch.cursor(), ..WatchResponse::default() };
         let watcher = Watcher {
             last_index: initial.index,
             watch,
-            cluster,
+            filter,
             operations: self.operations.clone(),
             ready: VecDeque::from([initial]),
             entries: VecDeque::new(),
@@ -80,7 +77,7 @@ impl WatchService for Api {
 
 struct Watcher {
     watch: Watch,
-    cluster: Option<ClusterName>,
+    filter: Filter,
     operations: Operations,
     /// Responses that are built but not yet sent.
     ready: VecDeque<WatchResponse>,
@@ -142,22 +139,26 @@ impl Watcher {
             Ok(Ok(Some(changes))) => changes,
         };
         for entry in changes {
-            let cluster = self.cluster.as_ref();
+            let selected = Vec::from_iter(entry.events.iter().filter(|event| self.filter.selects(event)));
+            if selected.is_empty() {
+                continue;
+            }
+
             let found = self.operations.replica().with_state(|state| {
-                let with_value = |event| Some((event, subject(state, event, cluster)?));
-                entry.events.iter().filter_map(with_value).collect()
+                let with_value = |event| Some((event, self.filter.subject(state, event)?));
+                selected.into_iter().filter_map(with_value).collect()
             });
             let visible = self.operations.visible_changes(found).await.map_err(status)?;
-            let pending =
-                |(event, value): (&Event, _)| PendingChange { kind: event.kind(), id: event.id(), value };
-            let found: Vec<PendingChange> = visible.into_iter().map(pending).collect();
+            let found: Vec<PendingChange> = visible.into_iter().map(PendingChange::new).collect();
             if !found.is_empty() {
                 let changes: Box<dyn Iterator<Item = Change> + Send> =
                     Box::new(found.into_iter().map(PendingChange::into_change));
                 self.entries.push_back((entry.index, changes.peekable()));
             }
         }
-        if self.entries.is_empty() {
+
+        // A client that waits for its own write must learn that the watch has passed it.
+        if self.entries.back().is_none_or(|(index, _)| *index < self.watch.cursor()) {
             self.queue_progress();
         }
         Ok(())
@@ -176,11 +177,8 @@ impl Watcher {
     }
 
     fn queue_progress(&mut self) {
-        let index = self.watch.cursor();
-        if index > self.last_index {
-            self.ready.push_back(WatchResponse { index, ..WatchResponse::default() });
-            self.last_index = index;
-        }
+        let changes: Box<dyn Iterator<Item = Change> + Send> = Box::new(std::iter::empty());
+        self.entries.push_back((self.watch.cursor(), changes.peekable()));
     }
 }
 
@@ -203,11 +201,17 @@ fn response(index: u64, rest: &mut Peekable<impl Iterator<Item = Change>>) -> Wa
 /// A change whose value is shared with the state. It is encoded after the state lock is released.
 struct PendingChange {
     kind: &'static str,
+    resource_kind: String,
     id: String,
     value: Subject,
 }
 
 impl PendingChange {
+    fn new((event, value): (&Event, Subject)) -> Self {
+        let (resource_kind, id) = filter::resource(event);
+        Self { kind: event.kind(), resource_kind: resource_kind.to_owned(), id, value }
+    }
+
     fn into_change(self) -> Change {
         let value = match self.value {
             Subject::Absent => None,
@@ -215,22 +219,11 @@ impl PendingChange {
             Subject::CapacityProvider(value) => Some(Value::CapacityProvider(value.to_proto())),
             Subject::TaskDefinition(value) => Some(Value::TaskDefinition(value.to_proto())),
             Subject::Instance(value) => Some(Value::Instance(value.to_proto())),
-            Subject::Task(value) => Some(Value::Task(value.to_proto())),
-            Subject::Service(value) => Some(Value::Service(value.to_proto())),
+            Subject::Task(value) => Some(Value::Task(view::task_message(&value, &Selection::All))),
+            Subject::Service(value) => Some(Value::Service(view::service_message(&value))),
         };
-        Change { kind: self.kind.to_owned(), value, id: self.id }
+        Change { kind: self.kind.to_owned(), value, id: self.id, resource_kind: self.resource_kind }
     }
-}
-
-/// Returns the object of an event if it passes the cluster filter. Events without a cluster do not pass it,
-/// except for deregistered instances, whose cluster is no longer known.
-fn subject(state: &State, event: &Event, cluster_filter: Option<&ClusterName>) -> Option<Subject> {
-    let value = Subject::of(event, state);
-    let matches_cluster = |cluster_filter: &ClusterName| match event.cluster().or(value.cluster()) {
-        Some(cluster) => cluster == cluster_filter,
-        None => matches!(event, Event::InstanceDeregistered(_)),
-    };
-    cluster_filter.is_none_or(matches_cluster).then_some(value)
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! Streams state changes to watchers.
 
-use crate::{OperationError, Operations, Readable};
+use crate::{Consistency, OperationError, Operations, Readable};
 use barque_context::access::{Decision, Permission, ResourceType};
 use barque_model::ClusterName;
 use barque_replica::{Change, CursorExpired};
-use barque_state::{Event, Subject};
+use barque_state::{Event, State, Subject};
 use tokio::sync::watch;
 
 const ACTION: &str = "barque:Watch";
@@ -25,12 +25,18 @@ impl Operations {
     ///
     /// # Errors
     ///
-    /// Returns `AccessDeniedException`.
+    /// Returns `AccessDeniedException`, or an unavailable error if this master lags and has no leader.
     pub async fn watch(&self, cluster: Option<&str>, after: Option<u64>) -> Result<Watch, OperationError> {
         self.authorize(permission(ACTION, cluster)).await?;
 
         let applied = self.replica().applied();
         let after = after.unwrap_or_else(|| *applied.borrow());
+
+        // A cursor that is ahead of the log counts as expired, so a lagging master must catch up first.
+        let is_ahead = after > *applied.borrow();
+        if is_ahead {
+            self.ready(Consistency::Linearizable).await?;
+        }
         Ok(Watch { operations: self.clone(), applied, after })
     }
 
@@ -94,21 +100,34 @@ impl Watch {
         self.after
     }
 
-    /// Waits for the changes of at least one log entry. Returns `None` when this master stops.
+    /// Waits until the cursor advances, and returns the changes that it has passed, which may be none. Returns `None`
+    /// when this master stops.
     ///
     /// # Errors
     ///
-    /// Returns [`CursorExpired`] if the changes after the cursor are no longer retained.
+    /// Returns [`CursorExpired`] if the changes after the cursor are no longer retained, or if the cursor is ahead of
+    /// the log, as after the restore of a backup.
     pub async fn next(&mut self) -> Result<Option<Vec<Change>>, CursorExpired> {
         loop {
             let applied = *self.applied.borrow_and_update();
+
+            // The history has an entry shortly before its index is published.
+            let is_ahead = self.after > applied
+                && self.after > self.operations.replica().with_state(State::last_applied);
+            if is_ahead {
+                return Err(CursorExpired { oldest: applied, after: self.after });
+            }
+
             let changes = self.operations.replica().changes_after(self.after, BATCH_MAX)?;
             if let Some(last) = changes.last() {
                 self.after = last.index;
                 return Ok(Some(changes));
             }
             // Entries without events produce no change, but the cursor can still advance past them.
-            self.after = self.after.max(applied);
+            if applied > self.after {
+                self.after = applied;
+                return Ok(Some(Vec::new()));
+            }
             tokio::select! {
                 changed = self.applied.changed() => if changed.is_err() { return Ok(None) },
                 _ = self.operations.replica().halted() => return Ok(None),

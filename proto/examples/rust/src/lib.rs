@@ -143,7 +143,10 @@ impl Watch {
     /// Watches the changes in `cluster` after `index`.
     #[must_use]
     pub fn after(index: u64, cluster: &str) -> Self {
-        Self { request: WatchRequest { after_index: index, cluster: cluster.to_owned() }, stream: None }
+        Self {
+            request: WatchRequest { after_index: index, cluster: cluster.to_owned(), ..Default::default() },
+            stream: None,
+        }
     }
 
     /// Returns the next changes. `None` means that the masters no longer have them: read the current state

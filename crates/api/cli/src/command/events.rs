@@ -45,7 +45,8 @@ impl Events {
         };
         // Start the watch before listing, so that no event is missed in between.
         let mut changes = if self.follow {
-            let watch = WatchRequest { cluster: request.cluster.clone(), after_index: 0 };
+            let watch =
+                WatchRequest { cluster: request.cluster.clone(), after_index: 0, ..Default::default() };
             Some(client.watch(watch).await?.into_inner())
         } else {
             None

@@ -8,7 +8,7 @@ use tonic::{Code, Streaming};
 use crate::world::{World, next, web};
 
 async fn watch(world: &World, after_index: u64, cluster: &str) -> Streaming<WatchResponse> {
-    let request = WatchRequest { after_index, cluster: cluster.into() };
+    let request = WatchRequest { after_index, cluster: cluster.into(), ..Default::default() };
     world.watches().watch(request).await.unwrap().into_inner()
 }
 
