@@ -50,6 +50,8 @@ pub(crate) struct Api {
     pub(crate) services: Services,
     pub(crate) deliveries: Arc<TaskLimiter>,
     caller: Arc<Caller>,
+    /// Whose share of `calls` and `streams` the call takes. All sessions of a role have one share.
+    payer: Arc<str>,
     calls: Quota,
     streams: Quota,
 }
@@ -68,6 +70,7 @@ impl Api {
             services,
             deliveries: Arc::default(),
             caller: Arc::new(Caller { principal: operations.root_principal() }),
+            payer: "root".into(),
             operations,
             calls: Quota::new(CALLS_MAX),
             streams: Quota::new(STREAMS_MAX),
@@ -79,6 +82,7 @@ impl Api {
         let (arn, _) = self.operations.identify(&call.requester().principal);
         Self {
             caller: Arc::new(Caller { principal: arn }),
+            payer: call.requester().principal.payer().into(),
             operations: self.operations.for_call(call),
             ..self.clone()
         }
@@ -104,7 +108,7 @@ impl Api {
         &self,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<Response<T>, Status> {
-        let _permit = admit(&self.calls, &self.caller)?;
+        let _permit = admit(&self.calls, &self.payer)?;
         let index = *self.operations.replica().applied().borrow();
         let timeout_message =
             "the call timed out and its outcome is unknown; check the current state before retrying";
@@ -136,7 +140,7 @@ impl Api {
         stale: bool,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<Response<T>, Status> {
-        let _permit = admit(&self.calls, &self.caller)?;
+        let _permit = admit(&self.calls, &self.payer)?;
         let consistency = if stale { Consistency::Stale } else { Consistency::Linearizable };
         let result = async {
             let ready = self.operations.ready(consistency).await;
@@ -149,7 +153,7 @@ impl Api {
 
     /// Acquires a stream permit, which must be held for the lifetime of the stream.
     pub(crate) fn admit_stream(&self) -> Result<Permit, Status> {
-        admit(&self.streams, &self.caller)
+        admit(&self.streams, &self.payer)
     }
 }
 
@@ -202,8 +206,8 @@ pub(crate) async fn with_timeout<T>(
     }
 }
 
-fn admit(quota: &Quota, caller: &Caller) -> Result<Permit, Status> {
-    quota.try_acquire(&caller.principal).ok_or_else(|| {
+fn admit(quota: &Quota, payer: &str) -> Result<Permit, Status> {
+    quota.try_acquire(payer).ok_or_else(|| {
         let message = "this master has too many concurrent calls; retry, or use another master";
         status(OperationError::new(ErrorKind::Unavailable, message))
     })

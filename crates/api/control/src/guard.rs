@@ -1,15 +1,14 @@
 //! Authentication, rate limiting and auditing of every call. The wrapped service then acts for the caller, and its
 //! operations authorize the call.
 
+mod authenticate;
 mod reauthorize;
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
-use barque_identity::{Caller, Peer, Role};
-use barque_model::Timestamp;
-use barque_operations::access::{Authorizer, EARLY_REFUSAL_BYTES, Principal, Requester};
+use barque_operations::access::{Authorizer, EARLY_REFUSAL_BYTES, Requester};
 use barque_operations::call::Call;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::StreamExt;
@@ -91,8 +90,8 @@ async fn serve<S>(
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
 {
-    let requester = authenticate(&request)?;
     let (mut parts, body) = request.into_parts();
+    let requester = authenticate::requester(&api, &parts).await?;
     parts.extensions.insert(requester.clone());
     let method =
         method(parts.uri.path()).ok_or_else(|| Status::unimplemented("this master has no such method"))?;
@@ -119,7 +118,7 @@ where
         let caller_operations = caller_api.operations.clone();
         let serving = call.serve(make_service(caller_api).call(Request::from_parts(parts, body)));
         let Ok(response) = if method.is_stream {
-            reauthorize::serve(caller_operations, serving).await
+            reauthorize::serve(caller_operations, requester.principal.expires_at(), serving).await
         } else {
             serving.await
         };
@@ -183,29 +182,6 @@ fn error_type(response: &Response<Body>) -> Option<&str> {
     let text = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
     let code = text("grpc-status").filter(|code| *code != "0")?;
     text(ERROR_KEY).or(Some(code))
-}
-
-/// Identifies the caller. The listener has already authenticated it; a connection without peer information is
-/// rejected.
-fn authenticate(request: &Request<Body>) -> Result<Requester, Status> {
-    if let Some(InProcess(requester)) = request.extensions().get() {
-        return Ok(requester.clone());
-    }
-    let peer = request.extensions().get::<Peer>();
-    let (principal, is_tls) = match peer.map(|peer| &peer.caller) {
-        Some(Caller::Unchecked) => (Principal::Root, false),
-        Some(Caller::Authenticated(identity)) if identity.role() == Role::Operator => {
-            let issued_at = peer.and_then(|peer| peer.issued_at?.duration_since(UNIX_EPOCH).ok());
-            let issued_at = Timestamp(issued_at.unwrap_or_default().as_secs().saturating_mul(1000));
-            (Principal::Operator(identity.name().to_owned(), issued_at), true)
-        }
-        Some(Caller::Authenticated(_) | Caller::Expired(_) | Caller::Revoked(_) | Caller::Anonymous)
-        | None => {
-            return Err(Status::unauthenticated("this call requires an operator certificate"));
-        }
-    };
-    let source = peer.and_then(|peer| peer.address).map(|address| address.ip());
-    Ok(Requester { principal, access_key_id: None, source, is_tls })
 }
 
 async fn first_message(body: Body) -> Result<(Bytes, Body), Status> {

@@ -81,6 +81,9 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for Intake<S> {
 /// The party that is charged for a call.
 enum Sender {
     Certified(String),
+    /// The address of a call with a token, whose body is read only once the token has been verified. An agent that
+    /// relays the calls of tasks thus keeps its own share.
+    Bearer(String),
     Anonymous(String),
 }
 
@@ -88,14 +91,14 @@ impl Sender {
     /// Returns `None` for masters, for a port without TLS, and for the AWS endpoint, which has limits of its own.
     fn of(request: &Request<Body>) -> Option<Self> {
         let peer = request.extensions().get::<Peer>()?;
+        let address = || CallerLimiter::caller_at(peer.address.map(|address| address.ip()));
         match &peer.caller {
             _ if request.uri().path().starts_with(barque_identity::authorization::AWS_PATH) => None,
             Caller::Unchecked => None,
+            _ if barque_identity::authorization::has_token(request) => Some(Self::Bearer(address())),
             Caller::Authenticated(identity) if identity.role() == Role::Master => None,
             Caller::Authenticated(identity) => Some(Self::Certified(identity.to_string())),
-            Caller::Anonymous | Caller::Expired(_) | Caller::Revoked(_) => {
-                Some(Self::Anonymous(CallerLimiter::caller_at(peer.address.map(|address| address.ip()))))
-            }
+            Caller::Anonymous | Caller::Expired(_) | Caller::Revoked(_) => Some(Self::Anonymous(address())),
         }
     }
 }
@@ -139,7 +142,7 @@ impl Reader {
     }
 
     fn acquire(&self, length: usize) -> Result<CallerPermit, Status> {
-        let (Sender::Certified(name) | Sender::Anonymous(name)) = &self.sender;
+        let (Sender::Certified(name) | Sender::Bearer(name) | Sender::Anonymous(name)) = &self.sender;
         self.pool.acquire(name, length).ok_or_else(exhausted)
     }
 

@@ -14,6 +14,7 @@
 //!   in shorter pages than requested.
 //! - A response reflects everything up to the log index in its `barque-index` metadata, so a watch from that
 //!   index misses nothing. A read waits for that index once and then reads the applied state.
+//! - A caller is the signer of its token or, without one, the owner of its certificate.
 //! - A caller acts as its own principal and is limited by its policies. The result of a call that no operation has
 //!   authorized is withheld.
 //! - A list or a watch reveals only the name of an object that the caller may not describe.

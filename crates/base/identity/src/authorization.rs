@@ -21,6 +21,9 @@ pub enum Access {
 /// the requests of their containers there.
 pub const AWS_PATH: &str = "/aws";
 
+/// Path prefix of the native API.
+pub const CONTROL_PATH: &str = "/barque.control.v1.";
+
 /// The call with which an agent registers. It checks the agent's grant itself, after a read barrier.
 const SESSION_PATH: &str = "/barque.agent.v1.AgentService/Session";
 
@@ -30,7 +33,8 @@ const NOT_GRPC: &str = "this port serves only gRPC: use grpc.health.v1.Health, o
 /// The authorization table: gRPC path prefixes and their permitted callers. A caller needs one matching
 /// entry, so paths that are not listed are denied.
 pub const PERMISSIONS: [(&str, Access); 20] = [
-    ("/barque.control.v1.", Access::Only(Role::Operator)),
+    // See also `has_token`.
+    (CONTROL_PATH, Access::Only(Role::Operator)),
     ("/barque.agent.v1.AgentService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.LogService/", Access::Only(Role::Agent)),
     ("/barque.agent.v1.NameService/", Access::Only(Role::Agent)),
@@ -92,6 +96,13 @@ pub fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
             role.with_article()
         ))),
     }
+}
+
+/// Returns whether a request calls the native API with a token. The API then verifies the token and acts for its
+/// signer, whatever certificate the connection has.
+pub fn has_token<B>(request: &http::Request<B>) -> bool {
+    request.uri().path().starts_with(CONTROL_PATH)
+        && request.headers().contains_key(http::header::AUTHORIZATION)
 }
 
 /// Callback for denied calls. Receives the peer, the path and the returned status.
@@ -174,7 +185,15 @@ where
         }
         let AuthorizationLayer { on_denied, has_grant } = &self.layer;
         let granted = |()| has_grant.iter().try_for_each(|check| require_grant(&peer.caller, path, check));
-        match authorize(&peer.caller, path).and_then(granted) {
+        let authorized = match peer.caller {
+            Caller::Anonymous | Caller::Authenticated(_) if has_token(&request) => Ok(()),
+            Caller::Anonymous
+            | Caller::Authenticated(_)
+            | Caller::Unchecked
+            | Caller::Expired(_)
+            | Caller::Revoked(_) => authorize(&peer.caller, path),
+        };
+        match authorized.and_then(granted) {
             Ok(()) => futures::future::Either::Right(self.inner.call(request)),
             Err(status) => {
                 let address = peer.address.map(tracing::field::display);

@@ -8,7 +8,7 @@
 //! the ID in the path, which only that container knows.
 //!
 //! `deploy/docs/reference/task-metadata.md` lists the routes and the differences from Amazon's agent. A request
-//! with any other path and an AWS signature is forwarded to a master.
+//! with any other path and an AWS signature, or a gRPC call with a token, is forwarded to a master.
 //!
 //! Modules: `locator` provides the environment variables that point a container at the endpoint, `listeners`
 //! opens and closes listeners, `caller` identifies the calling container, `path_id` derives the IDs used in

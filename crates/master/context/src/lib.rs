@@ -39,6 +39,7 @@ pub mod webhook;
 
 mod attach;
 mod local;
+mod presigned_token;
 mod share;
 mod store;
 

@@ -45,7 +45,10 @@ pub(crate) struct Implementations {
 }
 
 fn unsupported() -> OperationError {
-    OperationError::new(ErrorKind::UnsupportedFeature, "This master does not serve Kubernetes webhooks.")
+    OperationError::new(
+        ErrorKind::UnsupportedFeature,
+        "This master does not serve Kubernetes webhooks or verify tokens.",
+    )
 }
 
 impl MasterContext {
@@ -70,12 +73,7 @@ impl MasterContext {
         self.webhooks.reviewer.get().cloned().ok_or_else(unsupported)
     }
 
-    /// Returns the verifier of presigned URLs.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if this master has none.
-    pub fn presigned_url_verifier(&self) -> Result<Arc<dyn PresignedUrlVerifier>, OperationError> {
+    pub(crate) fn presigned_url_verifier(&self) -> Result<Arc<dyn PresignedUrlVerifier>, OperationError> {
         self.webhooks.verifier.lock().as_ref().and_then(Weak::upgrade).ok_or_else(unsupported)
     }
 }

@@ -6,7 +6,6 @@
 
 pub(crate) mod policy;
 pub(crate) mod principal;
-mod token;
 
 use crate::control_plane::cluster_of_task;
 use crate::rows::{PRINCIPAL_INDEX, child_id};
@@ -96,9 +95,7 @@ async fn token_status(master: &MasterContext, cluster: &str, token: &str) -> Res
 
 /// Returns the Kubernetes user of a token.
 async fn authenticate(master: &MasterContext, cluster: &str, token: &str) -> Result<Value, OperationError> {
-    let url =
-        token::url(token).ok_or_else(|| denied("The token is not a presigned GetCallerIdentity request."))?;
-    let requester = master.presigned_url_verifier()?.verify(&url, token::CLUSTER_HEADER, cluster).await?;
+    let requester = master.verify_presigned_token(token, cluster).await?;
     let Caller { account, arn, user_id, .. } = Caller::new(master, requester.principal);
     let (id, session) = user_id.split_once(':').unwrap_or((&user_id, ""));
     let entry = find_entry(master, cluster, id).await?;

@@ -2,7 +2,9 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use barque_model::Timestamp;
 use barque_operations::Operations;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -13,19 +15,29 @@ use tonic::body::Body;
 
 use crate::error::status;
 
-/// Serves a call for as long as it stays authorized.
+/// Serves a call for as long as it stays authorized, and at most until its credentials expire.
 pub(super) async fn serve<E>(
     operations: Operations,
+    expires_at: Option<Timestamp>,
     serving: impl Future<Output = Result<Response<Body>, E>>,
 ) -> Result<Response<Body>, E> {
-    let mut revoked: BoxFuture<'static, Status> =
-        Box::pin(async move { status(operations.until_denied().await) });
+    let mut revoked: BoxFuture<'static, Status> = Box::pin(async move {
+        tokio::select! {
+            denial = operations.until_denied() => status(denial),
+            () = until(&operations, expires_at) => Status::unauthenticated("the credentials have expired; repeat the call with new ones"),
+        }
+    });
     tokio::select! {
         response = serving => {
             response.map(|response| response.map(|body| Body::new(RevocableBody { body, revoked: Some(revoked) })))
         }
         denial = &mut revoked => Ok(denial.into_http()),
     }
+}
+
+async fn until(operations: &Operations, time: Option<Timestamp>) {
+    let Some(time) = time else { return std::future::pending().await };
+    tokio::time::sleep(Duration::from_millis(time.since_ms(operations.replica().wall_clock()))).await;
 }
 
 /// A response body that ends when authorization is lost.

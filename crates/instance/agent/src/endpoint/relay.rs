@@ -1,5 +1,5 @@
-//! Forwards AWS client requests to the master that holds the agent's session, because a container may have no
-//! other route to a master.
+//! Forwards the requests of AWS and gRPC clients to the master that holds the agent's session, because a container may
+//! have no other route to a master.
 //!
 //! The request is forwarded as the client signed it and the agent adds nothing, so the master authorizes it
 //! like any other request. Containers may leave large responses unread, so these requests use a separate
@@ -12,7 +12,12 @@ use axum::extract::Request;
 use axum::http::uri::PathAndQuery;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use barque_identity::authorization::AWS_PATH;
+use barque_identity::authorization::{AWS_PATH, has_token};
+use futures::StreamExt;
+use http_body::Frame;
+use http_body_util::{BodyStream, StreamBody};
+use std::convert::Infallible;
+use tonic::Status;
 use tonic::transport::Channel;
 use tower::ServiceExt;
 
@@ -30,6 +35,9 @@ const UNREAD_BYTES_MAX: u32 = 64 * 1024;
 /// The largest HTTP/2 window, so that connection-level flow control never blocks a request.
 const WINDOW_BYTES_MAX: u32 = i32::MAX.unsigned_abs();
 
+/// The one RPC that needs no token. Clients call it before they use a connection.
+const HEALTH_PATH: &str = "/grpc.health.v1.Health/Check";
+
 /// Creates a lazily connected channel to a master for requests from containers.
 pub(crate) fn connect_for_calls(master: &MasterConnector) -> Channel {
     let endpoint = master.endpoint.clone().initial_stream_window_size(UNREAD_BYTES_MAX);
@@ -38,6 +46,11 @@ pub(crate) fn connect_for_calls(master: &MasterConnector) -> Channel {
 
 /// Forwards a signed request that matches no other route.
 pub(super) async fn call(listener: &ActiveListener, request: Request) -> Response {
+    let content_type = request.headers().get(header::CONTENT_TYPE);
+    if content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc")) {
+        return call_grpc(listener, request).await.unwrap_or_else(Status::into_http);
+    }
+
     if !request.headers().contains_key(header::AUTHORIZATION) {
         return (StatusCode::NOT_FOUND, "404 page not found\n").into_response();
     }
@@ -50,6 +63,37 @@ pub(super) async fn call(listener: &ActiveListener, request: Request) -> Respons
         return unavailable("the agent is not connected to a master\n".to_owned());
     };
     forward(master.calls, request).await.unwrap_or_else(|error| unavailable(error.to_string()))
+}
+
+async fn call_grpc(listener: &ActiveListener, request: Request) -> Result<Response, Status> {
+    // The master would serve any other call as the agent's own.
+    if !has_token(&request) && request.uri().path() != HEALTH_PATH {
+        return Err(Status::unauthenticated(
+            "the agent forwards only calls of barque.control.v1 that have a token",
+        ));
+    }
+    if listener.rate_limiter.admit(None, listener.endpoint.rate).is_err() {
+        return Err(Status::unavailable("the task has reached the agent's request limit; retry later"));
+    }
+
+    let master = listener.endpoint.master.borrow().clone();
+    let master = master.ok_or_else(|| Status::unavailable("the agent is not connected to a master"))?;
+    let response = master.calls.oneshot(request.map(tonic::body::Body::new)).await;
+    let response = response.map_err(|error| Status::unavailable(RelayError::from(error).to_string()))?;
+
+    // A status without messages must end the stream with its headers.
+    if response.headers().contains_key(Status::GRPC_STATUS) {
+        return Ok(response.map(|_| Body::empty()));
+    }
+    Ok(response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).map(frame_or_status)))))
+}
+
+/// Turns the loss of the master into the status that makes clients retry, instead of a reset of the stream.
+fn frame_or_status<D>(frame: Result<Frame<D>, Status>) -> Result<Frame<D>, Infallible> {
+    Ok(frame.unwrap_or_else(|error| {
+        let status = Status::unavailable(format!("the agent lost its master: {}", error.message()));
+        Frame::trailers(status.into_http::<()>().into_parts().0.headers)
+    }))
 }
 
 async fn forward(master: Channel, request: Request) -> Result<Response, RelayError> {
