@@ -7,9 +7,13 @@ use std::{env, fs};
 use prost::Message;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../../proto");
+    // The published crate has its own copy of the files, which Cargo makes by following the link `barque`.
+    let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
+    let root =
+        if package.join("Cargo.toml.orig").exists() { package } else { package.join("../../../proto") };
+
     let mut files = Vec::new();
-    collect(&root, &mut files)?;
+    collect(&root.join("barque"), &mut files)?;
     files.sort();
     // Watch the directory to pick up new files. Its siblings do not affect the build.
     println!("cargo:rerun-if-changed={}", root.join("barque").display());

@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 96] = [
+pub const LAYERS: [(&str, u8); 97] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -28,6 +28,7 @@ pub const LAYERS: [(&str, u8); 96] = [
     ("barque-reconcile", 2),
     ("barque-buggify", 3),
     ("barque-proto", 3),
+    ("barque-client", 3),
     ("barque-model-codec", 3),
     ("barque-codec", 3),
     ("barque-shapegen", 3),
@@ -123,8 +124,8 @@ const GROUPS: [&str; 10] =
 
 /// Pairs of crates in which the first must not depend on the second, directly or transitively, except in
 /// tests.
-const FORBIDDEN_DEPENDENCIES: [(&str, &str); 2] =
-    [("barque-agent", "barque-state"), ("barque-cli", "barque-state")];
+const FORBIDDEN_DEPENDENCIES: [(&str, &str); 3] =
+    [("barque-agent", "barque-state"), ("barque-cli", "barque-state"), ("barque-client", "barque-model")];
 
 /// The highest layer that is pure: `no_std`, no clock, no I/O.
 pub const PURE_LAYER_MAX: u8 = 2;
