@@ -2,27 +2,19 @@
 
 use crate::context::{Context, Contexts};
 use crate::error::Error;
-use barque_identity::{Credentials, Security, root_cause};
+use barque_client::{Channel, Config};
+use barque_identity::Credentials;
 use clap::Args;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::Instant;
-use tonic::transport::{Channel, Endpoint};
-use tonic_health::pb::HealthCheckRequest;
-use tonic_health::pb::health_check_response::ServingStatus;
-use tonic_health::pb::health_client::HealthClient;
 
 /// Maximum response size, which is large enough for a page of tasks.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The first master of `barque dev`.
 pub(crate) const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:7010";
-/// Time after which the next master is tried while the previous one has not responded.
-const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
-/// Timeout of a health check.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+/// For how long after its first failure a call is repeated: long enough for an election, and short enough for a person.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time to wait for an election when masters are reachable but none is ready.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
@@ -56,7 +48,7 @@ impl Target {
 
     async fn connect_within(&self, election_wait: Duration) -> Result<Channel, Error> {
         let context = self.resolve()?;
-        let channel = connect(&context, election_wait).await?;
+        let channel = config(&context)?.with_election_timeout(election_wait).connect().await?;
         crate::discovery::refresh(&context, channel.clone()).await;
         Ok(channel)
     }
@@ -105,84 +97,18 @@ pub(crate) fn host(address: &str) -> &str {
 
 /// Checks that a context's addresses and identity file are usable, without connecting.
 pub(crate) fn validate(context: &Context) -> Result<(), Error> {
-    let security = security(context)?;
-    context.endpoints.iter().try_for_each(|address| endpoint(address, &security).map(drop))
+    Ok(config(context)?.validate()?)
 }
 
-async fn connect(context: &Context, election_wait: Duration) -> Result<Channel, Error> {
-    let security = security(context)?;
-    let endpoints: Vec<Endpoint> =
-        context.endpoints.iter().map(|address| endpoint(address, &security)).collect::<Result<_, _>>()?;
-    let deadline = Instant::now() + election_wait;
-    loop {
-        match probe_all(&endpoints, &security).await {
-            Probe::Ready(channel) => return Ok(channel),
-            Probe::NotReady(channel) if Instant::now() >= deadline => return Ok(channel),
-            Probe::NotReady(_) => tokio::time::sleep(ATTEMPT_DELAY).await,
-            Probe::Unreachable(cause) => {
-                return Err(Error::Unreachable { endpoint: context.endpoints.join(","), cause });
-            }
-        }
-    }
-}
+fn config(context: &Context) -> Result<Config, Error> {
+    let config = Config::new(&context.endpoints).with_retry_timeout(RETRY_TIMEOUT);
+    let Some(path) = &context.identity else { return Ok(config) };
 
-/// The state of a master, as seen by a new connection.
-enum Probe {
-    Ready(Channel),
-    NotReady(Channel),
-    Unreachable(String),
-}
-
-/// Returns the best state among the masters. Attempts overlap, so that a silent host costs
-/// [`ATTEMPT_DELAY`] instead of a connection timeout.
-async fn probe_all(endpoints: &[Endpoint], security: &Security) -> Probe {
-    let mut best = Probe::Unreachable("no address was given".into());
-    let mut remaining = endpoints.iter();
-    let mut attempts = FuturesUnordered::new();
-    loop {
-        attempts.extend(remaining.next().map(|endpoint| probe(endpoint, security, endpoints.len() > 1)));
-        match tokio::time::timeout(ATTEMPT_DELAY, attempts.next()).await {
-            Ok(None) => return best,
-            Ok(Some(ready @ Probe::Ready(_))) => return ready,
-            Ok(Some(other)) if matches!(best, Probe::Unreachable(_)) => best = other,
-            Ok(Some(_)) | Err(_) => {}
-        }
-    }
-}
-
-async fn probe(endpoint: &Endpoint, security: &Security, has_alternative: bool) -> Probe {
-    let channel = match security.connect(endpoint).await {
-        Ok(channel) if has_alternative => channel,
-        Ok(channel) => return Probe::Ready(channel),
-        Err(error) => return Probe::Unreachable(root_cause(&error)),
-    };
-    let mut health = HealthClient::new(channel.clone());
-    match tokio::time::timeout(HEALTH_TIMEOUT, health.check(HealthCheckRequest::default())).await {
-        Ok(Ok(response)) if response.get_ref().status() == ServingStatus::Serving => Probe::Ready(channel),
-        Ok(_) | Err(_) => Probe::NotReady(channel),
-    }
-}
-
-fn endpoint(address: &str, security: &Security) -> Result<Endpoint, Error> {
-    if address.starts_with("https://") && !security.is_tls() {
-        let message = "masters with TLS require a client certificate; pass --identity FILE (create one with \
-                       `barque authority operator`)";
-        return Err(Error::Input(message.into()));
-    }
-    // The connector adds TLS and trusts the CA in the identity file, so the URL uses `http`.
-    let endpoint = Endpoint::from_shared(format!("http://{}", host(address))).map_err(|_| {
-        Error::Input(format!("'{address}' is not a valid address such as {DEFAULT_ENDPOINT}"))
-    })?;
-    Ok(endpoint.tcp_nodelay(true).http2_keep_alive_interval(Duration::from_secs(5)))
-}
-
-fn security(context: &Context) -> Result<Security, Error> {
-    let Some(path) = &context.identity else { return Ok(Security::plain()) };
     let identity_error = |error: &dyn std::fmt::Display| Error::Input(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| identity_error(&error))?;
-    Credentials::from_pem(&text)
-        .and_then(|credentials| Security::from_credentials(&credentials))
-        .map_err(|error| identity_error(&error))
+    // A master would refuse an expired or malformed identity with a less precise error.
+    Credentials::from_pem(&text).map_err(|error| identity_error(&error))?;
+    Ok(config.with_identity(text))
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 
 use crate::error::Error;
 use crate::output::short;
+use barque_client::Channel;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{LogsRequest, TaskView};
 use barque_proto::types::v1::Task;
 use std::time::Duration;
-use tonic::transport::Channel;
 
 /// Number of lines that are shown of each container.
 const LOG_LINES: u32 = 10;

@@ -2,10 +2,10 @@
 
 use crate::connection::host;
 use crate::context::{Context, Contexts, user_file};
+use barque_client::Channel;
 use barque_proto::control::v1::GetStatusRequest;
 use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use std::time::Duration;
-use tonic::transport::Channel;
 
 /// The file in which this host's master records the gRPC addresses of all masters, one per line.
 const LOCAL_MASTERS_FILE: &str = "/var/lib/barque/server/masters";

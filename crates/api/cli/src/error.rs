@@ -74,8 +74,7 @@ const HINTS: [(&str, &str); 4] = [
 ];
 
 fn hint(status: &tonic::Status) -> Option<&'static str> {
-    let kind =
-        status.metadata().get("barque-error").and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let kind = barque_client::error_type(status).unwrap_or_default();
     if kind.starts_with("ClusterNotFound") {
         return Some("`barque cluster ls` lists the clusters; `barque cluster create NAME` creates one.");
     }
@@ -114,6 +113,23 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
         | Code::Internal
         | Code::DataLoss
         | Code::Unauthenticated => None,
+    }
+}
+
+impl From<barque_client::Error> for Error {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors concern the input")]
+    fn from(error: barque_client::Error) -> Self {
+        match error {
+            barque_client::Error::Unreachable { endpoints, cause } => {
+                Self::Unreachable { endpoint: endpoints, cause }
+            }
+            barque_client::Error::NoCa(_) => Self::Input(
+                "masters with TLS require a client certificate; pass --identity FILE (create one with \
+                 `barque authority operator`)"
+                    .into(),
+            ),
+            other => Self::Input(other.to_string()),
+        }
     }
 }
 

@@ -3,10 +3,10 @@
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, print};
+use barque_client::Channel;
 use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use barque_proto::control::v1::{GetResourceRequest, InvokeRequest};
 use serde_json::Value;
-use tonic::transport::Channel;
 
 /// A client whose inputs and outputs are the JSON documents of the AWS API.
 #[derive(Debug, Clone)]

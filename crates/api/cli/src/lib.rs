@@ -72,6 +72,7 @@ pub async fn publish(
         health_path: None,
         domains: Vec::new(),
     };
+    let channel = barque_client::Channel::from(channel);
     arguments.attach(channel.clone(), request).await?;
     let (url, problem) = url(channel, &name(&request.cluster, &request.name), &[], true).await?;
     problem.map_or(Ok(url), |problem| Err(problem.into()))
@@ -86,7 +87,7 @@ pub async fn health_alarm_subscribers(
     channel: tonic::transport::Channel,
 ) -> Result<Vec<(String, Option<String>)>, Box<dyn std::error::Error + Send + Sync>> {
     use command::alarm::notify::{list, problem};
-    let subscriptions = list(&invoke::Invoker::new(channel)).await?;
+    let subscriptions = list(&invoke::Invoker::new(channel.into())).await?;
     Ok(subscriptions.iter().map(|each| (invoke::text(&each["Endpoint"]), problem(each))).collect())
 }
 

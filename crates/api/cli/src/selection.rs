@@ -1,13 +1,12 @@
 //! Selects the instances that a command applies to.
 
 use crate::error::Error;
-use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_client::Channel;
 use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{
     GetInstanceRequest, InstanceView, ListClustersRequest, ListInstancesRequest,
 };
 use clap::Args;
-use tonic::transport::Channel;
 
 /// Selects instances by name, by filter, or all of a cluster.
 #[derive(Debug, Args)]
@@ -62,41 +61,16 @@ impl Selection {
 
 /// Returns the names of the clusters that have instances.
 pub(crate) async fn clusters_with_instances(channel: Channel) -> Result<Vec<String>, Error> {
-    let mut client = ClusterServiceClient::new(channel);
-    let mut request = ListClustersRequest::default();
-    let mut names = Vec::new();
-
-    loop {
-        let page = client.list_clusters(request.clone()).await?.into_inner();
-        let used = page.clusters.into_iter().filter(|view| view.instance_count > 0);
-        names.extend(used.map(|view| view.cluster.unwrap_or_default().name));
-
-        if page.next_page_token.is_empty() {
-            return Ok(names);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let clusters = channel.list(ListClustersRequest::default()).await?.clusters;
+    let used = clusters.into_iter().filter(|view| view.instance_count > 0);
+    Ok(used.map(|view| view.cluster.unwrap_or_default().name).collect())
 }
 
 /// Lists all instances of a cluster that match the filter.
 pub(crate) async fn all(channel: Channel, cluster: &str, filter: &str) -> Result<Vec<InstanceView>, Error> {
-    let mut client = InstanceServiceClient::new(channel);
-    let mut found = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = ListInstancesRequest {
-            cluster: cluster.to_owned(),
-            filter: filter.to_owned(),
-            page_token,
-            ..ListInstancesRequest::default()
-        };
-        let page = client.list_instances(request).await?.into_inner();
-        found.extend(page.instances);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return Ok(found);
-        }
-    }
+    let request =
+        ListInstancesRequest { cluster: cluster.to_owned(), filter: filter.to_owned(), ..Default::default() };
+    Ok(channel.list(request).await?.instances)
 }
 
 /// Returns the instance ID.

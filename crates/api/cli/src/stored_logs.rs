@@ -1,10 +1,10 @@
 //! The log configuration of the task definitions that Barque's own commands register.
 
+use barque_client::Channel;
 use barque_model::Arn;
 use barque_proto::control::v1::ListClustersRequest;
 use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::types::v1::LogConfiguration;
-use tonic::transport::Channel;
 
 /// The region for a caller that may not list clusters. The masters store the log whichever region it names.
 const REGION_DEFAULT: &str = "us-east-1";

@@ -56,7 +56,7 @@ async fn deploy_without_timeout(layout: &Layout, ports_from: u16) -> Result<Demo
     if layout.runtime != RuntimeName::Sim {
         load_image(channel.clone()).await?;
     }
-    let log = barque_cli::log_configuration(channel.clone(), SERVICE).await;
+    let log = barque_cli::log_configuration(channel.clone().into(), SERVICE).await;
     let definition = RegisterTaskDefinitionRequest { spec: Some(definition(log)), ..Default::default() };
     TaskDefinitionServiceClient::new(channel.clone())
         .register_task_definition(definition)

@@ -3,6 +3,7 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::print;
+use barque_client::Channel;
 use barque_model::{AuditHead, AuditRecord, ChainedRecord, Timestamp};
 use barque_model_codec::{DecodeError, FromProto};
 use barque_proto::control::v1::ListCallsRequest;
@@ -10,7 +11,6 @@ use barque_proto::control::v1::audit_service_client::AuditServiceClient;
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use tonic::transport::Channel;
 
 const PAGE_SIZE: u32 = 1000;
 

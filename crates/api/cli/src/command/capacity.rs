@@ -7,7 +7,7 @@ use barque_proto::control::v1::capacity_provider_service_client::CapacityProvide
 use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::control::v1::{
     CapacityProviderView, CreateCapacityProviderRequest, DeleteCapacityProviderRequest, GetClusterRequest,
-    ListCapacityProvidersRequest, ListCapacityProvidersResponse, UpdateClusterRequest,
+    ListCapacityProvidersRequest, UpdateClusterRequest,
 };
 use barque_proto::types::v1::{
     CapacityProviderSettings, CapacityProviderStrategyItem, ClusterCapacity, ManagedScaling,
@@ -121,23 +121,13 @@ impl Capacity {
 }
 
 async fn list(to: CommonArgs) -> Result<(), Error> {
-    let mut client = CapacityProviderServiceClient::new(to.target.connect().await?);
-    let mut all = ListCapacityProvidersResponse::default();
-    loop {
-        let page_token = all.next_page_token.clone();
-        let request = ListCapacityProvidersRequest { page_token, ..ListCapacityProvidersRequest::default() };
-        let page = client.list_capacity_providers(request).await?.into_inner();
-        all.capacity_providers.extend(page.capacity_providers);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return to.output.print(&all, |all| render_table(&all.capacity_providers));
-        }
-    }
+    let all = to.target.connect().await?.list(ListCapacityProvidersRequest::default()).await?;
+    to.output.print(&all, |all| render_table(&all.capacity_providers))
 }
 
 /// Updates a cluster's capacity providers with a read-modify-write.
 async fn change(
-    client: &mut ClusterServiceClient<tonic::transport::Channel>,
+    client: &mut ClusterServiceClient<barque_client::Channel>,
     cluster: &str,
     change: impl FnOnce(&mut ClusterCapacity),
 ) -> Result<(), Error> {

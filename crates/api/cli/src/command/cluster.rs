@@ -6,7 +6,6 @@ use crate::output::{Output, table};
 use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::control::v1::{
     ClusterView, CreateClusterRequest, DeleteClusterRequest, GetClusterRequest, ListClustersRequest,
-    ListClustersResponse,
 };
 use clap::Subcommand;
 
@@ -54,18 +53,7 @@ impl Cluster {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { target, output } => {
-                let mut client = ClusterServiceClient::new(target.connect().await?);
-                let mut all = ListClustersResponse::default();
-                loop {
-                    let page_token = all.next_page_token.clone();
-                    let request = ListClustersRequest { page_token, ..ListClustersRequest::default() };
-                    let page = client.list_clusters(request).await?.into_inner();
-                    all.clusters.extend(page.clusters);
-                    all.next_page_token = page.next_page_token;
-                    if all.next_page_token.is_empty() {
-                        break;
-                    }
-                }
+                let all = target.connect().await?.list(ListClustersRequest::default()).await?;
                 output.print(&all, |all| render_table(&all.clusters))
             }
             Self::Show { name, target, output } => {

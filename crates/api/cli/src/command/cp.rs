@@ -7,6 +7,7 @@ mod upload;
 
 use crate::connection::Target;
 use crate::error::Error;
+use barque_client::Channel;
 use barque_files::Ownership;
 use barque_proto::agent::v1::File;
 use barque_proto::agent::v1::file::Kind;
@@ -15,7 +16,6 @@ use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use location::{ContainerPath, Location};
-use tonic::transport::Channel;
 
 /// Options of `barque cp`.
 #[derive(Debug, Args)]

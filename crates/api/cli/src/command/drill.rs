@@ -78,7 +78,7 @@ impl Drill {
             options;
         let drill =
             Request { kind: kind.into(), target: target.unwrap_or_default(), cluster, duration_s: duration };
-        let channel = connection.connect().await?;
+        let channel = connection.connect().await?.pin().await;
         let request = PlanDrillRequest { drill: Some(drill) };
         let plan = DrillServiceClient::new(channel.clone()).plan_drill(request).await?.into_inner().plan;
         let plan = plan.unwrap_or_default();

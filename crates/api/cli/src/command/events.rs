@@ -3,13 +3,12 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{self, Output};
-use barque_proto::control::v1::watch_service_client::WatchServiceClient;
+use barque_client::{Channel, Watch, WatchEvent};
 use barque_proto::control::v1::{ListPastEventsRequest, ListPastEventsResponse, WatchRequest};
 use barque_proto::types::v1::PastEvent;
 use clap::Args;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use tonic::transport::Channel;
 
 /// Options of `barque events`.
 #[derive(Debug, Args)]
@@ -36,7 +35,7 @@ pub struct Events {
 
 impl Events {
     pub(super) async fn run(self) -> Result<(), Error> {
-        let mut client = WatchServiceClient::new(self.target.connect().await?);
+        let channel = self.target.connect().await?;
         let request = ListPastEventsRequest {
             cluster: self.cluster.clone().unwrap_or_default(),
             about: self.about.clone().unwrap_or_default(),
@@ -44,49 +43,60 @@ impl Events {
             ..ListPastEventsRequest::default()
         };
         // Start the watch before listing, so that no event is missed in between.
-        let mut changes = if self.follow {
-            let watch =
-                WatchRequest { cluster: request.cluster.clone(), after_index: 0, ..Default::default() };
-            Some(client.watch(watch).await?.into_inner())
-        } else {
-            None
-        };
+        let watched = WatchRequest { cluster: request.cluster.clone(), ..Default::default() };
+        let mut watch = Watch::new(&channel, watched.clone());
+        if self.follow {
+            watch.next().await?;
+        }
+
         let events_max = if self.since.is_some() { usize::MAX } else { self.tail };
-        let listed = list(&mut client, request.clone(), events_max).await?;
+        let listed = list(&channel, request.clone(), events_max).await?;
         let mut last_printed =
             listed.events.last().map_or((0, request.since_ms), |event| (event.index, event.at_ms));
         self.output.print(&listed, |listed| lines(&listed.events))?;
-        while let Some(changes) = &mut changes {
-            let Some(change) = changes.message().await? else { return Ok(()) };
-            if change.changes.is_empty() || change.index <= last_printed.0 {
-                continue;
+
+        if !self.follow {
+            return Ok(());
+        }
+
+        loop {
+            match watch.next().await? {
+                WatchEvent::Changes(changes) if changes.is_empty() || watch.index() <= last_printed.0 => {
+                    continue;
+                }
+                WatchEvent::Changes(_) => {}
+                // The archive has the events that the watch has missed.
+                WatchEvent::Expired => {
+                    watch = Watch::new(&channel, watched.clone());
+                    watch.next().await?;
+                }
             }
+
             // The time narrows the search, and the index excludes events that were already printed.
             let newer = ListPastEventsRequest {
                 after_index: last_printed.0,
                 since_ms: last_printed.1,
                 ..request.clone()
             };
-            let newer = list(&mut client, newer, usize::MAX).await?;
+            let newer = list(&channel, newer, usize::MAX).await?;
             if let Some(last) = newer.events.last() {
                 last_printed = (last.index, last.at_ms);
                 output::print(&lines(&newer.events))?;
             }
         }
-        Ok(())
     }
 }
 
 /// Returns the newest `events_max` events, oldest first.
 async fn list(
-    client: &mut WatchServiceClient<Channel>,
+    channel: &Channel,
     mut request: ListPastEventsRequest,
     events_max: usize,
 ) -> Result<ListPastEventsResponse, Error> {
     let mut events = Vec::new();
     loop {
         request.page_size = u32::try_from(events_max - events.len()).unwrap_or(u32::MAX).min(1000);
-        let page = client.list_past_events(request.clone()).await?.into_inner();
+        let page = channel.page(request.clone()).await?.into_inner();
         events.extend(page.events);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() || events.len() >= events_max {

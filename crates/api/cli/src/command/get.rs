@@ -28,7 +28,8 @@ pub struct Get {
 impl Get {
     pub(super) async fn run(self) -> Result<(), Error> {
         let Self { kind, id, prefix, target, output } = self;
-        let mut client = ResourceServiceClient::new(target.connect().await?);
+        let channel = target.connect().await?;
+        let mut client = ResourceServiceClient::new(channel.clone());
         match (kind, id) {
             (None, _) => {
                 let listed = client.list_resource_kinds(ListResourceKindsRequest::default()).await?;
@@ -41,13 +42,7 @@ impl Get {
             (Some(kind), None) => {
                 let id_prefix = prefix.unwrap_or_default();
                 let request = ListResourcesRequest { kind, id_prefix, ..ListResourcesRequest::default() };
-                let mut listed = client.list_resources(request.clone()).await?.into_inner();
-                while !listed.next_page_token.is_empty() {
-                    let next = ListResourcesRequest { page_token: listed.next_page_token, ..request.clone() };
-                    let page = client.list_resources(next).await?.into_inner();
-                    listed.resources.extend(page.resources);
-                    listed.next_page_token = page.next_page_token;
-                }
+                let listed = channel.list(request).await?;
                 output.print(&listed, |listed| render_list(&listed.resources))
             }
         }

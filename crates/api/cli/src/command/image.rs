@@ -9,6 +9,7 @@ use crate::error::Error;
 use crate::output::{print, short, table};
 use crate::selection::{self, Selection};
 use crate::upload;
+use barque_client::Channel;
 use barque_proto::agent::v1::ImageLoaded;
 use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{InstanceView, LoadImageRequest, PullImageRequest};
@@ -16,7 +17,6 @@ use clap::Subcommand;
 use futures::{StreamExt, stream};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use tonic::transport::Channel;
 
 /// Manage images in the registry and on instances.
 #[derive(Debug, Subcommand)]

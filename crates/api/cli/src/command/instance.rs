@@ -14,8 +14,7 @@ use crate::output::{Output, key_values, short, table, time};
 use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::{
     ChangeAttributesRequest, DeregisterInstanceRequest, GetInstanceProfileRequest, GetInstanceRequest,
-    InstanceView, ListInstancesRequest, ListInstancesResponse, SetInstanceProfileRequest,
-    SetInstanceStatusRequest,
+    InstanceView, ListInstancesRequest, SetInstanceProfileRequest, SetInstanceStatusRequest,
 };
 use barque_proto::types::v1::Attribute;
 use clap::{Args, Subcommand};
@@ -145,22 +144,9 @@ impl Instance {
 }
 
 async fn list(filter: String, scope: CommonArgs) -> Result<(), Error> {
-    let mut client = InstanceServiceClient::new(scope.target.connect().await?);
-    let mut all = ListInstancesResponse::default();
-    loop {
-        let request = ListInstancesRequest {
-            cluster: scope.cluster.clone(),
-            filter: filter.clone(),
-            page_token: all.next_page_token.clone(),
-            ..ListInstancesRequest::default()
-        };
-        let page = client.list_instances(request).await?.into_inner();
-        all.instances.extend(page.instances);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return scope.output.print(&all, |all| render_table(&all.instances));
-        }
-    }
+    let request = ListInstancesRequest { cluster: scope.cluster.clone(), filter, ..Default::default() };
+    let all = scope.target.connect().await?.list(request).await?;
+    scope.output.print(&all, |all| render_table(&all.instances))
 }
 
 /// Moves the volumes first, because their tasks would otherwise be down until the operator has answered.

@@ -15,6 +15,7 @@ use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::container::ContainerName;
 use crate::error::Error;
 use crate::invoke::Invoker;
+use barque_client::Channel;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ListTasksRequest, LogsRequest, TaskView};
 use barque_proto::types::v1::Task;
@@ -24,7 +25,6 @@ use join::WholeLines;
 use lines::Printer;
 use merge::{Head, Lines};
 use stored::{Query, Reader, Source, Streams};
-use tonic::transport::Channel;
 
 /// Options of `barque logs`.
 #[derive(Debug, Args)]
@@ -118,7 +118,7 @@ impl Logs {
         }
         let mut client = TaskServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let logs = match &self.service {
-            Some(service) => self.service_logs(&mut client, service).await?,
+            Some(service) => self.service_logs(&channel, service).await?,
             None => match self.task_logs(&mut client).await {
                 Err(error) if is_unknown_task(&error) => {
                     return self.print_stored(&channel, false).await.map_err(|_| error);
@@ -133,7 +133,7 @@ impl Logs {
         if self.follow
             && (self.service.is_some() || logs.iter().any(|log| log.state.last_status != "STOPPED"))
         {
-            return follow::run(&self, client, logs, printer).await;
+            return follow::run(&self, &channel, logs, printer).await;
         }
         let mut heads = Vec::new();
         for log in logs {
@@ -241,20 +241,16 @@ impl Logs {
     }
 
     /// Returns the logs of a service's tasks, including recently stopped ones.
-    async fn service_logs(
-        &self,
-        client: &mut TaskServiceClient<Channel>,
-        service: &str,
-    ) -> Result<Vec<Log>, Error> {
+    async fn service_logs(&self, channel: &Channel, service: &str) -> Result<Vec<Log>, Error> {
         let mut tasks = Vec::new();
         if self.families.is_empty() {
-            tasks = super::task::list_service_tasks(client, &self.cluster, service).await?;
+            tasks = super::task::list_service_tasks(channel, &self.cluster, service).await?;
         }
         for family in self.families.iter().cloned() {
             let cluster = self.cluster.clone();
             let desired_status = "ALL".into();
             let request = ListTasksRequest { cluster, family, desired_status, ..ListTasksRequest::default() };
-            tasks.extend(super::task::list(client, request).await?.tasks);
+            tasks.extend(channel.list(request).await?.tasks);
         }
         Ok(tasks.iter().map(|task| self.log(task, &self.container)).collect())
     }

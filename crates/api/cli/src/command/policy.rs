@@ -7,7 +7,7 @@ use barque_proto::control::v1::policy_service_client::PolicyServiceClient;
 use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
     ChangeUserPoliciesRequest, DeletePolicyRequest, GetPolicyRequest, GetPolicyResponse, ListPoliciesRequest,
-    ListPoliciesResponse, PutPolicyRequest,
+    PutPolicyRequest,
 };
 use barque_proto::types::v1;
 use clap::Subcommand;
@@ -123,18 +123,8 @@ async fn change(
 }
 
 async fn list(CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
-    let mut client = PolicyServiceClient::new(target.connect().await?);
-    let mut all = ListPoliciesResponse::default();
-    loop {
-        let request =
-            ListPoliciesRequest { page_token: all.next_page_token.clone(), ..ListPoliciesRequest::default() };
-        let page = client.list_policies(request).await?.into_inner();
-        all.policies.extend(page.policies);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return output.print(&all, |all| render_table(&all.policies));
-        }
-    }
+    let all = target.connect().await?.list(ListPoliciesRequest::default()).await?;
+    output.print(&all, |all| render_table(&all.policies))
 }
 
 fn render_table(policies: &[v1::Policy]) -> String {

@@ -7,6 +7,7 @@ use crate::diagnosis::explain;
 use crate::error::Error;
 use crate::output::Output;
 use crate::wait::{self, Progress};
+use barque_client::Channel;
 use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
@@ -16,7 +17,6 @@ use barque_proto::control::v1::{
 use barque_proto::types::v1::{ContainerDefinition, PortMapping, TaskDefinitionSpec};
 use clap::Args;
 use std::process::ExitCode;
-use tonic::transport::Channel;
 
 /// Options of `barque run`.
 #[derive(Debug, Args)]

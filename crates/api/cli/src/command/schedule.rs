@@ -6,7 +6,6 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, print, table};
 use barque_proto::control::v1::ListResourcesRequest;
-use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
@@ -28,21 +27,13 @@ type Resources = BTreeMap<String, Value>;
 impl Schedule {
     pub(super) async fn run(self) -> Result<(), Error> {
         let Self::Ls { target, output } = self;
-        let mut client = ResourceServiceClient::new(target.connect().await?);
+        let channel = target.connect().await?;
         let mut resources = Resources::new();
         for kind in ["events:rule", "events:timer", "events:target-status"] {
-            let mut request =
-                ListResourcesRequest { kind: kind.to_owned(), ..ListResourcesRequest::default() };
-            loop {
-                let page = client.list_resources(request.clone()).await?.into_inner();
-                for resource in page.resources {
-                    let body = serde_json::from_str(&resource.json).unwrap_or_default();
-                    resources.insert(format!("{kind}/{}", resource.id), body);
-                }
-                request.page_token = page.next_page_token;
-                if request.page_token.is_empty() {
-                    break;
-                }
+            let request = ListResourcesRequest { kind: kind.to_owned(), ..Default::default() };
+            for resource in channel.list(request).await?.resources {
+                let body = serde_json::from_str(&resource.json).unwrap_or_default();
+                resources.insert(format!("{kind}/{}", resource.id), body);
             }
         }
         let rules = below(&resources, "events:rule/").map(|(id, _)| summarize(&resources, "rule", id));

@@ -7,7 +7,7 @@ use crate::output::{Output, age, table};
 use barque_proto::control::v1::security_group_service_client::SecurityGroupServiceClient;
 use barque_proto::control::v1::{
     ChangeSecurityGroupRulesRequest, CreateSecurityGroupRequest, DeleteSecurityGroupRequest,
-    ListSecurityGroupsRequest, ListSecurityGroupsResponse,
+    ListSecurityGroupsRequest,
 };
 use barque_proto::types::v1;
 use clap::{ArgGroup, Args, Subcommand};
@@ -126,11 +126,12 @@ impl Rules {
     async fn change(self, is_allowed: bool) -> Result<(), Error> {
         let (allow, revoke) =
             if is_allowed { (self.rules(), Vec::new()) } else { (Vec::new(), self.rules()) };
-        let mut client = SecurityGroupServiceClient::new(self.target.connect().await?);
+        let channel = self.target.connect().await?;
+        let mut client = SecurityGroupServiceClient::new(channel.clone());
         let request =
             ChangeSecurityGroupRulesRequest { group: self.group, allow, revoke, ..Default::default() };
         let changed = client.change_security_group_rules(request).await?.into_inner();
-        let all = list(&mut client).await?;
+        let all = channel.list(ListSecurityGroupsRequest::default()).await?;
         self.output.print(&changed, |changed| rules(changed.group.as_ref(), &all.groups))
     }
 }
@@ -139,8 +140,7 @@ impl SecurityGroup {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { target, output } => {
-                let mut client = SecurityGroupServiceClient::new(target.connect().await?);
-                let listed = list(&mut client).await?;
+                let listed = target.connect().await?.list(ListSecurityGroupsRequest::default()).await?;
                 output.print(&listed, |listed| render_table(&listed.groups))
             }
             Self::Create { name, description, target, output } => {
@@ -150,8 +150,7 @@ impl SecurityGroup {
                 output.print(&created, |created| render_table(created.group.as_slice()))
             }
             Self::Show { group, target, output } => {
-                let mut client = SecurityGroupServiceClient::new(target.connect().await?);
-                let all = list(&mut client).await?.groups;
+                let all = target.connect().await?.list(ListSecurityGroupsRequest::default()).await?.groups;
                 let found =
                     all.iter().find(|candidate| qualified_name(candidate) == group || candidate.id == group);
                 let found =
@@ -167,22 +166,6 @@ impl SecurityGroup {
                     .await?;
                 Ok(())
             }
-        }
-    }
-}
-
-/// Reads all pages.
-async fn list(
-    client: &mut SecurityGroupServiceClient<tonic::transport::Channel>,
-) -> Result<ListSecurityGroupsResponse, Error> {
-    let mut all = ListSecurityGroupsResponse::default();
-    loop {
-        let request = ListSecurityGroupsRequest { page_token: all.next_page_token, ..Default::default() };
-        let page = client.list_security_groups(request).await?.into_inner();
-        all.groups.extend(page.groups);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return Ok(all);
         }
     }
 }

@@ -13,18 +13,18 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::invoke::{Invoker, error_code};
 use crate::output::{Output, age, key_values, print, table, time};
+use barque_client::Channel;
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::tag_service_client::TagServiceClient;
 use barque_proto::control::v1::{
     ChangeTagsRequest, CreateServiceRequest, DeleteServiceRequest, GetServiceRequest, ListServicesRequest,
-    ListServicesResponse, RollBackServiceRequest, ServiceView, UpdateServiceRequest,
+    RollBackServiceRequest, ServiceView, UpdateServiceRequest,
 };
 use barque_proto::types::v1::{DeploymentConfiguration, ServiceSettings, Tag};
 use clap::{Args, Subcommand};
 use deployment::{OnFailure, Strategy};
 use placement::PlacementArgs;
 use tonic::Code;
-use tonic::transport::Channel;
 
 /// Manage services.
 #[derive(Debug, Subcommand)]
@@ -407,21 +407,9 @@ async fn show_one(ServiceArgs { service, scope }: ServiceArgs) -> Result<(), Err
 }
 
 async fn list(scope: CommonArgs) -> Result<(), Error> {
-    let mut client = ServiceServiceClient::new(scope.target.connect().await?);
-    let mut all = ListServicesResponse::default();
-    loop {
-        let request = ListServicesRequest {
-            cluster: scope.cluster.clone(),
-            page_token: all.next_page_token.clone(),
-            ..ListServicesRequest::default()
-        };
-        let page = client.list_services(request).await?.into_inner();
-        all.services.extend(page.services);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return scope.output.print(&all, |all| render_table(&all.services));
-        }
-    }
+    let request = ListServicesRequest { cluster: scope.cluster.clone(), ..Default::default() };
+    let all = scope.target.connect().await?.list(request).await?;
+    scope.output.print(&all, |all| render_table(&all.services))
 }
 
 /// Prints the service. With `--wait`, first waits until its deployment or deletion is complete.

@@ -3,12 +3,12 @@
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, key_values, table};
+use barque_client::Channel;
 use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{ControlLoop, GetStatusRequest, GetStatusResponse, Master};
 use clap::Args;
 use std::process::ExitCode;
 use std::time::Duration;
-use tonic::transport::Channel;
 
 /// The exit code if the installation is degraded. 1 means that the command failed, and 2 is a usage error.
 const DEGRADED: u8 = 3;

@@ -4,13 +4,13 @@ use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, age, key_values, short, table, time, time_left};
 use crate::wait::{self, Progress};
+use barque_client::Channel;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
-    GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListStoppedTasksResponse, ListTasksRequest,
-    ListTasksResponse, ProtectTasksRequest, StopTaskRequest, TaskView,
+    GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListTasksRequest, ProtectTasksRequest,
+    StopTaskRequest, TaskView,
 };
 use clap::{Args, Subcommand};
-use tonic::transport::Channel;
 
 /// Manage tasks.
 #[derive(Debug, Subcommand)]
@@ -93,7 +93,7 @@ impl Task {
                 let cluster = scope.cluster.clone();
                 let request =
                     ListStoppedTasksRequest { cluster, service, family, since_ms, ..Default::default() };
-                let listed = list_stopped(&mut client(&scope.target).await?, request).await?;
+                let listed = scope.target.connect().await?.list(request).await?;
                 scope.output.print(&listed, |listed| render_stopped(&listed.tasks))
             }
             Self::Ls { service, family, instance, stopped, all, scope, since: None } => {
@@ -112,8 +112,7 @@ impl Task {
                     desired_status: desired_status.into(),
                     ..ListTasksRequest::default()
                 };
-                let mut client = client(&scope.target).await?;
-                let listed = list(&mut client, request).await?;
+                let listed = scope.target.connect().await?.list(request).await?;
                 scope.output.print(&listed, |listed| render_table(&listed.tasks))
             }
             Self::Show(TaskArgs { task, scope }) => {
@@ -158,41 +157,9 @@ async fn client(target: &Target) -> Result<TaskServiceClient<Channel>, Error> {
     Ok(TaskServiceClient::new(target.connect().await?).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }
 
-pub(super) async fn list(
-    client: &mut TaskServiceClient<Channel>,
-    request: ListTasksRequest,
-) -> Result<ListTasksResponse, Error> {
-    let mut all = ListTasksResponse::default();
-    loop {
-        let request = ListTasksRequest { page_token: all.next_page_token.clone(), ..request.clone() };
-        let page = client.list_tasks(request).await?.into_inner();
-        all.tasks.extend(page.tasks);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return Ok(all);
-        }
-    }
-}
-
-async fn list_stopped(
-    client: &mut TaskServiceClient<Channel>,
-    request: ListStoppedTasksRequest,
-) -> Result<ListStoppedTasksResponse, Error> {
-    let mut all = ListStoppedTasksResponse::default();
-    loop {
-        let request = ListStoppedTasksRequest { page_token: all.next_page_token.clone(), ..request.clone() };
-        let page = client.list_stopped_tasks(request).await?.into_inner();
-        all.tasks.extend(page.tasks);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return Ok(all);
-        }
-    }
-}
-
 /// Lists a service's tasks, including recently stopped ones.
 pub(super) async fn list_service_tasks(
-    client: &mut TaskServiceClient<Channel>,
+    channel: &Channel,
     cluster: &str,
     service: &str,
 ) -> Result<Vec<TaskView>, Error> {
@@ -202,7 +169,7 @@ pub(super) async fn list_service_tasks(
         desired_status: "ALL".into(),
         ..ListTasksRequest::default()
     };
-    Ok(list(client, request).await?.tasks)
+    Ok(channel.list(request).await?.tasks)
 }
 
 /// Lists the tasks of one deployment of a service, including the stopped ones.
@@ -212,8 +179,7 @@ pub(super) async fn list_deployment_tasks(
     service: &str,
     deployment: u64,
 ) -> Result<Vec<TaskView>, Error> {
-    let mut tasks =
-        list_service_tasks(&mut TaskServiceClient::new(channel.clone()), cluster, service).await?;
+    let mut tasks = list_service_tasks(channel, cluster, service).await?;
     tasks.retain(|view| view.task.as_ref().is_some_and(|task| task.deployment == deployment));
     Ok(tasks)
 }

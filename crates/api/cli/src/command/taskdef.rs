@@ -8,8 +8,8 @@ use barque_model_codec::ToProto;
 use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{
     DeleteTaskDefinitionsRequest, DeregisterTaskDefinitionRequest, GetTaskDefinitionRequest,
-    GetTaskDefinitionResponse, ListTaskDefinitionFamiliesRequest, ListTaskDefinitionFamiliesResponse,
-    ListTaskDefinitionsRequest, ListTaskDefinitionsResponse, RegisterTaskDefinitionRequest,
+    GetTaskDefinitionResponse, ListTaskDefinitionFamiliesRequest, ListTaskDefinitionsRequest,
+    RegisterTaskDefinitionRequest,
 };
 use barque_proto::types::v1::{TaskDefinition, TaskDefinitionSpec};
 use clap::Subcommand;
@@ -73,23 +73,11 @@ impl Taskdef {
     pub(super) async fn run(self, decode: DefinitionDecoder) -> Result<(), Error> {
         match self {
             Self::Ls { family, inactive, scope } => {
-                let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
                 let status = if inactive { "INACTIVE" } else { "ACTIVE" };
-                let mut all = ListTaskDefinitionsResponse::default();
-                loop {
-                    let request = ListTaskDefinitionsRequest {
-                        family: family.clone(),
-                        status: status.into(),
-                        page_token: all.next_page_token.clone(),
-                        ..ListTaskDefinitionsRequest::default()
-                    };
-                    let page = client.list_task_definitions(request).await?.into_inner();
-                    all.task_definitions.extend(page.task_definitions);
-                    all.next_page_token = page.next_page_token;
-                    if all.next_page_token.is_empty() {
-                        return scope.output.print(&all, |all| render_table(&all.task_definitions));
-                    }
-                }
+                let request =
+                    ListTaskDefinitionsRequest { family, status: status.into(), ..Default::default() };
+                let all = scope.target.connect().await?.list(request).await?;
+                scope.output.print(&all, |all| render_table(&all.task_definitions))
             }
             Self::Show { taskdef, scope } => {
                 let request = GetTaskDefinitionRequest { task_definition: taskdef, stale: false };
@@ -144,24 +132,9 @@ fn read_definition(file: &Path, decode: DefinitionDecoder) -> Result<TaskDefinit
 }
 
 async fn families(prefix: String, scope: CommonArgs) -> Result<(), Error> {
-    let mut client = TaskDefinitionServiceClient::new(scope.target.connect().await?);
-    let mut all = ListTaskDefinitionFamiliesResponse::default();
-    loop {
-        let request = ListTaskDefinitionFamiliesRequest {
-            prefix: prefix.clone(),
-            page_token: all.next_page_token.clone(),
-            ..ListTaskDefinitionFamiliesRequest::default()
-        };
-        let page = client.list_task_definition_families(request).await?.into_inner();
-        all.families.extend(page.families);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            let rows = |all: &ListTaskDefinitionFamiliesResponse| {
-                table(&["family"], all.families.iter().map(|family| vec![family.clone()]))
-            };
-            return scope.output.print(&all, rows);
-        }
-    }
+    let request = ListTaskDefinitionFamiliesRequest { prefix, ..Default::default() };
+    let all = scope.target.connect().await?.list(request).await?;
+    scope.output.print(&all, |all| table(&["family"], all.families.iter().map(|family| vec![family.clone()])))
 }
 
 fn render_table(definitions: &[TaskDefinition]) -> String {

@@ -79,18 +79,7 @@ impl User {
 
 /// Lists all users.
 pub(super) async fn all(target: &Target) -> Result<ListUsersResponse, Error> {
-    let mut client = UserServiceClient::new(target.connect().await?);
-    let mut all = ListUsersResponse::default();
-    loop {
-        let request =
-            ListUsersRequest { page_token: all.next_page_token.clone(), ..ListUsersRequest::default() };
-        let page = client.list_users(request).await?.into_inner();
-        all.users.extend(page.users);
-        all.next_page_token = page.next_page_token;
-        if all.next_page_token.is_empty() {
-            return Ok(all);
-        }
-    }
+    Ok(target.connect().await?.list(ListUsersRequest::default()).await?)
 }
 
 /// Renders users as a table.

@@ -8,6 +8,7 @@ pub(super) use relocation::offer_moves;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, print, table};
+use barque_client::Channel;
 use barque_proto::control::v1::volume_backup_service_client::VolumeBackupServiceClient;
 use barque_proto::control::v1::{
     CreateVolumeBackupRequest, DeleteVolumeBackupRequest, ListVolumeBackupsRequest,
@@ -18,7 +19,6 @@ use indicatif::HumanBytes;
 use jiff::{SignedDuration, Span, SpanRelativeTo};
 use relocation::{Move, Restore};
 use steps::follow;
-use tonic::transport::Channel;
 
 /// Back up, restore and move persistent volumes.
 #[derive(Debug, Subcommand)]

@@ -4,12 +4,10 @@ use super::services::Definition;
 use super::session::Session;
 use super::status::{Status, Watch, stop_reason, volume_obstacle};
 use crate::command::lb::items;
-use crate::command::task;
 use crate::error::Error;
 use crate::invoke::text;
 use crate::wait::{self, Progress};
 use barque_compose::Service;
-use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{ListTasksRequest, TaskView};
 use barque_proto::types::v1::Task;
 use serde_json::{Value, json};
@@ -26,7 +24,7 @@ pub(super) async fn list(session: &Session) -> Result<Vec<TaskView>, Error> {
         desired_status: "ALL".into(),
         ..ListTasksRequest::default()
     };
-    Ok(task::list(&mut TaskServiceClient::new(session.channel.clone()), request).await?.tasks)
+    Ok(session.channel.list(request).await?.tasks)
 }
 
 pub(super) async fn fetch(session: &Session, ids: &[String]) -> Result<Vec<TaskView>, Error> {

@@ -9,7 +9,6 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::wait::{self, Progress};
 use barque_compose::{Condition, Options, REPLICAS_TAG};
-use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use clap::Args;
 use serde_json::json;
 
@@ -71,9 +70,7 @@ impl Selection {
 
         for name in selected.iter().map(|deployed| session.names.service(&deployed.name)) {
             let stopped = wait::until(self.timeout, false, async || {
-                let views =
-                    list_service_tasks(&mut TaskServiceClient::new(session.channel.clone()), cluster, &name)
-                        .await?;
+                let views = list_service_tasks(&session.channel, cluster, &name).await?;
                 let is_done =
                     views.iter().flat_map(|view| &view.task).all(|task| task.last_status == "STOPPED");
                 let message = format!("waiting for the tasks of {name} to stop");

@@ -12,7 +12,6 @@ use crate::wait::{self, Progress};
 use barque_compose::{Mode, PROJECT_TAG, Project, Resolved, SERVICE_TAG, Service};
 use barque_model::limits::DESCRIBE_SERVICES_MAX;
 use barque_proto::control::v1::TaskView;
-use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -90,9 +89,8 @@ pub(super) async fn list(session: &Session) -> Result<BTreeMap<String, Deployed>
 
 /// Returns the running tasks of a service that are not stopping, oldest first.
 pub(super) async fn running_tasks(session: &Session, name: &str) -> Result<Vec<TaskView>, Error> {
-    let mut client = TaskServiceClient::new(session.channel.clone());
     let mut views =
-        list_service_tasks(&mut client, &session.names.cluster, &session.names.service(name)).await?;
+        list_service_tasks(&session.channel, &session.names.cluster, &session.names.service(name)).await?;
 
     views.retain(|view| {
         view.task.as_ref().is_some_and(|it| it.last_status == "RUNNING" && it.desired_status == "RUNNING")
@@ -105,9 +103,8 @@ pub(super) async fn running_tasks(session: &Session, name: &str) -> Result<Vec<T
 pub(super) async fn latest_hosts(session: &Session, name: &str) -> Result<Vec<String>, Error> {
     let mut views = running_tasks(session, name).await?;
     if views.is_empty() {
-        let mut client = TaskServiceClient::new(session.channel.clone());
-        let all =
-            list_service_tasks(&mut client, &session.names.cluster, &session.names.service(name)).await?;
+        let all = list_service_tasks(&session.channel, &session.names.cluster, &session.names.service(name))
+            .await?;
         let placed = all.into_iter().filter(|view| !view.instance_name.is_empty());
         views.extend(placed.max_by_key(|view| view.task.as_ref().map(|task| task.created_at_ms)));
     }

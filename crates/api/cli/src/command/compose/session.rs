@@ -4,12 +4,12 @@ use crate::command::lb::items;
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
 use crate::output::print;
+use barque_client::Channel;
 use barque_compose::{Diagnostic, Location, Names, PROJECT_TAG, Severity};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use tonic::transport::Channel;
 
 /// What happens to a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,6 @@ use crate::error::Error;
 use crate::wait::{self, Progress};
 use barque_compose::{Condition, REPLICAS_TAG};
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
-use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{GetServiceRequest, TaskView};
 use barque_proto::types::v1::{Service, Task};
 use serde_json::Value;
@@ -137,8 +136,7 @@ pub(super) async fn of_service(
     let view =
         ServiceServiceClient::new(session.channel.clone()).get_service(request).await?.into_inner().service;
     let service = view.and_then(|view| view.service).unwrap_or_default();
-    let tasks =
-        list_service_tasks(&mut TaskServiceClient::new(session.channel.clone()), cluster, &name).await?;
+    let tasks = list_service_tasks(&session.channel, cluster, &name).await?;
     let mut status = assess(&service, &tasks, definition);
     if status.running_count < status.desired_count
         && let Some(obstacle) = volume_obstacle(session, definition).await?

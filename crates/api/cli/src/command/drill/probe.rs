@@ -4,6 +4,7 @@
 //! another. Such an alarm affects no service, and deleting it leaves nothing behind.
 
 use crate::error::Error;
+use barque_client::Channel;
 use barque_model::limits::ALARMS_MAX;
 use barque_proto::control::v1::alarm_service_client::AlarmServiceClient;
 use barque_proto::control::v1::drill_service_client::DrillServiceClient;
@@ -14,7 +15,6 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// Name prefix of probe alarms. It is followed by the time after which any drill may remove the alarm.
@@ -211,18 +211,9 @@ fn is_throttled(status: &Status) -> bool {
 
 /// Returns the names of the alarms that start with `prefix`.
 async fn list(channel: &Channel, prefix: &str) -> Result<BTreeSet<String>, Status> {
-    let mut client = AlarmServiceClient::new(channel.clone());
-    let mut names = BTreeSet::new();
-    let mut page_token = prefix.to_owned();
-    loop {
-        let page =
-            bounded(client.list_alarms(ListAlarmsRequest { page_token, ..Default::default() })).await?;
-        names.extend(page.alarms.into_iter().map(|alarm| alarm.name).filter(|name| name.starts_with(prefix)));
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return Ok(names);
-        }
-    }
+    let request = ListAlarmsRequest { page_token: prefix.to_owned(), ..Default::default() };
+    let alarms = bounded(channel.list_with_metadata(request)).await?.alarms;
+    Ok(alarms.into_iter().map(|alarm| alarm.name).filter(|name| name.starts_with(prefix)).collect())
 }
 
 /// Performs a linearizable read.

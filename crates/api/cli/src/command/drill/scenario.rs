@@ -6,6 +6,7 @@ use super::report::{Report, downtime};
 use super::workload::Workload;
 use crate::connection::Target;
 use crate::error::Error;
+use barque_client::Channel;
 use barque_proto::control::v1::drill_service_client::DrillServiceClient;
 use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{DrillPlan, GetStatusRequest, GetStatusResponse, RunDrillRequest};
@@ -14,7 +15,6 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
-use tonic::transport::Channel;
 
 /// Timeout for connecting to a master and identifying it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -214,7 +214,8 @@ async fn connect_all(
     let mut addresses: Vec<String> = cluster.masters.iter().map(|master| master.grpc.clone()).collect();
     addresses.extend(target.resolve()?.endpoints);
     let connect = async |address: String| {
-        let channel = target.with_endpoints(address).ok()?.connect_any().await.ok()?;
+        // A retry would hide the failures that the drill measures.
+        let channel = target.with_endpoints(address).ok()?.connect_any().await.ok()?.pin().await;
         // A master that is already unhealthy is not expected to recover.
         read_barrier(&channel).await.ok()?;
         let own = status(&channel, true).await.ok().filter(|own| own.cluster_id == cluster.cluster_id)?;

@@ -2,18 +2,14 @@
 
 use super::probe::bounded;
 use super::report::TaskSummary;
-use crate::connection::MESSAGE_BYTES_MAX;
-use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_client::{Channel, Paginated};
 use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
-use barque_proto::control::v1::service_service_client::ServiceServiceClient;
-use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
     DrillInstance, GetInstanceRequest, ListClustersRequest, ListServicesRequest, ListTasksRequest, TaskView,
 };
 use barque_proto::types::v1::Task;
 use std::collections::{BTreeMap, BTreeSet};
 use tonic::Status;
-use tonic::transport::Channel;
 
 /// The workloads of all clusters before the fault.
 pub(super) struct Workload {
@@ -26,13 +22,11 @@ pub(super) struct Workload {
 
 impl Workload {
     pub(super) async fn capture(channel: &Channel) -> Result<Self, Status> {
-        let mut client = ClusterServiceClient::new(channel.clone());
-        let clusters = pages(async |page_token| {
-            let request = ListClustersRequest { page_token, ..ListClustersRequest::default() };
-            let page = bounded(client.list_clusters(request)).await?;
-            Ok((page.clusters, page.next_page_token))
-        });
-        let clusters = clusters.await?.into_iter().filter_map(|view| view.cluster);
+        let clusters = all(channel, ListClustersRequest::default())
+            .await?
+            .clusters
+            .into_iter()
+            .filter_map(|view| view.cluster);
         let clusters: Vec<String> =
             clusters.filter(|cluster| cluster.active).map(|cluster| cluster.name).collect();
         let tasks = list_tasks(channel, &clusters, "RUNNING").await?.into_iter().filter_map(|view| view.task);
@@ -104,24 +98,16 @@ const TASK_FIELDS: [&str; 7] = [
 
 /// Returns the [`TASK_FIELDS`] of the tasks of all clusters that have this desired status.
 async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Result<Vec<TaskView>, Status> {
-    let mut client = TaskServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut tasks = Vec::new();
     for cluster in clusters {
-        let views = pages(async |page_token| {
-            let cluster = cluster.clone();
-            let desired_status = desired.to_owned();
-            let request = ListTasksRequest {
-                cluster,
-                desired_status,
-                page_token,
-                page_size: 1000,
-                read_mask: Some(barque_proto::read_mask(&TASK_FIELDS)),
-                ..Default::default()
-            };
-            let page = bounded(client.list_tasks(request)).await?;
-            Ok((page.tasks, page.next_page_token))
-        });
-        tasks.extend(views.await?);
+        let request = ListTasksRequest {
+            cluster: cluster.clone(),
+            desired_status: desired.to_owned(),
+            page_size: 1000,
+            read_mask: Some(barque_proto::read_mask(&TASK_FIELDS)),
+            ..Default::default()
+        };
+        tasks.extend(all(channel, request).await?.tasks);
     }
     Ok(tasks)
 }
@@ -137,15 +123,10 @@ fn summary(view: &TaskView, task: &Task) -> TaskSummary {
 }
 
 async fn services(channel: &Channel, clusters: &[String]) -> Result<BTreeMap<String, (u32, u32)>, Status> {
-    let mut client = ServiceServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut counts = BTreeMap::new();
     for cluster in clusters {
-        let views = pages(async |page_token| {
-            let request = ListServicesRequest { cluster: cluster.clone(), page_token, ..Default::default() };
-            let page = bounded(client.list_services(request)).await?;
-            Ok((page.services, page.next_page_token))
-        });
-        for view in views.await? {
+        let request = ListServicesRequest { cluster: cluster.clone(), ..Default::default() };
+        for view in all(channel, request).await?.services {
             let service = view.service.unwrap_or_default();
             counts.insert(format!("{cluster}/{}", service.name), (view.running_count, service.desired_count));
         }
@@ -153,15 +134,15 @@ async fn services(channel: &Channel, clusters: &[String]) -> Result<BTreeMap<Str
     Ok(counts)
 }
 
-/// Collects all pages of a list.
-async fn pages<T>(
-    mut fetch: impl AsyncFnMut(String) -> Result<(Vec<T>, String), Status>,
-) -> Result<Vec<T>, Status> {
-    let (mut items, mut token) = fetch(String::new()).await?;
-    while !token.is_empty() {
-        let (page, next) = fetch(token).await?;
-        items.extend(page);
-        token = next;
+/// Collects all pages of a list, with a timeout for each.
+async fn all<R: Paginated>(channel: &Channel, mut request: R) -> Result<R::Response, Status> {
+    let mut all = R::Response::default();
+    loop {
+        let mut page = bounded(channel.page(request.clone())).await?;
+        let has_more = request.advance(&mut page);
+        R::append(&mut all, page);
+        if !has_more {
+            return Ok(all);
+        }
     }
-    Ok(items)
 }

@@ -5,6 +5,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::invoke::{Invoker, error_code};
 use crate::output::print;
+use barque_client::Channel;
 use barque_image::{Export, ImageError, reference};
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -13,7 +14,6 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use tonic::transport::Channel;
 
 /// Number of blobs that are uploaded concurrently.
 const PARALLEL_UPLOADS: usize = 3;

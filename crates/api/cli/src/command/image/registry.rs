@@ -3,8 +3,8 @@
 
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
+use barque_client::Channel;
 use barque_identity::authorization::AWS_PATH;
-use barque_identity::root_cause;
 use barque_image::ExportedManifest;
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use std::path::Path;
 use tokio_util::io::ReaderStream;
 use tonic::body::Body;
-use tonic::transport::Channel;
 use tower::ServiceExt;
 
 /// Size of the reads from a blob's file.
@@ -119,7 +118,7 @@ impl Registry {
         let response = response.map_err(|error| {
             Error::NotReached(format!(
                 "the transfer was interrupted: {}; run the command again",
-                root_cause(&error)
+                error.message()
             ))
         })?;
         // The gRPC port itself rejects a request with the HTTP status 200.

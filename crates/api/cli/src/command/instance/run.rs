@@ -6,6 +6,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, print, table};
 use crate::selection::{self, Selection};
+use barque_client::Channel;
 use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action as WireAction;
 use barque_proto::control::v1::machine_service_client::MachineServiceClient;
@@ -17,7 +18,6 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
-use tonic::transport::Channel;
 
 /// A command returned no exit code on an instance.
 #[derive(Debug, thiserror::Error)]

@@ -1,10 +1,10 @@
 //! Checks that an instance's tasks kept running while its agent restarted.
 
 use crate::error::Error;
+use barque_client::Channel;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{GetTaskRequest, ListTasksRequest};
 use barque_proto::types::v1::Task;
-use tonic::transport::Channel;
 
 /// A snapshot of an instance's running tasks.
 pub(super) struct TaskSnapshot {
@@ -15,24 +15,14 @@ pub(super) struct TaskSnapshot {
 impl TaskSnapshot {
     /// Captures the tasks whose last and desired status are both RUNNING.
     pub(super) async fn capture(channel: Channel, cluster: &str, instance: &str) -> Result<Self, Error> {
-        let mut client = TaskServiceClient::new(channel);
-        let mut tasks = Vec::new();
-        let mut page_token = String::new();
-        loop {
-            let request = ListTasksRequest {
-                cluster: cluster.to_owned(),
-                instance: instance.to_owned(),
-                page_token,
-                ..ListTasksRequest::default()
-            };
-            let page = client.list_tasks(request).await?.into_inner();
-            let running = page.tasks.into_iter().filter_map(|view| view.task);
-            tasks.extend(running.filter(|task| task.last_status == "RUNNING"));
-            page_token = page.next_page_token;
-            if page_token.is_empty() {
-                return Ok(Self { cluster: cluster.to_owned(), tasks });
-            }
-        }
+        let request = ListTasksRequest {
+            cluster: cluster.to_owned(),
+            instance: instance.to_owned(),
+            ..Default::default()
+        };
+        let tasks = channel.list(request).await?.tasks.into_iter().filter_map(|view| view.task);
+        let tasks = tasks.filter(|task| task.last_status == "RUNNING").collect();
+        Ok(Self { cluster: cluster.to_owned(), tasks })
     }
 
     pub(super) fn count(&self) -> usize {

@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::output::print;
 use crate::selection::{self, Selection};
 use crate::wait::{self, Progress};
+use barque_client::Channel;
 use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::machine_service_client::MachineServiceClient;
 use barque_proto::control::v1::{GetInstanceRequest, InstanceView, UpdateAgentRequest, UpdateAgentResponse};
@@ -15,7 +16,6 @@ use clap::Args;
 use futures::future::join_all;
 use std::path::PathBuf;
 use std::time::Duration;
-use tonic::transport::Channel;
 
 /// Time allowed for a reconnected agent to report the state of its tasks.
 const TASK_REPORT_DELAY: Duration = Duration::from_secs(2);

@@ -3,12 +3,12 @@
 use super::{classic, elb, items};
 use crate::error::Error;
 use crate::invoke::{Invoker, text, timestamp_ms};
+use barque_client::Channel;
 use barque_proto::control::v1::ListResourcesRequest;
 use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use tonic::transport::Channel;
 
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -9,6 +9,7 @@ use crate::command::certificate;
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
 use crate::wait::{self, Progress};
+use barque_client::Channel;
 use barque_elb_client::{
     HealthCheck, ListenerSpec, LoadBalancerSpec, Protocol, TargetGroupSpec, ensure_attributes,
 };
@@ -19,7 +20,6 @@ use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
-use tonic::transport::Channel;
 
 /// The tag of the created resources. Its value is `CLUSTER/SERVICE`.
 pub(super) const OWNER_TAG: &str = "barque:service";

@@ -5,9 +5,9 @@ use super::{classic, elb, items};
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
 use crate::output::{key_values, short, table};
+use barque_client::Channel;
 use serde::Serialize;
 use serde_json::{Value, json};
-use tonic::transport::Channel;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Details {

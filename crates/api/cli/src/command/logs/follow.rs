@@ -3,13 +3,13 @@
 use super::join::WholeLines;
 use super::{Log, Logs, Printer};
 use crate::error::Error;
+use barque_client::Channel;
 use barque_proto::agent::v1::LogLine;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tonic::transport::Channel;
 
 /// Maximum number of lines queued for printing.
 const QUEUED_LINES_MAX: usize = 256;
@@ -19,10 +19,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Prints lines until the tasks exit or, for a service, until interrupted.
 pub(super) async fn run(
     options: &Logs,
-    client: TaskServiceClient<Channel>,
+    channel: &Channel,
     logs: Vec<Log>,
     mut printer: Printer,
 ) -> Result<(), Error> {
+    let client = TaskServiceClient::new(channel.clone());
     let (sender, mut lines) = mpsc::channel(QUEUED_LINES_MAX);
     let mut readers = JoinSet::new();
     let is_single_task = logs.len() == 1 && options.service.is_none();
@@ -50,7 +51,7 @@ pub(super) async fn run(
             },
             _ = poll.tick(), if options.service.is_some() => {
                 let service = options.service.as_deref().unwrap_or_default();
-                for mut log in options.service_logs(&mut client.clone(), service).await? {
+                for mut log in options.service_logs(channel, service).await? {
                     if has_started(&log) && seen.insert(log.request.task.clone()) {
                         printer.register(&log);
                         // The task is new, so print its whole log.

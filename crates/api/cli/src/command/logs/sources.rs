@@ -3,13 +3,13 @@
 use super::stored::{Source, Streams, container_and_task};
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
+use barque_client::Channel;
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::{GetServiceRequest, GetTaskDefinitionRequest};
 use barque_proto::types::v1::Task;
 use serde_json::json;
 use std::collections::BTreeSet;
-use tonic::transport::Channel;
 
 /// The `awslogs` options of a container.
 struct Configured {

@@ -5,10 +5,10 @@ use crate::command::task::list_deployment_tasks;
 use crate::diagnosis::explain;
 use crate::error::Error;
 use crate::wait::{self, Progress};
+use barque_client::Channel;
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::{GetServiceRequest, ServiceView};
 use barque_proto::types::v1::Deployment;
-use tonic::transport::Channel;
 
 /// Waits until the deployment or the deletion that is current in `initial` is complete.
 pub(super) async fn until_complete(

@@ -5,7 +5,7 @@ use crate::command::instance::UpdateAgent;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::selection::{self, Selection};
-use tonic::transport::Channel;
+use barque_client::Channel;
 
 /// The outdated agents of a cluster: the IDs of the connected ones, and the number of disconnected ones.
 pub(super) struct Outdated {

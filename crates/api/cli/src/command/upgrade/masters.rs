@@ -5,11 +5,11 @@ use super::plan::{Master, MastersSnapshot};
 use crate::connection::Target;
 use crate::error::Error;
 use crate::wait::{self, Progress};
+use barque_client::Channel;
 use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{
     GetStatusRequest, GetStatusResponse, ListReleasesRequest, TransferLeadershipRequest, UpdateMasterRequest,
 };
-use tonic::transport::Channel;
 
 /// How long to wait for an apparently missing master before treating it as missing.
 const SETTLE_TIMEOUT_S: u64 = 10;

@@ -5,6 +5,7 @@ use super::{Location, Selected};
 use crate::error::Error;
 use crate::output::{Output, age, print};
 use crate::selection;
+use barque_client::Channel;
 use barque_model::persistent_volume::{DRIVER_LABEL, HOST_PATH_LABEL};
 use barque_proto::control::v1::instance_service_client::InstanceServiceClient;
 use barque_proto::control::v1::volume_backup_service_client::VolumeBackupServiceClient;
@@ -17,7 +18,6 @@ use barque_proto::types::v1::PersistentVolume;
 use clap::Args;
 use std::io::{IsTerminal, stderr, stdin};
 use tonic::Code;
-use tonic::transport::Channel;
 
 /// Options of `barque volume restore`.
 #[derive(Debug, Args)]
