@@ -3,6 +3,8 @@
 //! The log, snapshots and wire format outlive a release, so the meaning of a number must never change.
 //! `cargo xtask proto-lock` records additions and rejects removals, renumbering and type changes.
 
+pub mod reference;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

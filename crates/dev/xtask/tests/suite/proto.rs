@@ -1,7 +1,7 @@
 //! Checks that the protocol matches its lock file and is fully documented.
 
 use prost_types::FileDescriptorProto;
-use xtask::proto::{LOCK_PATH, check_comments, compare, compile, dump};
+use xtask::proto::{LOCK_PATH, check_comments, compare, compile, dump, reference};
 
 fn files() -> Vec<FileDescriptorProto> {
     compile(&xtask::root()).unwrap_or_else(|error| panic!("{error}"))
@@ -20,4 +20,10 @@ fn protocol_is_fully_documented() {
     let findings: Vec<String> =
         files().iter().flat_map(check_comments).map(|finding| finding.to_string()).collect();
     assert!(findings.is_empty(), "\n{}", findings.join("\n"));
+}
+
+#[test]
+fn grpc_reference_is_current() {
+    expect_test::expect_file![xtask::root().join(reference::PATH)]
+        .assert_eq(&reference::render(files()).unwrap());
 }
