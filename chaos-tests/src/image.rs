@@ -50,17 +50,17 @@ pub fn full_archive(dir: &Path) -> PathBuf {
     let path = dir.join("full.tar.gz");
     let passwd = "root:x:0:0::/root:/guest\nsailor:x:1234:2345::/home/sailor:/guest\n";
     let files = [
-        Entry { path: "etc/passwd", contents: passwd, mode: 0o644, owner: 0 },
+        Entry { path: "etc/passwd", contents: passwd.as_bytes(), mode: 0o644, owner: 0 },
         Entry {
             path: "etc/group",
-            contents: "root:x:0:\nsailor:x:2345:\ncrew:x:3456:\n",
+            contents: b"root:x:0:\nsailor:x:2345:\ncrew:x:3456:\n",
             mode: 0o644,
             owner: 0,
         },
-        Entry { path: "data/", contents: "", mode: 0o1770, owner: 1234 },
-        Entry { path: "data/from-image", contents: "image\n", mode: 0o640, owner: 1234 },
-        Entry { path: "declared/", contents: "", mode: 0o755, owner: 0 },
-        Entry { path: "declared/here", contents: "declared\n", mode: 0o644, owner: 0 },
+        Entry { path: "data/", contents: b"", mode: 0o1770, owner: 1234 },
+        Entry { path: "data/from-image", contents: b"image\n", mode: 0o640, owner: 1234 },
+        Entry { path: "declared/", contents: b"", mode: 0o755, owner: 0 },
+        Entry { path: "declared/here", contents: b"declared\n", mode: 0o644, owner: 0 },
     ];
     let config = json!({ "Entrypoint": [PROGRAM], "Cmd": ["variable", "FROM_IMAGE"], "WorkingDir": "/data",
         "Env": ["FROM_IMAGE=yes"], "Volumes": { "/declared": {} }, "StopSignal": "SIGUSR2" });
@@ -71,8 +71,8 @@ pub fn full_archive(dir: &Path) -> PathBuf {
 
 /// A file in an image, or a directory if the path ends with a slash.
 struct Entry<'a> {
-    path: &'static str,
-    contents: &'a str,
+    path: &'a str,
+    contents: &'a [u8],
     mode: u32,
     owner: u64,
 }
@@ -109,10 +109,33 @@ pub fn archive_with_command(dir: &Path, command: &[&str]) -> PathBuf {
 pub fn large_archive(dir: &Path, size_bytes: usize) -> PathBuf {
     let mut random = vec![0_u8; size_bytes];
     rand::fill(random.as_mut_slice());
-    let filler = Entry { path: "filler", contents: &hex::encode(random), mode: 0o644, owner: 0 };
+    let filler = Entry { path: "filler", contents: &hex::encode(random).into_bytes(), mode: 0o644, owner: 0 };
 
     let path = dir.join("large.tar.gz");
     let archive = build_archive(&name(dir), &json!({ "Entrypoint": [PROGRAM] }), &[filler]);
+    std::fs::write(&path, archive).expect("the file should be writable");
+    path
+}
+
+/// Writes the archive of the [`full_name`] image into `dir`, with a program of this host as its entry point.
+///
+/// # Panics
+///
+/// Panics if the program or one of its shared libraries cannot be read.
+#[must_use]
+pub fn archive_of_program(dir: &Path, program: &Path) -> PathBuf {
+    let libraries = Command::new("ldd").arg(program).output_with_timeout().expect("ldd should start").stdout;
+    let libraries = String::from_utf8_lossy(&libraries);
+    let libraries =
+        libraries.split_whitespace().filter_map(|word| Some((word.strip_prefix('/')?, Path::new(word))));
+
+    let read = |(path, source)| (path, std::fs::read(source).expect("the file should be readable"));
+    let files = Vec::from_iter(libraries.chain([("program", program)]).map(read));
+    let files =
+        Vec::from_iter(files.iter().map(|(path, contents)| Entry { path, contents, mode: 0o755, owner: 0 }));
+
+    let path = dir.join("program.tar.gz");
+    let archive = build_archive(&full_name(dir), &json!({ "Entrypoint": ["/program"] }), &files);
     std::fs::write(&path, archive).expect("the file should be writable");
     path
 }
@@ -121,7 +144,7 @@ fn build_archive(name: &str, process: &Value, files: &[Entry<'_>]) -> Vec<u8> {
     let mut layer = Builder::new(Vec::new());
     append(&mut layer, PROGRAM.trim_start_matches('/'), &PROGRAM_BYTES, 0o755, 0);
     for file in files {
-        append(&mut layer, file.path, file.contents.as_bytes(), file.mode, file.owner);
+        append(&mut layer, file.path, file.contents, file.mode, file.owner);
     }
     let layer = layer.into_inner().expect("writing to memory should not fail");
     let diff_id = format!("sha256:{}", hex::encode(Sha256::digest(&layer)));

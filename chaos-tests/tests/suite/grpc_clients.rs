@@ -1,7 +1,9 @@
-//! Runs the example clients in `proto/examples`, and `grpcurl`, against masters with TLS.
+//! Runs the client libraries, their examples, `grpcurl` and `buf` against masters with TLS.
 
+use barque_proto::control::v1::RegisterTaskDefinitionRequest;
+use barque_proto::types::v1::{MountPoint, Volume, volume};
 use chaos_tests::api::{self, Api};
-use chaos_tests::command_line::{json, text};
+use chaos_tests::command_line::{command, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::installation::MasterEntry;
 use chaos_tests::need::{Need, require};
@@ -28,10 +30,22 @@ impl Example {
             command.args(["-B", &format!("{EXAMPLES}/python/{name}.py")]);
         }
         let file = installation.file();
-        command.env("BARQUE_ENDPOINT", file.grpc.join(",")).env("BARQUE_IDENTITY", file.identity.unwrap());
-        let output = installation.scratch_dir().join(format!("{language}-{name}.txt"));
+        command.env("BARQUE_ENDPOINT", file.grpc.join(","));
+        // One example authenticates with a certificate, and the other with an access key.
+        if name == "scheduler" {
+            command.env("BARQUE_IDENTITY", file.identity.unwrap());
+        } else {
+            let aws = python::command(&file, &file.aws);
+            command.envs(aws.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        }
+
+        Self::spawn(installation, &format!("{language}-{name}"), command.args(arguments))
+    }
+
+    fn spawn(installation: &Installation, name: &str, command: &mut Command) -> Self {
+        let output = installation.scratch_dir().join(format!("{name}.txt"));
         let log = File::create(&output).unwrap();
-        command.args(arguments).stdout(log.try_clone().unwrap()).stderr(log);
+        command.stdout(log.try_clone().unwrap()).stderr(log);
         Self { child: command.spawn_with_timeout().unwrap(), output }
     }
 
@@ -42,15 +56,6 @@ impl Example {
             find(&output).ok_or(output)
         })
         .await
-    }
-
-    /// Waits until the example has opened a watch on a master other than `failed`.
-    async fn wait_for_failover(&self, failed: &MasterEntry) {
-        self.wait_for("watches on another master", |output| {
-            let (_, connection) = output.rsplit_once("connected to ")?;
-            (!connection.starts_with(&failed.grpc) && connection.contains("watching after")).then_some(())
-        })
-        .await;
     }
 }
 
@@ -85,7 +90,7 @@ async fn wait_for_spread(installation: &Installation, scheduler: &str, except: &
 
 /// Runs all examples while `fail` disables the first master, to which they connect.
 async fn check_examples(fail: impl FnOnce(&Installation, &MasterEntry)) {
-    require(&[Need::Python("grpc_tools, grpc_health")]);
+    require(&[Need::Python("barque")]);
 
     let options = Options::new(Runtime::Sim).with_tls().with_switch().no_restart();
     let installation = &Installation::start(options).await;
@@ -104,11 +109,12 @@ async fn check_examples(fail: impl FnOnce(&Installation, &MasterEntry)) {
         wait_for_spread(installation, language, "").await;
     }
 
+    let events = Example::spawn(installation, "events", command(installation).args(["events", "--follow"]));
+    events.wait_for("prints past events", |output| output.contains("web:1").then_some(())).await;
+
     let first = installation.file().masters.remove(0);
     fail(installation, &first);
-    for (language, runner, scheduler) in &mut running {
-        runner.wait_for_failover(&first).await;
-        scheduler.wait_for_failover(&first).await;
+    for (language, runner, _) in &mut running {
         // The examples can learn of these stops only through their resumed watches.
         let stopped = wait_for_spread(installation, language, "").await;
         text(installation, &["task", "stop", &stopped]);
@@ -120,6 +126,9 @@ async fn check_examples(fail: impl FnOnce(&Installation, &MasterEntry)) {
         runner.wait_for("reports STOPPED", |output| output.contains(" STOPPED").then_some(())).await;
         assert!(runner.child.wait().unwrap().success());
     }
+
+    text(installation, &["cluster", "create", "after-failover"]);
+    events.wait_for("follows another master", |output| output.contains("after-failover").then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -166,4 +175,52 @@ async fn grpcurl_uses_reflection() {
     ] {
         assert!(printed.contains(expected), "{expected} is missing from:\n{printed}");
     }
+}
+
+#[test]
+#[ignore = "ci: needs buf and protoc-gen-go"]
+fn buf_accepts_the_protocol_and_generates_go() {
+    require(&[Need::Programs(&["buf", "protoc-gen-go"])]);
+
+    let dir = tempfile::tempdir().unwrap();
+    let template = r#"{"version": "v2", "plugins": [{"local": "protoc-gen-go", "out": "."}]}"#;
+    for arguments in
+        [&["lint"][..], &["generate", "--template", template, "--output", dir.path().to_str().unwrap()]]
+    {
+        let output =
+            Command::new("buf").args(arguments).current_dir(format!("{EXAMPLES}/..")).output_with_timeout();
+        assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+    }
+    assert!(dir.path().join("barque/control/v1/control.pb.go").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root and Python packages"]
+async fn task_calls_the_api_with_its_role() {
+    require(&[Need::Root, Need::Python("barque")]);
+
+    let options =
+        Options { masters: 1, agents: 1, mounts_python: true, ..Options::new(Runtime::Oci).with_tls() };
+    let installation = &Installation::start(options).await;
+    let api = &Api::first(installation);
+    workload::load_image(installation);
+
+    workload::create_role(api, "client", &["barque:Watch", "ecs:ListTasks", "ecs:DescribeTasks"]).await;
+    let mut spec = workload::definition(&installation.image(), "client", &["serve", "80"]);
+    spec.task_role_arn = "arn:aws:iam::000000000000:role/client".into();
+    spec.containers[0].memory_mib = Some(512);
+    let (program, directories) = python::for_containers();
+    for (number, (path, container_path)) in directories.into_iter().enumerate() {
+        let name = format!("python-{number}");
+        let mount = MountPoint { source_volume: name.clone(), container_path, read_only: Some(true) };
+        spec.containers[0].mount_points.push(mount);
+        spec.volumes.push(Volume { name, source: Some(volume::Source::HostPath(path)) });
+    }
+    let register = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
+    api.task_definitions().register_task_definition(register).await.unwrap();
+
+    let started = json(installation, &["run", "client", "--wait"]);
+    let task = started["tasks"][0]["task"]["id"].as_str().unwrap();
+    let script = include_str!("../../python/grpc_client_in_task.py");
+    text(installation, &["exec", task, "--", &program, "-c", script, task]);
 }

@@ -7,6 +7,7 @@ mod encryption;
 mod fargate;
 mod file_systems;
 mod forwarding;
+mod grpc_clients;
 mod incidents;
 mod lifecycle;
 mod maintenance;

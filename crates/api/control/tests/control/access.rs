@@ -79,7 +79,7 @@ impl TlsListener {
 }
 
 /// Creates a user with a policy of the same name that allows everything.
-async fn create_administrator(world: &World, name: &str) {
+pub(crate) async fn create_administrator(world: &World, name: &str) {
     let caller = Caller { principal: "root".into() };
     world.operations.create_user(&caller, name, vec![]).await.unwrap();
     world.operations.put_policy(&caller, name, barque_operations::user::ALLOW_ALL_DOCUMENT).await.unwrap();

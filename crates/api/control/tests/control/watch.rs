@@ -114,3 +114,67 @@ async fn expired_cursor_reports_oldest_index() {
     let mut resumed = watch(&world, oldest, "").await;
     assert_eq!(collect_until(&mut resumed, "ClusterCreated").await.0, ["ClusterCreated"]);
 }
+
+#[tokio::test]
+async fn filters_by_kind_and_name() {
+    let world = World::start().await;
+    let open = async |kinds: &[&str], names: &[&str]| {
+        let request = WatchRequest {
+            resource_kinds: kinds.iter().map(ToString::to_string).collect(),
+            names: names.iter().map(ToString::to_string).collect(),
+            ..Default::default()
+        };
+        world.watches().watch(request).await.map(tonic::Response::into_inner)
+    };
+    let mut by_kind = open(&["task", "service"], &[]).await.unwrap();
+    let mut by_name = open(&[], &["web"]).await.unwrap();
+    let mut by_both = open(&["service"], &["default/web"]).await.unwrap();
+    assert_eq!(open(&["tasks"], &[]).await.unwrap_err().code(), Code::InvalidArgument);
+
+    create(&world, "other").await;
+    world.task().await;
+    for name in ["api", "web"] {
+        let request =
+            CreateServiceRequest { name: name.into(), task_definition: "web".into(), ..Default::default() };
+        world.services().create_service(request).await.unwrap();
+    }
+    let delete = DeleteServiceRequest { service: "web".into(), ..Default::default() };
+    world.services().delete_service(delete).await.unwrap();
+
+    let kinds = async |changes| collect_until(changes, "ServiceUpdated").await.0;
+    assert_eq!(
+        kinds(&mut by_kind).await,
+        ["TaskStarted", "ServiceCreated", "ServiceCreated", "ServiceUpdated"]
+    );
+    assert_eq!(kinds(&mut by_name).await, ["TaskDefinitionRegistered", "ServiceCreated", "ServiceUpdated"]);
+    assert_eq!(kinds(&mut by_both).await, ["ServiceCreated", "ServiceUpdated"]);
+}
+
+/// After the restore of a backup, such a watch would otherwise miss changes in silence.
+#[tokio::test]
+async fn cursor_ahead_of_the_log_expires() {
+    let world = World::start().await;
+    let mut changes = watch(&world, 1000, "").await;
+    next(&mut changes).await.unwrap().unwrap();
+    assert!(next(&mut changes).await.unwrap().unwrap().expired.is_some());
+}
+
+/// The unread streams hold more than the default window of a connection, which they share with the other watch.
+#[tokio::test]
+async fn watchers_that_do_not_read_delay_no_other() {
+    let world = World::start().await;
+    let channel = barque_client::Config::new([&world.address]).connect().await.unwrap();
+    let mut client = watch_service_client::WatchServiceClient::new(channel);
+    let mut watches = Vec::new();
+    for _ in 0..5 {
+        watches.push(client.watch(WatchRequest::default()).await.unwrap().into_inner());
+    }
+
+    let mut large = web();
+    large.containers[0].command = vec!["x".repeat(50_000)];
+    for _ in 0..60 {
+        world.definition(large.clone()).await;
+    }
+    create(&world, "last").await;
+    assert_eq!(collect_until(&mut watches[0], "ClusterCreated").await.0.len(), 61);
+}

@@ -39,7 +39,7 @@ pub(crate) struct World {
     pub(crate) agent: Arc<Agent>,
     pub(crate) channel: Channel,
     pub(crate) operations: Operations,
-    address: String,
+    pub(crate) address: String,
     replica: Replica,
     server: JoinHandle<()>,
     _data: TempDir,

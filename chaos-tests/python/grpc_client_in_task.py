@@ -1,0 +1,37 @@
+"""Calls the gRPC API from a task whose role may only read tasks. Argument: the task's ID."""
+
+import os
+import sys
+
+import barque
+import grpc
+from barque import api
+
+client = barque.Client.from_env()
+mirror = barque.Mirror(client, "default", ["task"])
+for _ in range(2):
+    mirror.sync()
+    assert sys.argv[1] in mirror.tasks, mirror.tasks
+
+try:
+    client.call(api.StopTaskRequest(task=sys.argv[1]))
+    sys.exit("the task may do more than its role allows")
+except barque.Error as error:
+    assert error.code == grpc.StatusCode.PERMISSION_DENIED and "assumed-role/client" in str(error), error
+
+# No call may reach a master as the agent's own, with or without a token.
+address = os.environ["BARQUE_ENDPOINT"].removeprefix("http://")
+channel = grpc.insecure_channel(address if ":" in address else f"{address}:80")
+for path, metadata in [
+    ("/barque.control.v1.TaskService/ListTasks", ()),
+    ("/barque.control.v1.TaskService/ListTasks", (("authorization", "Bearer forged"),)),
+    ("/barque.control.v1.TaskService/ListTasks", (("authorization", ""),)),
+    ("/barque.agent.v1.AgentService/Session", client._metadata()),
+    ("/barque.agent.v1.NameService/WatchNames", client._metadata()),
+    ("/grpc.health.v1.Health/Watch", ()),
+]:
+    try:
+        channel.unary_unary(path)(b"", timeout=30, metadata=metadata)
+        sys.exit(f"{path} was served with {metadata}")
+    except grpc.RpcError as error:
+        assert error.code() == grpc.StatusCode.UNAUTHENTICATED, (path, error)
