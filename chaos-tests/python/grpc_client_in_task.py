@@ -1,5 +1,6 @@
 """Calls the gRPC API from a task whose role may only read tasks. Argument: the task's ID."""
 
+import http.client
 import os
 import sys
 
@@ -35,3 +36,16 @@ for path, metadata in [
         sys.exit(f"{path} was served with {metadata}")
     except grpc.RpcError as error:
         assert error.code() == grpc.StatusCode.UNAUTHENTICATED, (path, error)
+
+# An HTTP/1.1 client can ask a proxy to drop a header.
+connection = http.client.HTTPConnection(address, timeout=30)
+headers = {"Content-Type": "application/grpc", "Authorization": "Bearer forged", "Connection": "authorization"}
+connection.request("POST", "/barque.control.v1.TaskService/ListTasks", bytes(5), headers)
+response = connection.getresponse()
+assert response.getheader("grpc-status") == "16", response.getheaders()
+
+# A health check that announces a large message, and never sends it, holds nothing on the master.
+connection = http.client.HTTPConnection(address, timeout=30)
+headers = {"Content-Type": "application/grpc", "Content-Length": "1000005"}
+connection.request("POST", "/grpc.health.v1.Health/Check", bytes(1) + (1_000_000).to_bytes(4, "big"), headers)
+assert connection.getresponse().getheader("grpc-status") is None

@@ -140,7 +140,9 @@ async fn send(
 ) -> Result<Response<Body>, Failure> {
     let response = channel.oneshot(request).await.map_err(|error| Failure::of_transport(&error))?;
     if let Some(status) = Status::from_header_map(response.headers()).filter(is_transient) {
-        return Err(Failure { status, was_sent: true });
+        // An agent marks the calls that it has not forwarded.
+        let was_sent = !status.metadata().contains_key("barque-unsent");
+        return Err(Failure { status, was_sent });
     }
     if !is_unary {
         return Ok(response);

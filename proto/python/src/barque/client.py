@@ -73,7 +73,7 @@ class Client:
         self.close()
 
     def close(self):
-        """Closes the connection."""
+        """Closes the connection. Calls and watches then raise `ValueError`."""
         self._masters.close()
 
     def call(self, request):
@@ -112,9 +112,9 @@ class Client:
 
         The call is repeated only until its first response, and never if its requests are a stream.
         """
-        if isinstance(requests, message.Message):
+        is_single = isinstance(requests, message.Message)
+        if is_single:
             first, is_repeatable = prepare(requests)
-            requests = iter([first])
         else:
             requests = iter(requests)
             first = next(requests)
@@ -122,10 +122,10 @@ class Client:
             requests = itertools.chain([first], requests)
 
         def attempt(channel, metadata):
-            responses = bind(channel.stream_stream, first)(iter([first]) if is_repeatable else requests, metadata=metadata)
+            responses = bind(channel.stream_stream, first)(iter([first]) if is_single else requests, metadata=metadata)
             return channel, responses, list(itertools.islice(responses, 1))
 
-        channel, responses, received = self._retry(attempt, is_repeatable)
+        channel, responses, received = self._retry(attempt, is_repeatable, is_replayable=is_single)
         try:
             yield from received
             yield from responses
@@ -159,7 +159,7 @@ class Client:
                     raise
             time.sleep(BACKOFF_MIN_S)
 
-    def _retry(self, attempt, is_repeatable):
+    def _retry(self, attempt, is_repeatable, is_replayable=True):
         failed_at = None
         backoff_s = BACKOFF_MIN_S
         while True:
@@ -171,9 +171,9 @@ class Client:
                 error = unsent
             except grpc.RpcError as cause:
                 error = Error.of(cause)
-                if error.is_transient:
+                if error.is_transient and not error._is_unsent:
                     self._masters.mark_failed(channel)
-                if not (error.is_transient and is_repeatable):
+                if not (error.is_transient and is_repeatable) and not (error._is_unsent and is_replayable):
                     raise error from None
 
             failed_at = failed_at or time.monotonic()

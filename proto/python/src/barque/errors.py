@@ -20,6 +20,8 @@ class Error(Exception):
         super().__init__(f"{code.name}: {message}")
         metadata = dict(metadata or ())
         self.code = code
+        # An agent marks the calls that it has not forwarded.
+        self._is_unsent = "barque-unsent" in metadata
         self.error_type = metadata.get("barque-error")
         self.current_version = int(metadata["barque-version"]) if "barque-version" in metadata else None
 

@@ -124,7 +124,14 @@ fn open_with_dns(
 /// Returns the router for a new listener.
 pub(super) fn listener_router(endpoint: &Arc<Endpoint>, owner: Owner) -> Router {
     let (rate_limiter, previous_samples) = Default::default();
-    router(Arc::new(ActiveListener { endpoint: Arc::clone(endpoint), owner, rate_limiter, previous_samples }))
+    let grpc_calls = Arc::new(tokio::sync::Semaphore::new(super::relay::GRPC_CALLS_MAX));
+    router(Arc::new(ActiveListener {
+        endpoint: Arc::clone(endpoint),
+        owner,
+        rate_limiter,
+        grpc_calls,
+        previous_samples,
+    }))
 }
 
 fn open(

@@ -10,14 +10,16 @@ use crate::session_view::MasterConnector;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::uri::PathAndQuery;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{HeaderName, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use barque_identity::authorization::{AWS_PATH, has_token};
 use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::{BodyStream, StreamBody};
 use std::convert::Infallible;
+use std::sync::Arc;
 use tonic::Status;
+use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tower::ServiceExt;
 
@@ -37,6 +39,13 @@ const WINDOW_BYTES_MAX: u32 = i32::MAX.unsigned_abs();
 
 /// The one RPC that needs no token. Clients call it before they use a connection.
 const HEALTH_PATH: &str = "/grpc.health.v1.Health/Check";
+/// A gRPC message without fields, with its prefix.
+const EMPTY_MESSAGE: &[u8] = &[0; 5];
+/// The headers of a gRPC call that are forwarded.
+const GRPC_HEADERS: [&str; 6] =
+    ["authorization", "content-type", "grpc-timeout", "te", "traceparent", "user-agent"];
+/// Maximum number of concurrent gRPC calls of one listener. All listeners share the 1,024 streams of one connection.
+pub(super) const GRPC_CALLS_MAX: usize = 64;
 
 /// Creates a lazily connected channel to a master for requests from containers.
 pub(crate) fn connect_for_calls(master: &MasterConnector) -> Channel {
@@ -66,18 +75,16 @@ pub(super) async fn call(listener: &ActiveListener, request: Request) -> Respons
 }
 
 async fn call_grpc(listener: &ActiveListener, request: Request) -> Result<Response, Status> {
-    // The master would serve any other call as the agent's own.
-    if !has_token(&request) && request.uri().path() != HEALTH_PATH {
-        return Err(Status::unauthenticated(
-            "the agent forwards only calls of barque.control.v1 that have a token",
-        ));
-    }
-    if listener.rate_limiter.admit(None, listener.endpoint.rate).is_err() {
-        return Err(Status::unavailable("the task has reached the agent's request limit; retry later"));
-    }
+    let request = sanitize(request)?;
+    listener
+        .rate_limiter
+        .admit(None, listener.endpoint.rate)
+        .map_err(|_| unsent("the task has reached the agent's request limit"))?;
+    let permit = Arc::clone(&listener.grpc_calls).try_acquire_owned();
+    let permit = permit.map_err(|_| unsent("the task has too many concurrent calls"))?;
 
     let master = listener.endpoint.master.borrow().clone();
-    let master = master.ok_or_else(|| Status::unavailable("the agent is not connected to a master"))?;
+    let master = master.ok_or_else(|| unsent("the agent is not connected to a master"))?;
     let response = master.calls.oneshot(request.map(tonic::body::Body::new)).await;
     let response = response.map_err(|error| Status::unavailable(RelayError::from(error).to_string()))?;
 
@@ -85,7 +92,41 @@ async fn call_grpc(listener: &ActiveListener, request: Request) -> Result<Respon
     if response.headers().contains_key(Status::GRPC_STATUS) {
         return Ok(response.map(|_| Body::empty()));
     }
-    Ok(response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).map(frame_or_status)))))
+    let forward = move |frame| {
+        let _held_until_the_end = &permit;
+        frame_or_status(frame)
+    };
+    Ok(response.map(|body| Body::new(StreamBody::new(BodyStream::new(body).map(forward)))))
+}
+
+/// Returns a request that a master cannot take for the agent's own.
+fn sanitize(request: Request) -> Result<Request, Status> {
+    let (mut parts, body) = request.into_parts();
+
+    // HTTP/2 drops the headers that `Connection` names, which could be the token.
+    let headers = GRPC_HEADERS
+        .into_iter()
+        .filter_map(|name| Some((HeaderName::from_static(name), parts.headers.get(name)?.clone())));
+    parts.headers = headers.collect();
+
+    // The master would charge a body that never ends to the agent.
+    if parts.uri.path() == HEALTH_PATH {
+        return Ok(Request::from_parts(parts, Body::from(EMPTY_MESSAGE)));
+    }
+
+    let request = Request::from_parts(parts, body);
+    if has_token(&request) {
+        Ok(request)
+    } else {
+        Err(Status::unauthenticated("the agent forwards only calls of barque.control.v1 that have a token"))
+    }
+}
+
+/// Returns the status of a call that has not reached a master, and that a client can therefore always repeat.
+fn unsent(cause: &str) -> Status {
+    let mut status = Status::unavailable(format!("{cause}; retry later"));
+    status.metadata_mut().insert("barque-unsent", MetadataValue::from_static("true"));
+    status
 }
 
 /// Turns the loss of the master into the status that makes clients retry, instead of a reset of the stream.

@@ -52,6 +52,8 @@ pub(super) struct ActiveListener {
     pub(super) endpoint: Arc<Endpoint>,
     pub(super) owner: Owner,
     pub(super) rate_limiter: RateLimiter,
+    /// Limits the gRPC calls that are being forwarded.
+    pub(super) grpc_calls: Arc<tokio::sync::Semaphore>,
     pub(super) previous_samples: PreviousSamples,
 }
 
