@@ -52,6 +52,14 @@ def check_access_keys():
     listed = ann.list(api.ListTaskDefinitionsRequest(family="large", page_size=2))
     assert [definition.revision for definition in listed] == [1, 2, 3]
 
+    with connect(key.secret_access_key) as closed:
+        watch = closed.watch(api.WatchRequest())
+        next(watch)
+    try:
+        list(watch)
+    except ValueError:
+        pass
+
     watch = ann.watch(api.WatchRequest())
     next(watch)
     root.call(api.SetAccessKeyStatusRequest(access_key_id=key.access_key_id, is_active=False))

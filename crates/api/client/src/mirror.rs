@@ -16,7 +16,7 @@ const PAGE_SIZE: u32 = 1000;
 pub enum Kind {
     /// The registered container instances.
     Instance,
-    /// The ACTIVE and DRAINING services.
+    /// The ACTIVE services.
     Service,
     /// The tasks, including those that have recently stopped.
     Task,
@@ -101,6 +101,9 @@ impl Mirror {
             Kind::Service => index_of(&self.channel.page(self.services_request(1)).await?),
             Kind::Task => index_of(&self.channel.page(self.tasks_request(1)).await?),
         }?;
+
+        // Only the restore of a backup takes the log back.
+        self.watch.take_if(|watch| watch.index() > index);
         while self.watch.as_ref().is_none_or(|watch| watch.index() < index) {
             self.advance().await?;
         }
@@ -194,7 +197,7 @@ impl Resources {
         match value {
             Some(Value::Instance(instance)) => _ = self.instances.insert(id, instance),
             Some(Value::Task(task)) => _ = self.tasks.insert(id, task),
-            Some(Value::Service(service)) if service.status != "INACTIVE" => {
+            Some(Value::Service(service)) if service.status == "ACTIVE" => {
                 self.services.insert(service.name.clone(), service);
             }
             _ if resource_kind == Kind::Instance.as_str() => _ = self.instances.remove(&id),

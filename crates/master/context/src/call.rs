@@ -292,6 +292,7 @@ impl MasterContext {
             .unwrap_or_default();
         let carrier = context.filter(|_| !records.is_empty());
         let applied = self.replica().propose_audited(records, &caller.principal, command).await;
+        let has_changed = applied.as_ref().is_ok_and(|applied| !applied.events.is_empty());
         let outcome = match applied {
             Ok(applied) => applied.outcome.map_err(OperationError::from),
             Err(error) => Err(error.into()),
@@ -300,7 +301,7 @@ impl MasterContext {
             context.set_recorded(outcome.is_ok());
         }
         if outcome.is_ok() {
-            precondition::clear();
+            precondition::settle(has_changed);
         }
         outcome
     }

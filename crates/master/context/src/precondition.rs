@@ -65,9 +65,11 @@ pub(crate) fn attach(command: Command) -> Command {
     }
 }
 
-/// Exempts the operation's further commands, whose resource the accepted one has changed.
-pub(crate) fn clear() {
-    let _ = CURRENT.try_with(|scope| scope.pending.take());
+/// Exempts the operation's further commands after one has been accepted, unless that left the version as it was.
+pub(crate) fn settle(has_changed: bool) {
+    let is_settled =
+        |pending: &mut Precondition| has_changed || matches!(pending, Precondition::UnusedToken { .. });
+    let _ = CURRENT.try_with(|scope| scope.pending.borrow_mut().take_if(is_settled));
 }
 
 impl MasterContext {

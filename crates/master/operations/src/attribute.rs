@@ -77,7 +77,15 @@ impl Operations {
         if !set.is_empty() {
             authorized.put_attributes(caller, cluster, &set).await?;
         }
-        authorized.get_instance(cluster, instance, Consistency::Stale).await
+
+        // Without a change, no log entry has checked the version.
+        let is_empty = removed.is_empty() && set.is_empty();
+        let consistency = if is_empty { Consistency::Linearizable } else { Consistency::Stale };
+        let view = authorized.get_instance(cluster, instance, consistency).await?;
+        if is_empty {
+            crate::precondition::require_version(view.instance.version)?;
+        }
+        Ok(view)
     }
 
     /// Atomically sets up to 10 custom attributes.

@@ -55,6 +55,12 @@ impl Operations {
             if matches!(event, Event::ResourceChanged(_)) {
                 return vec![permission(ACTION, None), Permission::new("barque:InspectResources")];
             }
+            if let Event::InstanceDeregistered(id) = event {
+                return self.replica().with_state(|state| {
+                    let instance = state.deregistered_instance(*id).or_else(|| state.instance(*id));
+                    event_permissions(ACTION, instance.map(|instance| &instance.cluster), &[])
+                });
+            }
             event_permissions(ACTION, event.cluster().or(value.cluster()), &[])
         };
         let watchable = self.decide(&changes, watchable).await?;

@@ -35,12 +35,15 @@ class Masters:
             raise ValueError("no address was given")
         self._tls = tls
         self._channel = None
+        self._is_closed = False
         self._lock = threading.Lock()
 
     def select(self, accepts_any):
         """Returns the current channel, or connects to a master that has a leader. If none has and `accepts_any` is
         set, any reachable master will do, because it can serve stale reads."""
         with self._lock:
+            if self._is_closed:
+                raise ValueError("the client is closed")
             if self._channel is None:
                 self._channel = self._connect(accepts_any)
             return self._channel
@@ -54,6 +57,7 @@ class Masters:
 
     def close(self):
         with self._lock:
+            self._is_closed = True
             if self._channel is not None:
                 self._channel.close()
             self._channel = None

@@ -28,7 +28,7 @@ class Mirror:
 
     Attributes:
         instances: The registered container instances, by ID.
-        services: The ACTIVE and DRAINING services, by name.
+        services: The ACTIVE services, by name.
         tasks: The tasks, including those that have recently stopped, by ID.
     """
 
@@ -54,6 +54,11 @@ class Mirror:
         mirror can still be used.
         """
         _, index = self._client.call_with_index(self._request(next(iter(self._kinds.values())), page_size=1))
+
+        # Only the restore of a backup takes the log back.
+        if self._index is not None and self._index > index:
+            self._index = None
+            self._watch = None
         while self._index is None or self._index < index:
             self._advance()
 
@@ -88,7 +93,7 @@ class Mirror:
         kind = self._kinds[change.resource_kind]
         resources = getattr(self, kind.items)
         key = change.id.rpartition("/")[2]
-        if change.HasField(kind.field) and change.service.status != "INACTIVE":
+        if change.HasField(kind.field) and (kind.field != "service" or change.service.status == "ACTIVE"):
             resources[key] = getattr(change, kind.field)
         else:
             resources.pop(key, None)

@@ -191,6 +191,8 @@ async fn mirror_equals_the_lists_after_changes_a_failover_and_expiry() {
     let deregister =
         DeregisterInstanceRequest { instance: "machine-2".into(), force: true, ..Default::default() };
     world.instances().deregister_instance(deregister).await.unwrap();
+    let delete = DeleteServiceRequest { service: "web".into(), ..Default::default() };
+    world.services().delete_service(delete).await.unwrap();
     assert_equals_lists(mirror, world).await;
 
     // The history no longer has the first of these changes when the watch resumes.

@@ -178,3 +178,27 @@ async fn watchers_that_do_not_read_delay_no_other() {
     create(&world, "last").await;
     assert_eq!(collect_until(&mut watches[0], "ClusterCreated").await.0.len(), 61);
 }
+
+#[tokio::test]
+async fn watcher_of_one_cluster_learns_of_deregistered_instances() {
+    let world = World::start().await;
+    let caller = barque_operations::Caller { principal: "root".into() };
+    let policy = r#"{"Version": "2012-10-17", "Statement":
+        {"Effect": "Allow", "Action": "barque:Watch", "Resource": "arn:aws:ecs:*:*:cluster/default"}}"#;
+    world.operations.create_user(&caller, "ann", vec![]).await.unwrap();
+    world.operations.put_policy(&caller, "watch", policy).await.unwrap();
+    world.operations.change_user_policies(&caller, "ann", &["watch".into()], &[]).await.unwrap();
+
+    let listener = crate::access::TlsListener::open(&world).await;
+    let mut ann = watch_service_client::WatchServiceClient::new(listener.operator("ann").await);
+    let request = WatchRequest { cluster: "default".into(), ..Default::default() };
+    let mut changes = ann.watch(request).await.unwrap().into_inner();
+
+    let deregister = DeregisterInstanceRequest { instance: "machine-1".into(), ..Default::default() };
+    world.instances().deregister_instance(deregister).await.unwrap();
+    world.operations.delete_cluster(&caller, "default").await.unwrap();
+    assert_eq!(
+        collect_until(&mut changes, "ClusterDeleted").await.0,
+        ["InstanceDeregistered", "ClusterDeleted"]
+    );
+}
