@@ -71,6 +71,21 @@ def check_access_keys():
         assert error.code == grpc.StatusCode.PERMISSION_DENIED, error
 
 
+def check_power_user():
+    """AWS's policy allows every action outside IAM, but a new master or binary would have all of IAM's keys."""
+    root.call(api.CreateUserRequest(name="power"))
+    key = root.call(api.CreateAccessKeyRequest(user="power"))
+    attachment = {"UserName": "power", "PolicyArn": "arn:aws:iam::aws:policy/PowerUserAccess"}
+    root.call(api.InvokeRequest(action="iam:AttachUserPolicy", input_json=json.dumps(attachment)))
+
+    credentials = botocore.credentials.Credentials(key.access_key_id, key.secret_access_key)
+    power = barque.Client([sys.argv[1]], ca=CA.read_bytes(), credentials=credentials)
+    power.call(api.GetStatusRequest())
+    for request in (api.AddLearnerRequest(), api.RevokeIdentityRequest(identity="operator/ann"), api.SetNetworkEncryptionRequest()):
+        assert failure(power, request).code == grpc.StatusCode.PERMISSION_DENIED, request.DESCRIPTOR.name
+    root.call(api.RevokeIdentityRequest(identity="operator/ann"))
+
+
 def check_tokens_of_the_aws_cli():
     def call(audience):
         command = [sys.executable, "-m", "awscli", "eks", "get-token", "--cluster-name", audience]
@@ -116,5 +131,6 @@ def check_volumes_and_backups():
 
 
 check_access_keys()
+check_power_user()
 check_tokens_of_the_aws_cli()
 check_volumes_and_backups()

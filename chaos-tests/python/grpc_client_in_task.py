@@ -8,6 +8,9 @@ import barque
 import grpc
 from barque import api
 
+# It would override the context of a CLI in the container.
+assert "BARQUE_ENDPOINT" not in os.environ
+
 client = barque.Client.from_env()
 mirror = barque.Mirror(client, "default", ["task"])
 for _ in range(2):
@@ -21,7 +24,7 @@ except barque.Error as error:
     assert error.code == grpc.StatusCode.PERMISSION_DENIED and "assumed-role/client" in str(error), error
 
 # No call may reach a master as the agent's own, with or without a token.
-address = os.environ["BARQUE_ENDPOINT"].removeprefix("http://")
+address = os.environ["BARQUE_AGENT_ENDPOINT"].removeprefix("http://")
 channel = grpc.insecure_channel(address if ":" in address else f"{address}:80")
 for path, metadata in [
     ("/barque.control.v1.TaskService/ListTasks", ()),

@@ -77,7 +77,8 @@ impl Config {
         }
     }
 
-    /// Reads the addresses from `BARQUE_ENDPOINT`, and uses the first of these credentials that is set:
+    /// Reads the addresses from `BARQUE_ENDPOINT`, or in a task from `BARQUE_AGENT_ENDPOINT`, and uses the first of these
+    /// credentials that is set:
     ///
     /// 1. the operator certificate in the file `BARQUE_IDENTITY`;
     /// 2. the access key in `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`;
@@ -88,9 +89,10 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// Returns an error if `BARQUE_ENDPOINT` is not set or a file cannot be read.
+    /// Returns an error if no address is set or a file cannot be read.
     pub fn from_env() -> Result<Self, Error> {
-        let addresses = variable("BARQUE_ENDPOINT").ok_or(Error::NoEndpoint)?;
+        let addresses = variable("BARQUE_ENDPOINT").or_else(|| variable("BARQUE_AGENT_ENDPOINT"));
+        let addresses = addresses.ok_or(Error::NoEndpoint)?;
         let mut config = Self::new(addresses.split(',').map(str::trim));
         if let Some(path) = variable("BARQUE_IDENTITY") {
             return Ok(config.with_identity(read(path)?));

@@ -5,6 +5,7 @@
 
 pub(crate) mod elements;
 
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use barque_identity::{Caller, CallerLimiter, CallerPermit, Peer, Role};
@@ -63,8 +64,11 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for Intake<S> {
         self.inner.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<Body>) -> S::Future {
+    fn call(&mut self, mut request: Request<Body>) -> S::Future {
         let Some(sender) = Sender::of(&request) else { return self.inner.call(request) };
+        if let Sender::Bearer(signer) = &sender {
+            request.extensions_mut().insert(signer.clone());
+        }
 
         let descriptor = method(request.uri().path()).map(|method| method.descriptor.input());
         let pool = self.pool.clone();
@@ -78,12 +82,15 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for Intake<S> {
     }
 }
 
+/// The request extension in which the guard names the signer of a token, before it reads the body.
+#[derive(Clone, Default)]
+pub(crate) struct SignerCell(pub(crate) Arc<OnceLock<String>>);
+
 /// The party that is charged for a call.
 enum Sender {
     Certified(String),
-    /// The address of a call with a token, whose body is read only once the token has been verified. An agent that
-    /// relays the calls of tasks thus keeps its own share.
-    Bearer(String),
+    /// The signer of a token, so that an agent and each role of its tasks keep their own shares.
+    Bearer(SignerCell),
     Anonymous(String),
 }
 
@@ -95,7 +102,9 @@ impl Sender {
         match &peer.caller {
             _ if request.uri().path().starts_with(barque_identity::authorization::AWS_PATH) => None,
             Caller::Unchecked => None,
-            _ if barque_identity::authorization::has_token(request) => Some(Self::Bearer(address())),
+            _ if barque_identity::authorization::has_token(request) => {
+                Some(Self::Bearer(SignerCell::default()))
+            }
             Caller::Authenticated(identity) if identity.role() == Role::Master => None,
             Caller::Authenticated(identity) => Some(Self::Certified(identity.to_string())),
             Caller::Anonymous | Caller::Expired(_) | Caller::Revoked(_) => Some(Self::Anonymous(address())),
@@ -142,7 +151,12 @@ impl Reader {
     }
 
     fn acquire(&self, length: usize) -> Result<CallerPermit, Status> {
-        let (Sender::Certified(name) | Sender::Bearer(name) | Sender::Anonymous(name)) = &self.sender;
+        let name = match &self.sender {
+            Sender::Certified(name) | Sender::Anonymous(name) => name,
+            Sender::Bearer(SignerCell(signer)) => {
+                signer.get().ok_or_else(|| Status::unauthenticated("the token has not been verified"))?
+            }
+        };
         self.pool.acquire(name, length).ok_or_else(exhausted)
     }
 

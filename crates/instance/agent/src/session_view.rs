@@ -25,17 +25,30 @@ pub(crate) struct Connections {
     pub(crate) calls: Channel,
     pulls: Arc<(MasterConnector, OnceLock<Channel>)>,
     logs: Arc<OnceLock<Channel>>,
+    grpc_calls: Arc<OnceLock<Channel>>,
 }
 
 impl Connections {
     pub(crate) fn new(session: Channel, calls: Channel, master: MasterConnector) -> Self {
-        Self { session, calls, pulls: Arc::new((master, OnceLock::new())), logs: Arc::default() }
+        Self {
+            session,
+            calls,
+            pulls: Arc::new((master, OnceLock::new())),
+            logs: Arc::default(),
+            grpc_calls: Arc::default(),
+        }
     }
 
     /// Returns the connection for log events, a flood of which must not delay heartbeats.
     pub(crate) fn logs(&self) -> Channel {
         let (master, _) = &*self.pulls;
         self.logs.get_or_init(|| master.security.connect_lazy(&master.endpoint)).clone()
+    }
+
+    /// Returns the connection for the gRPC calls of containers, whose watches must not take the streams of `calls`.
+    pub(crate) fn grpc_calls(&self) -> Channel {
+        let (master, _) = &*self.pulls;
+        self.grpc_calls.get_or_init(|| crate::endpoint::connect_for_calls(master)).clone()
     }
 
     /// Returns the connection for image pulls, whose large transfers must not delay heartbeats.

@@ -48,12 +48,12 @@ class Client:
 
     @classmethod
     def from_env(cls, **options):
-        """Reads the addresses from BARQUE_ENDPOINT, and uses the operator certificate in the file BARQUE_IDENTITY.
+        """Reads the addresses from BARQUE_ENDPOINT, or in a task from BARQUE_AGENT_ENDPOINT.
 
-        Without one, it uses the credentials and the region that boto3 would, such as those of a task's role, and the
-        file AWS_CA_BUNDLE verifies masters with TLS.
+        The client uses the operator certificate in the file BARQUE_IDENTITY. Without one, it uses the credentials and
+        the region that boto3 would, such as those of a task's role, and the file AWS_CA_BUNDLE verifies masters with TLS.
         """
-        endpoint = os.environ.get("BARQUE_ENDPOINT")
+        endpoint = os.environ.get("BARQUE_ENDPOINT") or os.environ.get("BARQUE_AGENT_ENDPOINT")
         if not endpoint:
             raise ValueError("BARQUE_ENDPOINT is not set: set it to the masters' URLs, or give the task a role")
         addresses = [address.strip() for address in endpoint.split(",")]

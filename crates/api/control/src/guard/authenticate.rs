@@ -4,8 +4,8 @@ use std::time::UNIX_EPOCH;
 
 use barque_identity::{Caller, Peer, Role};
 use barque_model::Timestamp;
-use barque_operations::ErrorKind;
 use barque_operations::access::{Principal, Requester};
+use barque_operations::{ErrorKind, OperationError};
 use http::header::{AUTHORIZATION, HeaderValue};
 use http::request::Parts;
 use tonic::Status;
@@ -13,10 +13,18 @@ use tonic::Status;
 use super::InProcess;
 use crate::access::mutating_action;
 use crate::call::Api;
+use crate::intake::SignerCell;
 
 /// The cluster name for which tokens are signed. No EKS cluster can have it, so a token is useless to an API server,
 /// and the tokens that an API server has seen are useless here.
 const AUDIENCE: &str = "barque.grpc";
+
+/// The services and RPCs whose changes only an administrator can make with a token.
+const ADMINISTRATOR_PATHS: [&str; 3] = [
+    "/barque.control.v1.IdentityService/",
+    "/barque.control.v1.MasterService/",
+    "/barque.control.v1.NetworkService/SetNetworkEncryption",
+];
 
 /// Returns the caller. A connection without peer information is rejected.
 pub(super) async fn requester(api: &Api, request: &Parts) -> Result<Requester, Status> {
@@ -32,11 +40,17 @@ pub(super) async fn requester(api: &Api, request: &Parts) -> Result<Requester, S
         return Ok(Requester { principal: principal_of(peer)?, access_key_id: None, source, is_tls });
     };
 
-    let signer = verify(api, header).await.inspect_err(|status| {
+    let signer =
+        verify(api, header).await.and_then(|signer| require_administrator(api, request.uri.path(), signer));
+    let signer = signer.inspect_err(|status| {
         if let Some(action) = mutating_action(request.uri.path()) {
             api.operations.audit_non_principal_call("", source, action, &format!("{:?}", status.code()));
         }
     })?;
+
+    if let Some(SignerCell(payer)) = request.extensions.get() {
+        payer.get_or_init(|| signer.principal.payer());
+    }
     Ok(Requester { source, is_tls, ..signer })
 }
 
@@ -67,6 +81,21 @@ async fn verify(api: &Api, header: &HeaderValue) -> Result<Requester, Status> {
             Status::unavailable(message)
         }
     })
+}
+
+/// Keeps the installation's own trust from policies that were written for AWS. `PowerUserAccess` allows every action
+/// outside IAM, which would include replacing a master's binary.
+fn require_administrator(api: &Api, path: &str, signer: Requester) -> Result<Requester, Status> {
+    let action =
+        mutating_action(path).filter(|_| ADMINISTRATOR_PATHS.iter().any(|prefix| path.starts_with(prefix)));
+    match action {
+        Some(action) if !api.operations.is_administrator(&signer.principal) => {
+            let message =
+                format!("{action} requires an operator certificate, or the token of an administrator.");
+            Err(crate::error::status(OperationError::new(ErrorKind::AccessDenied, message)))
+        }
+        _ => Ok(signer),
+    }
 }
 
 fn unauthenticated() -> Status {

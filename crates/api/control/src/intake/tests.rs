@@ -87,3 +87,29 @@ async fn message_of_empty_elements_is_not_decoded() {
         }
     }
 }
+
+#[tokio::test]
+async fn roles_behind_one_agent_have_their_own_shares() {
+    let layer = IntakeLayer::default();
+    let start = async |role: &str, length| {
+        let frames = stream::iter([Ok::<_, Status>(Frame::data(Bytes::from(prefix(length))))]);
+        let peer = Peer { address: None, caller: agent(1), issued_at: None, expires_at: None };
+        let request =
+            Request::post("/barque.control.v1.TaskService/RunTask").header("authorization", "Bearer token");
+        let request = request
+            .extension(peer)
+            .body(Body::new(StreamBody::new(frames.chain(stream::pending()))))
+            .unwrap();
+
+        let guard = tower::service_fn(async |request: Request<Body>| {
+            request.extensions().get::<SignerCell>().unwrap().0.get_or_init(|| role.to_owned());
+            Ok::<_, Infallible>(request.into_body())
+        });
+        layer.layer(guard).oneshot(request).await.unwrap()
+    };
+
+    let mut stalled = start("role/a", SENDER_BYTES_MAX).await;
+    assert_eq!(poll(&mut stalled), None);
+    assert_eq!(poll(&mut start("role/a", 1).await), Some(Err(Code::ResourceExhausted)));
+    assert_eq!(poll(&mut start("role/b", 1).await), None);
+}

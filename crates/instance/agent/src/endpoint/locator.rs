@@ -143,7 +143,8 @@ impl EndpointLocator {
 
         // A task without credentials of the masters may have its own for AWS.
         let services = SERVICES.split_whitespace().map(|service| format!("AWS_ENDPOINT_URL_{service}"));
-        for name in services.chain(["BARQUE_ENDPOINT".to_owned()]).filter(|_| issuer == Some(Issuer::Masters))
+        for name in
+            services.chain(["BARQUE_AGENT_ENDPOINT".to_owned()]).filter(|_| issuer == Some(Issuer::Masters))
         {
             environment.entry(name).or_insert_with(|| url.clone());
         }

@@ -85,7 +85,7 @@ async fn call_grpc(listener: &ActiveListener, request: Request) -> Result<Respon
 
     let master = listener.endpoint.master.borrow().clone();
     let master = master.ok_or_else(|| unsent("the agent is not connected to a master"))?;
-    let response = master.calls.oneshot(request.map(tonic::body::Body::new)).await;
+    let response = master.grpc_calls().oneshot(request.map(tonic::body::Body::new)).await;
     let response = response.map_err(|error| Status::unavailable(RelayError::from(error).to_string()))?;
 
     // A status without messages must end the stream with its headers.
