@@ -81,7 +81,8 @@ def check_power_user():
     credentials = botocore.credentials.Credentials(key.access_key_id, key.secret_access_key)
     power = barque.Client([sys.argv[1]], ca=CA.read_bytes(), credentials=credentials)
     power.call(api.GetStatusRequest())
-    for request in (api.AddLearnerRequest(), api.RevokeIdentityRequest(identity="operator/ann"), api.SetNetworkEncryptionRequest()):
+    revocation = api.RevokeIdentityRequest(identity="operator/ann")
+    for request in (api.AddLearnerRequest(), revocation, api.SetNetworkEncryptionRequest(), api.DiscardResourceRequest()):
         assert failure(power, request).code == grpc.StatusCode.PERMISSION_DENIED, request.DESCRIPTOR.name
     root.call(api.RevokeIdentityRequest(identity="operator/ann"))
 

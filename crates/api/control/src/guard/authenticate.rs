@@ -20,10 +20,12 @@ use crate::intake::SignerCell;
 const AUDIENCE: &str = "barque.grpc";
 
 /// The services and RPCs whose changes only an administrator can make with a token.
-const ADMINISTRATOR_PATHS: [&str; 3] = [
+const ADMINISTRATOR_PATHS: [&str; 5] = [
     "/barque.control.v1.IdentityService/",
+    "/barque.control.v1.MachineService/UpdateAgent",
     "/barque.control.v1.MasterService/",
     "/barque.control.v1.NetworkService/SetNetworkEncryption",
+    "/barque.control.v1.ResourceService/DiscardResource",
 ];
 
 /// Returns the caller. A connection without peer information is rejected.
