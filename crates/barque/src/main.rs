@@ -20,6 +20,7 @@ mod trust_store;
 use barque_daemon::authority::{self, Authority};
 use barque_daemon::{agent, proxy, server, unlock};
 use barque_doctor::support_bundle;
+use barque_host::fault::stress;
 use barque_install::{recover, restore, settings};
 use options::{Command, Options};
 use std::process::ExitCode;
@@ -31,9 +32,12 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     // Must come first, because the shim has to be single-threaded.
     let mut arguments = std::env::args_os();
-    if arguments.nth(1).is_some_and(|argument| argument == "oci-shim") {
-        return barque_runtime_oci::shim_main(arguments);
+    match arguments.nth(1).as_ref().and_then(|argument| argument.to_str()) {
+        Some("oci-shim") => return barque_runtime_oci::shim_main(arguments),
+        Some(stress::COMMAND) => return stress::main(arguments),
+        _ => {}
     }
+
     let options = Options::from_command_line();
     if matches!(options.command, Command::Server(_) | Command::Agent(_) | Command::Restore(_))
         && let Err(error) = trust_store::ensure()

@@ -1,5 +1,5 @@
 //! Linux host facilities that the `oci` and `docker` runtimes share: cgroups, network namespaces, task
-//! networks, firewall rules, metadata listeners, host ports and bind mounts.
+//! networks, firewall rules, metadata listeners, host ports, bind mounts and injected faults.
 //!
 //! **Invariants**
 //! - Work in another network namespace runs on a dedicated thread that exits afterwards, so no other thread
@@ -12,6 +12,7 @@
 
 pub mod cgroup;
 mod error;
+pub mod fault;
 pub mod host_ports;
 pub mod metadata_listener;
 pub mod netns;

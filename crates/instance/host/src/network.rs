@@ -22,6 +22,7 @@ mod aliases;
 mod bridge;
 mod config;
 mod exposure;
+pub(crate) mod fault;
 mod filter;
 mod firewall;
 mod host_access;

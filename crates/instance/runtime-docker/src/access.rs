@@ -25,6 +25,8 @@ use super::engine::Engine;
 use super::failure::{failure, status, with_timeout};
 use super::{exec, observe};
 
+const NOT_LOCAL: &str = "the container has exited, or its Docker Engine runs on another host";
+
 /// Timeout for an upload. The Docker Engine responds only at the end, and the sender monitors progress
 /// itself.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -138,8 +140,7 @@ pub(super) async fn connect(engine: &Engine, id: &ContainerId, port: u16) -> io:
         network => {
             let network = network?;
             if !exec::belongs_to(pid, container.id.as_deref().unwrap_or_default()).await {
-                let message = "the container has exited, or its Docker Engine runs on another host";
-                return Err(io::Error::other(message));
+                return Err(io::Error::other(NOT_LOCAL));
             }
             if is_current_netns(&network)? {
                 port::connect(port).await
@@ -148,6 +149,15 @@ pub(super) async fn connect(engine: &Engine, id: &ContainerId, port: u16) -> io:
             }
         }
     }
+}
+
+/// Returns the ID of a running container's init process.
+pub(super) async fn process_id(engine: &Engine, id: &ContainerId) -> io::Result<u32> {
+    let container = engine.inspect(id).await.map_err(|error| io::Error::other(error.message))?;
+    let pid = observe::started(&container).pid;
+
+    let is_local = exec::belongs_to(pid, container.id.as_deref().unwrap_or_default()).await;
+    is_local.then_some(pid).ok_or_else(|| io::Error::other(NOT_LOCAL))
 }
 
 /// Returns the container's own IP address, if it has one.

@@ -556,6 +556,10 @@ impl Runtime for DockerRuntime {
         access::write(&self.engine, id, directory, archive).await
     }
 
+    async fn process_id(&self, id: &ContainerId) -> io::Result<u32> {
+        access::process_id(&self.engine, id).await
+    }
+
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
         Ok(Box::new(access::connect(&self.engine, id, port).await?))
     }

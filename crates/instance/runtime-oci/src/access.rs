@@ -116,7 +116,7 @@ fn open(directory: &str) -> io::Result<OwnedFd> {
 }
 
 /// Returns the init process of a running container.
-fn init_process(host: &Host, id: &ContainerId) -> Result<ProcessIdentity, NotRunning> {
+pub(super) fn init_process(host: &Host, id: &ContainerId) -> Result<ProcessIdentity, NotRunning> {
     let dir = host.container_dir(id);
     let is_started = host.container_record(id).is_some() && dir.started().exists();
     let init = layout::read_json::<ProcessIdentity>(&dir.init()).filter(|_| is_started);

@@ -676,6 +676,10 @@ impl Runtime for OciRuntime {
         access::write(&self.host, id, directory, archive).await
     }
 
+    async fn process_id(&self, id: &ContainerId) -> io::Result<u32> {
+        Ok(access::init_process(&self.host, id).map_err(io::Error::other)?.pid)
+    }
+
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream> {
         Ok(Box::new(access::connect(&self.host, id, port).await?))
     }

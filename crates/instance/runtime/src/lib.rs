@@ -258,6 +258,11 @@ pub trait Runtime: Send + Sync + 'static {
         archive: Archive,
     ) -> Result<(), FilesError>;
 
+    /// Returns the ID of a running container's init process, as this process sees it.
+    async fn process_id(&self, _id: &ContainerId) -> io::Result<u32> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Connects to a TCP port in the network namespace of a running container, including unpublished and
     /// loopback ports. Fails with [`io::ErrorKind::ConnectionRefused`] if no process listens on the port.
     async fn connect(&self, id: &ContainerId, port: u16) -> io::Result<PortStream>;

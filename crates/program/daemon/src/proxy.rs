@@ -125,7 +125,8 @@ pub(crate) async fn stop(config: &AgentFile) {
 
 /// Returns whether the proxy of an agent responds and serves a load balancer. The agent itself need not be running.
 pub async fn is_serving(config: &AgentFile) -> bool {
-    barque_proxy::is_serving(&directory(config)).await
+    // During a drill, floating addresses must leave the host as they would if it were lost.
+    !barque_host::fault::is_host_cut_off() && barque_proxy::is_serving(&directory(config)).await
 }
 
 /// Starts this binary as a proxy.

@@ -10,7 +10,8 @@ mod transaction;
 
 pub(crate) use ruleset::{TaskEndpoint, Vpc};
 pub(crate) use transaction::{
-    Position, Transaction, UdpFlow, delete_udp_flows, has_chain, mentions, remove_rules, remove_tables,
+    FaultTable, Position, Transaction, UdpFlow, delete_udp_flows, fault_tables, has_chain, mentions,
+    remove_rules, remove_tables,
 };
 
 use std::collections::BTreeMap;

@@ -12,6 +12,7 @@
 //! rules cannot inspect them.
 
 mod conntrack;
+mod fault;
 mod forwarding;
 mod inspect;
 mod link_local;
@@ -23,6 +24,7 @@ mod removal;
 mod routes;
 
 pub(crate) use conntrack::{UdpFlow, delete_udp_flows};
+pub(crate) use fault::{FaultTable, fault_tables};
 pub(crate) use inspect::{has_chain, mentions};
 pub(crate) use outbound::Position;
 pub(crate) use removal::{remove_rules, remove_tables};

@@ -79,7 +79,7 @@ pub(crate) fn mentions(table: &str, chain: &str, name: &str) -> io::Result<bool>
 }
 
 /// Returns each element's key, followed by its value if it has one.
-fn elements(message: &[u8]) -> Vec<Vec<u8>> {
+pub(super) fn elements(message: &[u8]) -> Vec<Vec<u8>> {
     let list = find_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap_or_default();
     let mut position = 0;
     std::iter::from_fn(|| chop_header(list, &mut position))
