@@ -65,7 +65,7 @@ impl Drop for RunningDrill {
 
 /// Starts a drill without the checks of the CLI.
 async fn start_directly(api: &Api, kind: Kind, target: &str) -> Result<Streaming<RunDrillResponse>, Status> {
-    let drill = Drill { kind: kind.into(), target: target.into(), cluster: String::new(), duration_s: 60 };
+    let drill = Drill { kind: kind.into(), target: target.into(), duration_s: 60, ..Drill::default() };
     let started =
         DrillServiceClient::new(api.channel()).run_drill(RunDrillRequest { drill: Some(drill) }).await;
     started.map(tonic::Response::into_inner)
@@ -169,6 +169,46 @@ async fn agent_and_zone_loss_report_restarted_tasks() {
     drill.signal(Signal::SIGINT);
     let report = drill.report(installation).await;
     assert_eq!([&report["masters"], &report["instances"]], [&json!(["master-2"]), &json!(["agent-2"])]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drill_on_tasks_requires_permissions_on_them() {
+    let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Sim).with_tls() };
+    let installation = &Installation::start(options).await;
+    let run = |arguments: &str| command_line::text(installation, &Vec::from_iter(arguments.split(' ')));
+    let write = |name: &str, content: String| {
+        let path = installation.scratch_dir().join(name);
+        fs::write(&path, content).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+        path.display().to_string()
+    };
+
+    let definition =
+        json!({"family": "web", "containerDefinitions": [{"name": "web", "image": "web", "memory": 16}]});
+    run(&format!("taskdef register {}", write("web.json", definition.to_string())));
+    run("service create web --taskdef web --healthy-after 0 --wait");
+
+    let statement =
+        json!({"Effect": "Allow", "Action": ["barque:RunDrill", "ecs:Describe*"], "Resource": "*"});
+    let policy = write("policy.json", json!({"Version": "2012-10-17", "Statement": statement}).to_string());
+    run("user create ann");
+    run(&format!("policy put drills {policy}"));
+    run("policy attach ann drills");
+
+    let authority = installation.data_dir().join("authority.pem");
+    let mut issue = Command::new(chaos_tests::binary::path());
+    let issued = issue.args(["authority", "operator", "ann", "--authority"]).arg(authority).output().unwrap();
+    let identity = write("ann.pem", String::from_utf8(issued.stdout).unwrap());
+
+    for (drill, expected) in [
+        ("stop-task web", "ecs:StopTask"),
+        ("kill-process web --process web", "ecs:StopTask"),
+        ("cpu-stress web", "does not run real containers"),
+    ] {
+        let arguments = format!("drill {drill} --dry-run --identity {identity}");
+        let error = command_line::failure(installation, &Vec::from_iter(arguments.split(' ')));
+        assert!(error.contains(expected), "{drill}: {error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

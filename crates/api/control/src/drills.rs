@@ -1,3 +1,4 @@
+use barque_model::capability::FAULT_INJECTION;
 use barque_operations::drill::{self as operation, DrillKind};
 use barque_proto::control::v1::drill::Kind;
 use barque_proto::control::v1::drill_service_server::DrillService;
@@ -72,12 +73,17 @@ fn parse(drill: &Drill) -> Result<operation::Drill, Status> {
         Kind::ZoneLoss => DrillKind::ZoneLoss,
         Kind::AgentLoss => DrillKind::AgentLoss,
         Kind::Partition => DrillKind::Partition,
+        Kind::StopTasks => DrillKind::StopTasks,
+        Kind::TaskFault => DrillKind::TaskFault,
     };
     Ok(operation::Drill {
         kind,
         target: non_empty(&drill.target).map(str::to_owned),
         cluster: non_empty(&drill.cluster).map(str::to_owned),
         duration: Duration::from_secs(drill.duration_s.into()),
+        task_fault: drill.task_fault.clone(),
+        task_count: drill.task_count as usize,
+        tasks: drill.tasks.clone(),
     })
 }
 
@@ -87,10 +93,14 @@ fn view(drill: Drill, plan: operation::DrillPlan) -> DrillPlan {
         name: view.instance.name.clone(),
         cluster: view.instance.cluster.to_string(),
         running_tasks: view.running_task_count,
+        reaches_tasks: view.instance.attributes.iter().any(|attribute| attribute.name == FAULT_INJECTION),
     });
+    let tasks = plan.tasks.iter().map(|task| task.id.to_string()).collect();
+
     DrillPlan {
         instances: instances.collect(),
-        drill: Some(Drill { target: plan.target, ..drill }),
+        drill: Some(Drill { target: plan.target, tasks, ..drill }),
+        without_redundancy: plan.without_redundancy,
         masters: plan.masters.into_values().collect(),
         voters: u32::try_from(plan.voters).unwrap_or(u32::MAX),
         remaining_voters: u32::try_from(plan.remaining_voters).unwrap_or(u32::MAX),

@@ -1,20 +1,23 @@
 //! The request and the handle of a failover drill.
 
-use barque_model::InstanceId;
-use std::collections::BTreeSet;
+use barque_model::{InstanceId, TaskId};
+use barque_proto::types::v1::TaskFault;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::oneshot;
 
 /// The fault that a drill injects.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct DrillFault {
     /// Raft node IDs of the affected masters.
     pub masters: BTreeSet<u64>,
     /// Whether the affected masters stay reachable for clients and agents.
     pub is_partition: bool,
-    /// The affected instances.
-    pub instances: Vec<InstanceId>,
+    /// The affected instances, each with the tasks that suffer `task_fault`.
+    pub instances: BTreeMap<InstanceId, Vec<TaskId>>,
+    /// The fault of the tasks. Without one, the instances are cut off.
+    pub task_fault: Option<TaskFault>,
     /// Duration of the fault.
     pub duration: Duration,
 }

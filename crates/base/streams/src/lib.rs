@@ -11,6 +11,8 @@
 //! **Not here**: routing to agents (`barque-dispatcher`), authorization of streams (`barque-context`),
 //! frame contents (`proto/barque/agent/v1`).
 
+pub mod task_fault;
+
 mod drill;
 mod upload;
 

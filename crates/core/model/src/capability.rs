@@ -36,6 +36,8 @@ pub const VPCS: &str = "barque.capability.vpcs";
 
 /// The host can serve the Service Connect aliases of its tasks.
 pub const SERVICE_CONNECT: &str = "ecs.capability.service-connect-v1";
+/// Faults inside tasks, for drills, experiments and tasks with `enableFaultInjection`.
+pub const FAULT_INJECTION: &str = "ecs.capability.fault-injection";
 
 /// The agent mounts EFS file systems.
 pub const EFS: &str = "ecs.capability.efs";
@@ -63,7 +65,7 @@ const TASK_REQUIREMENTS: &[Requirement<TaskDefinitionSpec>] = &[
         spec.pid_mode == Some(PidMode::Task) || spec.ipc_mode == Some(IpcMode::Task)
     }),
     ("ecs.capability.aws-appmesh", |spec| spec.proxy_configuration.is_some()),
-    ("ecs.capability.fault-injection", |spec| spec.enable_fault_injection == Some(true)),
+    (FAULT_INJECTION, |spec| spec.enable_fault_injection == Some(true)),
     (EPHEMERAL_STORAGE, |spec| spec.ephemeral_storage_gib.is_some()),
     ("barque.capability.isolated-sandbox", |spec| {
         spec.trusted_execution.as_ref().is_some_and(|subject| subject.isolation_mode != IsolationMode::Shared)

@@ -298,6 +298,7 @@ impl Components {
         let endpoint = Endpoint {
             dns_sockets,
             functions: Arc::clone(&shared.functions),
+            faults: Arc::clone(&shared.faults),
             tags: config.tags.clone(),
             runtime: Arc::clone(&shared.runtime),
             views: shared.views.clone(),

@@ -19,6 +19,7 @@ mod caller;
 mod container;
 mod credentials;
 mod document;
+mod fault;
 mod listeners;
 mod locator;
 mod metadata_file;

@@ -33,6 +33,7 @@ use crate::checkpoint::{Checkpoint, StateLocation, TaskState};
 use crate::clock::{Clock, LastContact};
 use crate::config::{AgentConfig, AwsLogs};
 use crate::endpoint::{EndpointLocator, Issuer, MetadataFiles};
+use crate::fault::Faults;
 use crate::file_system::FileSystems;
 use crate::firelens::LogRouters;
 use crate::function::Functions;
@@ -118,6 +119,7 @@ pub(crate) struct Shared {
     pub(crate) log_client: LogClient,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
     pub(crate) functions: Arc<Functions>,
+    pub(crate) faults: Arc<Faults>,
     /// Support for log router containers, if available.
     pub(crate) log_routers: Option<LogRouters>,
     /// Log drivers that the agent implements because the runtime lacks them.
@@ -165,7 +167,9 @@ impl Shared {
         let is_own = |driver: &&str| policy.untrusted || is_agent_driver(driver, &capabilities);
         let agent_log_drivers: Vec<_> = DRIVERS.into_iter().filter(is_own).collect();
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let views = Views::default();
         Self {
+            faults: Arc::new(Faults::new(config, &runtime, &views)),
             wireguard_key: watch::Sender::new(runtime.wireguard_key()),
             proxy: config.proxy.clone(),
             runtime,
@@ -189,7 +193,7 @@ impl Shared {
             starts: Semaphore::new(config.starts_max.max(1)),
             reservations: watch::Sender::new(Reservations::new(crate::machine::resources(config))),
             scope: Arc::new(Mutex::new(scope)),
-            views: Views::default(),
+            views,
             locator,
             metadata_files,
             gpus: config.gpus.clone(),

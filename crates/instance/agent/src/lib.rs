@@ -49,6 +49,7 @@ mod endpoint;
 mod engine;
 mod environment_file;
 mod error;
+mod fault;
 mod file_system;
 mod firelens;
 mod function;

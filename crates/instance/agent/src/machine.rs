@@ -126,6 +126,9 @@ fn capabilities(config: &AgentConfig, runtime: &dyn Runtime) -> Vec<String> {
             tracing::warn!("Kubernetes nodes are allowed, but the runtime cannot run privileged containers");
         }
     }
+    if crate::fault::is_supported(config, runtime) {
+        capabilities.push(capability::FAULT_INJECTION.to_owned());
+    }
     // The masters remove this unless the grant includes the role.
     capabilities.push(barque_model::fargate::POOL_ATTRIBUTE.to_owned());
     if SecretFiles::detect().root().is_some() {

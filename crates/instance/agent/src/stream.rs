@@ -203,7 +203,10 @@ impl Streams {
                 pull::serve(&self.shared, request, input, caller).await
             }
             Some(StreamRequest::Fault(request)) => {
-                fault::serve(&self.isolation, request, input, caller).await
+                fault::serve(&self.shared.faults, &self.isolation, request, input, caller).await
+            }
+            Some(StreamRequest::TaskFault(request)) => {
+                fault::change(&self.shared.faults, request, caller).await
             }
             Some(StreamRequest::Function(request)) => {
                 function::serve(&self.shared, request, input, caller).await

@@ -32,6 +32,7 @@ pub mod resource_usage;
 pub mod role_session;
 pub mod routing_validator;
 pub mod settings;
+pub mod task_fault;
 pub mod task_role;
 pub mod user_store;
 pub mod volume;

@@ -119,7 +119,7 @@ impl Drill {
     /// Returns the control streams, and the time before which no fault expires. Agents are affected first,
     /// because their streams may run through an affected master.
     async fn inject(&self) -> Result<(Vec<Control>, Instant), DrillError> {
-        let preparing: Vec<_> = self.fault.instances.iter().map(|id| self.prepare_agent(*id)).collect();
+        let preparing: Vec<_> = self.fault.instances.keys().map(|id| self.prepare_agent(*id)).collect();
         let agents: Vec<(InstanceId, AgentStream)> =
             futures::stream::iter(preparing).buffer_unordered(PREPARE_CONCURRENCY).try_collect().await?;
         let deadline = Instant::now() + self.fault.duration;
@@ -129,7 +129,12 @@ impl Drill {
     }
 
     async fn prepare_agent(&self, id: InstanceId) -> Result<(InstanceId, AgentStream), DrillError> {
-        let request = FaultRequest { caller: self.caller.clone(), duration_ms: millis(self.fault.duration) };
+        let request = FaultRequest {
+            caller: self.caller.clone(),
+            duration_ms: millis(self.fault.duration),
+            task_fault: self.fault.task_fault.clone(),
+            tasks: self.fault.instances.get(&id).into_iter().flatten().map(ToString::to_string).collect(),
+        };
         let opened = self.dispatcher.open(id, StreamRequest::Fault(request)).await;
         let mut stream = opened.map_err(|_| agent_error(id, "it is not connected"))?;
         acknowledged(id, &mut stream).await?;
@@ -160,7 +165,9 @@ impl Drill {
     /// Waits until all faults have ended. If one ends before `deadline`, ends the others and returns why.
     async fn hold(&self, controls: Vec<Control>, deadline: Instant) -> Option<String> {
         let ending = async {
+            // Stopping tasks involves no process, but no other drill may start while they recover.
             if controls.is_empty() {
+                tokio::time::sleep_until(deadline).await;
                 return None;
             }
             let (name, _, others) = select_all(controls).await;

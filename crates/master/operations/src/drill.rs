@@ -1,15 +1,22 @@
 //! Failover drills: resolves what a drill affects, and starts it.
 
+mod tasks;
+
+use crate::authorization::Authorized;
 use crate::error::{ErrorKind, OperationError};
 use crate::instance::InstanceView;
 use crate::{Caller, Consistency, Operations};
 use barque_consensus::Status;
 use barque_context::access::{Permission, ResourceType};
+use barque_context::task_fault::expand_zones;
 use barque_identity::FAULT_DURATION_MAX;
 use barque_model::attribute::AVAILABILITY_ZONE;
-use barque_model::{ContainerInstance, InstanceStatus};
+use barque_model::{ContainerInstance, InstanceStatus, Task};
+use barque_proto::types::v1::TaskFault;
+use barque_state::State;
 use barque_streams::{DrillFault, RunningDrill};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The fault of a drill.
@@ -17,44 +24,56 @@ use std::time::Duration;
 pub enum DrillKind {
     /// The leader becomes unreachable.
     LeaderLoss,
-    /// All masters and agents of a zone become unreachable.
+    /// All masters and instances of a zone become unreachable.
     ZoneLoss,
-    /// An agent becomes unreachable.
+    /// An agent becomes unreachable, with its tasks and load balancer nodes.
     AgentLoss,
     /// A master is cut off from the other masters only.
     Partition,
+    /// Tasks are stopped.
+    StopTasks,
+    /// Tasks suffer [`Drill::task_fault`].
+    TaskFault,
 }
 
 /// The description of a drill.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Drill {
     /// The fault.
     pub kind: DrillKind,
-    /// A master, a zone or an instance. `None` selects the leader, its zone, or the busiest instance.
+    /// A master, a zone, an instance, a service or a task. `None` selects the leader, its zone, or the busiest
+    /// instance.
     pub target: Option<String>,
-    /// The cluster of the instance.
+    /// The cluster of the instance, the service or the task.
     pub cluster: Option<String>,
     /// Duration of the fault.
     pub duration: Duration,
+    /// The fault of [`DrillKind::TaskFault`].
+    pub task_fault: Option<TaskFault>,
+    /// How many tasks of a service are chosen at random; 0 for all.
+    pub task_count: usize,
+    /// The IDs of the tasks that an earlier plan has chosen.
+    pub tasks: Vec<String>,
 }
 
 /// What a drill affects.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DrillPlan {
     /// The resolved target.
     pub target: String,
     /// Names of the affected masters, by node ID.
     pub masters: BTreeMap<u64, String>,
-    /// The affected instances.
+    /// The instances that are cut off.
     pub instances: Vec<InstanceView>,
+    /// The tasks that are stopped or suffer the task fault.
+    pub tasks: Vec<Arc<Task>>,
+    /// What the drill affects that has no redundancy, one sentence each.
+    pub without_redundancy: Vec<String>,
     /// Number of voters.
     pub voters: usize,
     /// Number of healthy voters that the drill does not affect.
     pub remaining_voters: usize,
 }
-
-/// The name of a drill's target, the affected masters' names by node ID, and the affected instances.
-type Selection = (String, BTreeMap<u64, String>, Vec<InstanceView>);
 
 impl Operations {
     /// Resolves a drill's target and checks that the masters would keep a quorum.
@@ -64,7 +83,7 @@ impl Operations {
     /// Returns `InvalidParameterException` for an invalid duration or target, and `ClientException` if the
     /// drill would break quorum or another drill is in progress.
     pub async fn plan_drill(&self, drill: &Drill) -> Result<DrillPlan, OperationError> {
-        let authorized = self.authorize(Permission::new("barque:RunDrill")).await?;
+        let authorized = self.authorize_drill(Permission::new("barque:RunDrill"), drill).await?;
 
         if drill.duration.is_zero() || drill.duration > FAULT_DURATION_MAX {
             let max = FAULT_DURATION_MAX.as_secs();
@@ -72,20 +91,36 @@ impl Operations {
         }
         self.ready(Consistency::Linearizable).await?;
         let status = self.replica().consensus().status();
-        let (target, masters, instances) = match drill.kind {
+        if drill.task_fault.is_some() != (drill.kind == DrillKind::TaskFault) {
+            return Err(OperationError::invalid(
+                "A drill has a task fault only if its kind is KIND_TASK_FAULT.",
+            ));
+        }
+
+        let plan = match drill.kind {
             DrillKind::LeaderLoss | DrillKind::Partition => {
                 let (id, name) = select_master(&status, drill)?;
-                (name.clone(), BTreeMap::from([(id, name)]), Vec::new())
+                DrillPlan {
+                    target: name.clone(),
+                    masters: BTreeMap::from([(id, name)]),
+                    ..DrillPlan::default()
+                }
             }
             DrillKind::ZoneLoss => self.select_zone(&status, drill.target.as_deref())?,
             DrillKind::AgentLoss => {
                 let view = authorized.select_instance(drill).await?;
-                (view.instance.id.to_string(), BTreeMap::new(), vec![view])
+                DrillPlan {
+                    target: view.instance.id.to_string(),
+                    instances: vec![view],
+                    ..DrillPlan::default()
+                }
             }
+            DrillKind::StopTasks | DrillKind::TaskFault => self.select_tasks(drill)?,
         };
-        let plan = DrillPlan { target, masters, instances, voters: status.voters.len(), remaining_voters: 0 };
-        let remaining_voters = self.streams().check_drill(&fault(drill, &plan)).await?;
-        Ok(DrillPlan { remaining_voters, ..plan })
+
+        let remaining_voters = self.streams().check_drill(&self.drill_fault(drill, &plan)).await?;
+        let without_redundancy = self.replica().with_state(|state| tasks::without_redundancy(state, &plan));
+        Ok(DrillPlan { voters: status.voters.len(), remaining_voters, without_redundancy, ..plan })
     }
 
     /// Injects the fault of a drill and records an event.
@@ -100,7 +135,7 @@ impl Operations {
     ) -> Result<(DrillPlan, RunningDrill), OperationError> {
         let permission = Permission::new("barque:RunDrill")
             .affects(ResourceType::Named, [format!("{:?}", drill.kind)].iter().chain(&drill.target));
-        let authorized = self.authorize(permission).await?;
+        let authorized = self.authorize_drill(permission, drill).await?;
 
         let plan = authorized.plan_drill(drill).await?;
         let target = &plan.target;
@@ -110,17 +145,54 @@ impl Operations {
             DrillKind::ZoneLoss => format!("loss of zone {target}"),
             DrillKind::AgentLoss => format!("loss of the agent of instance {target}"),
             DrillKind::Partition => format!("partition of master {target}"),
+            DrillKind::StopTasks => format!("stop of {} tasks of {target}", plan.tasks.len()),
+            DrillKind::TaskFault => format!("fault in {} tasks of {target}", plan.tasks.len()),
         };
         // The event is recorded first, because the fault may stop writes until an election has completed.
         let name = self.replica().consensus().name().unwrap_or_default();
         let message = format!("master {name} is starting a drill of {seconds} s: {effect}");
         self.replica().record_master_event(&caller.principal, &name, &message).await;
-        let running = self.streams().start_drill(&caller.principal, fault(drill, &plan)).await?;
+        let running = self.streams().start_drill(&caller.principal, self.drill_fault(drill, &plan)).await?;
+
+        for task in plan.tasks.iter().filter(|_| drill.kind == DrillKind::StopTasks) {
+            let cluster = Some(task.cluster.as_str());
+            authorized.stop_task(caller, cluster, &task.id.to_string(), Some("Stopped by a drill")).await?;
+        }
+
         tracing::warn!(caller = caller.principal, seconds, effect, "started a drill");
         Ok((plan, running))
     }
 
-    fn select_zone(&self, status: &Status, zone: Option<&str>) -> Result<Selection, OperationError> {
+    async fn authorize_drill(
+        &self,
+        permission: Permission,
+        drill: &Drill,
+    ) -> Result<Authorized, OperationError> {
+        let required =
+            |state: &State| [permission].into_iter().chain(self.task_permission(state, drill)).collect();
+        self.authorize_all(Consistency::Linearizable, required).await
+    }
+
+    fn drill_fault(&self, drill: &Drill, plan: &DrillPlan) -> DrillFault {
+        let mut instances: BTreeMap<_, _> =
+            plan.instances.iter().map(|view| (view.instance.id, Vec::new())).collect();
+        for task in plan.tasks.iter().filter(|_| drill.kind == DrillKind::TaskFault) {
+            if let Some(instance) = task.instance {
+                instances.entry(instance).or_default().push(task.id);
+            }
+        }
+
+        let expand = |fault| self.replica().with_state(|state| expand_zones(state, fault));
+        DrillFault {
+            masters: plan.masters.keys().copied().collect(),
+            is_partition: drill.kind == DrillKind::Partition,
+            instances,
+            task_fault: drill.task_fault.clone().map(expand),
+            duration: drill.duration,
+        }
+    }
+
+    fn select_zone(&self, status: &Status, zone: Option<&str>) -> Result<DrillPlan, OperationError> {
         let leader = status.leader.and_then(|id| status.members.get(&id));
         let zone = zone.or(leader.map(|node| node.zone.as_str())).ok_or_else(no_leader)?;
         let members = status.members.iter().filter(|(_, node)| node.zone == zone);
@@ -134,7 +206,7 @@ impl Operations {
                 Vec::from_iter(zones).join(", ")
             )));
         }
-        Ok((zone.to_owned(), masters, instances))
+        Ok(DrillPlan { target: zone.to_owned(), masters, instances, ..DrillPlan::default() })
     }
 
     async fn select_instance(&self, drill: &Drill) -> Result<InstanceView, OperationError> {
@@ -176,15 +248,6 @@ fn select_master(status: &Status, drill: &Drill) -> Result<(u64, String), Operat
         return Err(OperationError::client(format!("Master {name} is not the leader. Try again.")));
     }
     Ok((id, name))
-}
-
-fn fault(drill: &Drill, plan: &DrillPlan) -> DrillFault {
-    DrillFault {
-        masters: plan.masters.keys().copied().collect(),
-        is_partition: drill.kind == DrillKind::Partition,
-        instances: plan.instances.iter().map(|view| view.instance.id).collect(),
-        duration: drill.duration,
-    }
 }
 
 fn no_leader() -> OperationError {

@@ -77,7 +77,7 @@ impl Drill {
         let Options { duration, timeout, yes, dry_run, common: CommonArgs { target: connection, output } } =
             options;
         let drill =
-            Request { kind: kind.into(), target: target.unwrap_or_default(), cluster, duration_s: duration };
+            Request { kind: kind.into(), target: target.unwrap_or_default(), cluster, duration_s: duration, ..Request::default() };
         let channel = connection.connect().await?.pin().await;
         let request = PlanDrillRequest { drill: Some(drill) };
         let plan = DrillServiceClient::new(channel.clone()).plan_drill(request).await?.into_inner().plan;
@@ -102,7 +102,7 @@ impl Drill {
 /// Returns the subcommand that runs a kind of drill.
 const fn kind_name(kind: Kind) -> &'static str {
     match kind {
-        Kind::Unspecified => "unknown",
+        Kind::Unspecified | Kind::StopTasks | Kind::TaskFault => "unknown",
         Kind::LeaderLoss => "leader-loss",
         Kind::ZoneLoss => "zone-loss",
         Kind::AgentLoss => "agent-loss",

@@ -79,6 +79,7 @@ async fn serve(
         }
         StreamRequest::AgentUpdate(_) => update_binary(&mut inbound, &outbound).await,
         StreamRequest::Fault(_)
+        | StreamRequest::TaskFault(_)
         | StreamRequest::Invocation(_)
         | StreamRequest::Function(_)
         | StreamRequest::VolumeArchive(_)

@@ -49,6 +49,7 @@ impl OfflineRouters {
         let session = Arc::default();
         let pages = Introspection::new(&config, views.clone(), Arc::clone(&session));
         let endpoint = Endpoint {
+            faults: Arc::new(crate::fault::Faults::new(&config, &runtime, &views)),
             runtime,
             views,
             session,

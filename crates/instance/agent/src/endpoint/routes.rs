@@ -4,7 +4,7 @@
 use super::caller::Caller;
 use super::document::{DocumentBuilder, Version};
 use super::state::ActiveListener;
-use super::{credentials, protection, relay, runtime_api, stats, tags, webhook};
+use super::{credentials, fault, protection, relay, runtime_api, stats, tags, webhook};
 use crate::engine::container_id;
 use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, Uri, header};
@@ -87,6 +87,7 @@ async fn dispatch(State(listener): State<Arc<ActiveListener>>, request: Request)
             webhook::handle(listener, name, request).await
         }
         ["api", id, "task-protection", "v1", "state"] => protection::handle(listener, id, request).await,
+        ["api", id, "fault", "v1", kind, verb] => fault::handle(listener, id, kind, verb, request).await,
         [version @ ("v3" | "v4"), id, rest @ ..] => {
             let version = if *version == "v3" { Version::V3 } else { Version::V4 };
             match resource(rest) {

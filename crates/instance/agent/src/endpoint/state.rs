@@ -146,6 +146,7 @@ pub(crate) struct Endpoint {
     pub(crate) rate: RequestRate,
     pub(crate) dns_sockets: names::Sockets,
     pub(crate) functions: Arc<crate::function::Functions>,
+    pub(crate) faults: Arc<crate::fault::Faults>,
     pub(crate) log_deliveries: Arc<LogDeliveries>,
     pub(crate) locator: Arc<EndpointLocator>,
     /// Connections to the master that holds the session.

@@ -41,7 +41,8 @@ fn admit_spec(spec: &TaskDefinitionSpec, is_managed: bool, is_fargate: bool) -> 
         proxy_configuration,
         runtime_platform,
         trusted_execution,
-        enable_fault_injection,
+        // Faults affect only the task's own network namespace.
+        enable_fault_injection: _,
         // The masters authorize the roles, and the others describe, place or limit the task.
         task_role_arn: _,
         execution_role_arn: _,
@@ -64,7 +65,6 @@ fn admit_spec(spec: &TaskDefinitionSpec, is_managed: bool, is_fargate: bool) -> 
     allow(matches!(ipc_mode, None | Some(IpcMode::Task | IpcMode::None)), "ipcMode host")?;
     allow(proxy_configuration.is_none(), "proxyConfiguration")?;
     allow(trusted_execution.is_none(), "a trusted execution environment")?;
-    allow(*enable_fault_injection != Some(true), "enableFaultInjection")?;
 
     volumes.iter().try_for_each(|volume| admit_volume(volume, is_managed))?;
     containers.iter().try_for_each(|container| container::admit(container, is_fargate))

@@ -35,6 +35,8 @@ pub(super) enum StreamError {
     RelayImage(String),
     #[error("the fault of another drill is in effect")]
     FaultInEffect,
+    #[error(transparent)]
+    Fault(#[from] crate::fault::FaultError),
     #[error("no command was specified")]
     EmptyCommand,
     #[error("failed to run {executable}: {source}")]

@@ -1,32 +1,91 @@
-//! Blocks the agent's connections to the masters during a failover drill.
+//! Serves the requests for faults: those of drills, which last while their stream is open, and those of experiments.
 
 use super::error::StreamError;
 use super::frames::{CallerSender, Outcome};
-use barque_identity::{Isolation, Traffic};
+use crate::fault::{FaultError, Faults};
+use barque_identity::{FAULT_DURATION_MAX, Isolation, Traffic};
+use barque_model::TaskId;
 use barque_proto::agent::v1::stream_frame::Frame;
-use barque_proto::agent::v1::{Connected, FaultRequest, StreamFrame};
-use std::time::Duration;
+use barque_proto::agent::v1::{Connected, FaultRequest, Output, StreamFrame, TaskFaultRequest};
+use barque_proto::types::v1::TaskFault;
+use barque_streams::task_fault::DURATION_MAX;
+use futures::future::join_all;
+use std::time::{Duration, Instant};
 use tonic::Streaming;
 
-/// Waits for the start signal, then holds the fault until it expires or the stream closes.
+/// Waits for the start signal, then holds a drill's fault until it expires or the stream closes.
 pub(super) async fn serve(
+    faults: &Faults,
     isolation: &Isolation,
     request: FaultRequest,
     input: &mut Streaming<StreamFrame>,
     caller: &CallerSender,
 ) -> Outcome {
-    let FaultRequest { caller: principal, duration_ms } = request;
+    let FaultRequest { caller: principal, duration_ms, task_fault, tasks } = request;
+    let duration = Duration::from_millis(duration_ms.into()).min(FAULT_DURATION_MAX);
+    let tasks = tasks.iter().map(|task| parse(task)).collect::<Result<Vec<_>, _>>()?;
+    let name = format!("drill-{:016x}", rand::random::<u64>());
+
     caller.send(Frame::Connected(Connected {})).await?;
     let Ok(Some(_start)) = input.message().await else { return Err(StreamError::CallerDisconnected) };
-    let fault = isolation.start(Traffic::All, Duration::from_millis(duration_ms.into()));
-    let fault = fault.ok_or(StreamError::FaultInEffect)?;
-    tracing::warn!(principal, duration_ms, "a drill is blocking this agent's traffic to the masters");
+
     let closed = async {
         if caller.send(Frame::Connected(Connected {})).await.is_ok() {
             while let Ok(Some(_)) = input.message().await {}
         }
     };
-    let has_expired = fault.hold(closed).await;
-    tracing::warn!(has_expired, "the drill's fault has ended");
+
+    let deadline = Instant::now() + duration;
+    if let Some(fault) = task_fault {
+        tracing::warn!(principal, duration_ms, ?fault, ?tasks, "a drill is injecting a fault into tasks");
+        hold_in_tasks(faults, &name, &tasks, &fault, deadline, closed).await?;
+    } else {
+        tracing::warn!(principal, duration_ms, "a drill is cutting off this agent and its tasks");
+        let fault = isolation.start(Traffic::All, duration).ok_or(StreamError::FaultInEffect)?;
+        let cut_off = faults.cut_off(&name, deadline).await?;
+
+        fault.hold(closed).await;
+        cut_off.end().await;
+    }
+
+    tracing::warn!("the drill's fault has ended");
     Ok(0)
+}
+
+async fn hold_in_tasks(
+    faults: &Faults,
+    name: &str,
+    tasks: &[TaskId],
+    fault: &TaskFault,
+    deadline: Instant,
+    closed: impl Future<Output = ()>,
+) -> Result<(), FaultError> {
+    let start = async |task: TaskId| faults.target(task).await?.start(name, fault, deadline).await;
+    let stop = async |task: TaskId| faults.target(task).await?.stop(name).await;
+
+    let started: Result<(), _> = join_all(tasks.iter().copied().map(start)).await.into_iter().collect();
+    if started.is_ok() {
+        let _ = tokio::time::timeout_at(deadline.into(), closed).await;
+    }
+
+    let stopped = join_all(tasks.iter().copied().map(stop)).await.into_iter().collect();
+    started.and(stopped)
+}
+
+/// Starts or ends the fault of an experiment.
+pub(super) async fn change(faults: &Faults, request: TaskFaultRequest, output: &CallerSender) -> Outcome {
+    let TaskFaultRequest { caller, id, task, fault, duration_ms } = request;
+    tracing::warn!(caller, id, task, ?fault, duration_ms, "an experiment is starting or ending a fault");
+
+    let deadline = Instant::now() + Duration::from_millis(duration_ms.into()).min(DURATION_MAX);
+    let Err(error) = faults.change_once(parse(&task)?, &id, fault.as_ref(), deadline).await else {
+        return Ok(0);
+    };
+
+    output.send(Frame::Output(Output { data: error.to_string().into(), stderr: true })).await?;
+    Ok(1)
+}
+
+fn parse(task: &str) -> Result<TaskId, StreamError> {
+    task.parse().map_err(|_| StreamError::InvalidTaskId(task.to_owned()))
 }

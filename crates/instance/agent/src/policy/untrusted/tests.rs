@@ -35,7 +35,7 @@ fn no_pattern_hides_a_field_or_a_variant() {
 #[test]
 fn rejects_access_beyond_the_task() {
     type Request = fn(&mut TaskDefinitionSpec);
-    let requests: [(&str, Request); 14] = [
+    let requests: [(&str, Request); 13] = [
         ("privileged", |spec| spec.containers[0].privileged = Some(true)),
         ("capability SYS_ADMIN", |spec| linux(spec).capabilities_add.push("SYS_ADMIN".into())),
         ("capability ALL", |spec| linux(spec).capabilities_add.push("ALL".into())),
@@ -67,7 +67,6 @@ fn rejects_access_beyond_the_task() {
         ("networkMode host", |spec| spec.network_mode = NetworkMode::Host),
         ("pidMode host", |spec| spec.pid_mode = Some(PidMode::Host)),
         ("ipcMode host", |spec| spec.ipc_mode = Some(IpcMode::Host)),
-        ("enableFaultInjection", |spec| spec.enable_fault_injection = Some(true)),
     ];
 
     for (expected, request) in requests {
