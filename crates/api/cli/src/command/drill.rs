@@ -1,34 +1,44 @@
 //! `barque drill`.
 
+mod application;
+mod experiment;
+mod fault;
+mod junit;
+mod outage;
+mod plan;
 mod probe;
 mod report;
 mod scenario;
+mod tasks;
+mod timeline;
 mod workload;
 
 use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::output::print;
+use application::ProbeArgs;
+use barque_proto::control::v1::Drill as Request;
 use barque_proto::control::v1::drill::Kind;
-use barque_proto::control::v1::drill_service_client::DrillServiceClient;
-use barque_proto::control::v1::{Drill as Request, DrillPlan, PlanDrillRequest};
 use clap::{Args, Subcommand};
+use fault::Fault;
 use std::io::{IsTerminal, Write, stdin};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Rehearse a failure while writing and reading, and report the effect.
+/// Rehearse a failure, and report its effect on the masters and on your application.
 #[derive(Debug, Subcommand)]
 pub enum Drill {
     /// Make the leader unreachable for masters, agents and clients
     LeaderLoss(Options),
-    /// Make all masters and agents of a zone unreachable
+    /// Make all masters, agents, tasks and load balancer nodes of a zone unreachable
     ZoneLoss {
         /// Zone [default: that of the leader]
         zone: Option<String>,
         #[command(flatten)]
         options: Options,
     },
-    /// Cut an agent off from the masters; its service tasks are replaced after the heartbeat timeout
+    /// Make an agent unreachable, with the tasks and load balancer nodes of its instance
     AgentLoss {
         /// Instance ID, ARN or host name [default: the instance that runs the most tasks]
         instance: Option<String>,
@@ -45,21 +55,35 @@ pub enum Drill {
         #[command(flatten)]
         options: Options,
     },
+    #[command(flatten)]
+    Tasks(tasks::TaskDrill),
+    /// Run an FIS experiment template as the fault
+    Experiment {
+        /// Template ID
+        template: String,
+        #[command(flatten)]
+        options: Options,
+    },
 }
 
 /// Options of every drill.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Duration of the fault, at most 300
+    /// Duration of the fault, or how long a momentary fault is observed; at most 300
     #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=300))]
     duration: u32,
     /// How long to wait for recovery after the fault
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u32,
+    #[command(flatten)]
+    probes: ProbeArgs,
+    /// Also write the report to this file as JUnit XML
+    #[arg(long, value_name = "PATH")]
+    junit: Option<PathBuf>,
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
-    /// Show what the drill would affect, without running it
+    /// Show what the drill would affect and what has no redundancy, without running it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -68,61 +92,64 @@ pub struct Options {
 
 impl Drill {
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        let (kind, target, cluster, options) = match self {
-            Self::LeaderLoss(options) => (Kind::LeaderLoss, None, String::new(), options),
-            Self::ZoneLoss { zone, options } => (Kind::ZoneLoss, zone, String::new(), options),
-            Self::AgentLoss { instance, cluster, options } => (Kind::AgentLoss, instance, cluster, options),
-            Self::Partition { master, options } => (Kind::Partition, master, String::new(), options),
+        let request = |kind: Kind, target: Option<String>| Request {
+            kind: kind.into(),
+            target: target.unwrap_or_default(),
+            ..Request::default()
         };
-        let Options { duration, timeout, yes, dry_run, common: CommonArgs { target: connection, output } } =
-            options;
-        let drill =
-            Request { kind: kind.into(), target: target.unwrap_or_default(), cluster, duration_s: duration, ..Request::default() };
-        let channel = connection.connect().await?.pin().await;
-        let request = PlanDrillRequest { drill: Some(drill) };
-        let plan = DrillServiceClient::new(channel.clone()).plan_drill(request).await?.into_inner().plan;
-        let plan = plan.unwrap_or_default();
-        if dry_run {
-            return output.print(&plan, describe).map(|()| ExitCode::SUCCESS);
+
+        let (request, options) = match self {
+            Self::LeaderLoss(options) => (request(Kind::LeaderLoss, None), options),
+            Self::ZoneLoss { zone, options } => (request(Kind::ZoneLoss, zone), options),
+            Self::AgentLoss { instance, cluster, options } => {
+                (Request { cluster, ..request(Kind::AgentLoss, instance) }, options)
+            }
+            Self::Partition { master, options } => (request(Kind::Partition, master), options),
+            Self::Tasks(drill) => drill.into_request(),
+            Self::Experiment { template, options } => {
+                let experiment = experiment::Experiment::load(&options, template).await?;
+                if options.dry_run {
+                    return experiment.preview(options.common.output).await.map(|()| ExitCode::SUCCESS);
+                }
+                return execute(Fault::Experiment(experiment), options).await;
+            }
+        };
+
+        let channel = options.common.target.connect().await?;
+        let plan = plan::request(&channel, Request { duration_s: options.duration, ..request }).await?;
+        if options.dry_run {
+            return options.common.output.print(&plan, plan::describe).map(|()| ExitCode::SUCCESS);
         }
-        eprintln!("{}", describe(&plan));
-        if !yes {
-            confirm()?;
-        }
-        let report = scenario::run(&connection, channel, plan, Duration::from_secs(timeout.into())).await?;
-        if output.is_json() {
-            print(&serde_json::to_string_pretty(&report).map_err(std::io::Error::from)?)?;
-        } else {
-            print(&report.to_text())?;
-        }
-        Ok(if report.passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        execute(Fault::Drill(plan), options).await
     }
 }
 
-/// Returns the subcommand that runs a kind of drill.
-const fn kind_name(kind: Kind) -> &'static str {
-    match kind {
-        Kind::Unspecified | Kind::StopTasks | Kind::TaskFault => "unknown",
-        Kind::LeaderLoss => "leader-loss",
-        Kind::ZoneLoss => "zone-loss",
-        Kind::AgentLoss => "agent-loss",
-        Kind::Partition => "partition",
+async fn execute(fault: Fault, options: Options) -> Result<ExitCode, Error> {
+    eprintln!("{}", fault.describe());
+    if !options.yes {
+        confirm()?;
     }
-}
 
-fn describe(plan: &DrillPlan) -> String {
-    let drill = plan.drill.clone().unwrap_or_default();
-    let mut lines =
-        vec![format!("The {} drill cuts off for {} s:", kind_name(drill.kind()), drill.duration_s)];
-    lines.extend(plan.masters.iter().map(|name| format!("  master {name}")));
-    lines.extend(plan.instances.iter().map(|instance| {
-        format!(
-            "  agent {} with {} running tasks, which services may replace",
-            instance.name, instance.running_tasks
-        )
-    }));
-    lines.push(format!("{} of {} voters remain.", plan.remaining_voters, plan.voters));
-    lines.join("\n")
+    // A path that cannot be written must fail before the fault does any harm.
+    let create = |path: &PathBuf| {
+        let unwritable = |error| Error::Input(format!("failed to create {}: {error}", path.display()));
+        std::fs::File::create(path).map_err(unwritable)
+    };
+    let junit_file = options.junit.as_ref().map(create).transpose()?;
+
+    let timeout = Duration::from_secs(options.timeout.into());
+    let result = scenario::run(&options.common.target, fault, &options.probes, timeout).await;
+    if let Some(file) = junit_file {
+        junit::write(file, result.as_ref())?;
+    }
+
+    let report = result?;
+    if options.common.output.is_json() {
+        print(&serde_json::to_string_pretty(&report).map_err(std::io::Error::from)?)?;
+    } else {
+        print(&report.to_text())?;
+    }
+    Ok(if report.passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn confirm() -> Result<(), Error> {

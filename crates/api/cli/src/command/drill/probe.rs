@@ -25,6 +25,8 @@ const WRITES_TARGET: u32 = 600;
 const WRITES_MAX: usize = 1000;
 /// Minimum interval between requests to one master.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// Maximum interval between reads, by which a drill notices that the masters are down.
+const READ_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Timeout of one probe request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of a request that verifies or removes probe data.
@@ -105,7 +107,8 @@ impl Probe {
     }
 
     async fn repeat(&self, member: &Member, is_write: bool) {
-        let mut ticks = tokio::time::interval(self.interval);
+        let interval = if is_write { self.interval } else { self.interval.min(READ_INTERVAL_MAX) };
+        let mut ticks = tokio::time::interval(interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !is_write || self.can_write() {
             ticks.tick().await;

@@ -75,9 +75,9 @@ impl Workload {
             for view in list_tasks(channel, &self.clusters, desired).await? {
                 let Some(task) = &view.task else { continue };
                 if self.tasks.contains(&task.id) {
-                    stopped.extend((desired == "STOPPED").then(|| summary(&view, task)));
+                    stopped.extend((desired == "STOPPED").then(|| summary(&view, task, task.stopping_at_ms)));
                 } else if task.created_at_ms >= since_ms && !task.service.is_empty() {
-                    started.insert(task.id.clone(), summary(&view, task));
+                    started.insert(task.id.clone(), summary(&view, task, task.created_at_ms));
                 }
             }
         }
@@ -86,13 +86,14 @@ impl Workload {
 }
 
 /// The fields of a task that a drill reads.
-const TASK_FIELDS: [&str; 7] = [
+const TASK_FIELDS: [&str; 8] = [
     "instance_name",
     "task.id",
     "task.cluster",
     "task.service",
     "task.last_status",
     "task.created_at_ms",
+    "task.stopping_at_ms",
     "task.stopped_reason",
 ];
 
@@ -112,13 +113,14 @@ async fn list_tasks(channel: &Channel, clusters: &[String], desired: &str) -> Re
     Ok(tasks)
 }
 
-fn summary(view: &TaskView, task: &Task) -> TaskSummary {
+fn summary(view: &TaskView, task: &Task, changed_at_ms: u64) -> TaskSummary {
     TaskSummary {
         id: task.id.clone(),
         cluster: task.cluster.clone(),
         service: Some(task.service.clone()).filter(|service| !service.is_empty()),
         instance: view.instance_name.clone(),
         stopped_reason: task.stopped_reason.clone(),
+        changed_at_ms,
     }
 }
 
