@@ -6,6 +6,7 @@ mod cloudwatch;
 mod efs;
 mod eks;
 mod events;
+mod fis;
 mod lambda;
 mod logs;
 
@@ -104,6 +105,17 @@ pub const UNTYPED_SHAPES: &[(&str, &str)] = &[
     ("events", "CreateConnectionAuthRequestParameters"),
     ("events", "Target"),
     ("events", "UpdateConnectionAuthRequestParameters"),
+    ("fis", "Action"),
+    ("fis", "ActionSummary"),
+    ("fis", "CreateExperimentTemplateRequest"),
+    ("fis", "Experiment"),
+    ("fis", "ExperimentSummary"),
+    ("fis", "ExperimentTemplate"),
+    ("fis", "ExperimentTemplateSummary"),
+    ("fis", "ResolvedTarget"),
+    ("fis", "TargetResourceType"),
+    ("fis", "TargetResourceTypeSummary"),
+    ("fis", "UpdateExperimentTemplateRequest"),
     ("logs", "PutQueryDefinitionRequest"),
     ("logs", "QueryDefinition"),
     ("scheduler", "Target"),
@@ -119,6 +131,7 @@ pub const SERVICES: &[Service] = &[
     events::SERVICE,
     events::SCHEDULER,
     events::SNS,
+    fis::SERVICE,
     lambda::SERVICE,
     logs::SERVICE,
     Service {

@@ -17,7 +17,7 @@ const TEST_SUPPORT: &str = "barque-test-support";
 const IAM: &str = "barque-iam";
 
 /// Every workspace crate with its layer. A crate must not depend on a higher layer.
-pub const LAYERS: [(&str, u8); 97] = [
+pub const LAYERS: [(&str, u8); 98] = [
     ("barque-model", 0),
     ("barque-query", 0),
     ("barque-rng", 0),
@@ -96,6 +96,7 @@ pub const LAYERS: [(&str, u8); 97] = [
     ("barque-lambda", 8),
     ("barque-efs", 8),
     ("barque-eks", 8),
+    ("barque-fis", 8),
     ("barque-compose", 7),
     ("barque-console", 9),
     ("barque-ecs", 9),
