@@ -186,6 +186,14 @@ def file_system(efs):
     assert [found["CreationToken"] for found in efs.describe_file_systems()["FileSystems"]] == [NAME]
 
 
+@check("fis")
+def template(fis):
+    actions = {"wait": {"actionId": "aws:fis:wait", "parameters": {"duration": "PT1M"}}}
+    fis.create_experiment_template(description=NAME, roleArn=ROLE, stopConditions=[{"source": "none"}], actions=actions)
+
+    assert [found["description"] for found in fis.list_experiment_templates()["experimentTemplates"]] == [NAME]
+
+
 @check("eks")
 def cluster(eks):
     # The cluster never becomes active without images. The tests in `kubernetes::` run one.

@@ -44,6 +44,7 @@ pub fn all() -> Vec<Service> {
         barque_lambda::service(),
         barque_eks::service(),
         barque_eks::snapshot_service(),
+        barque_fis::service(),
         barque_events::service(),
         barque_events::scheduler_service(),
         barque_events::sns_service(),

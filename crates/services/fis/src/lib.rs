@@ -21,6 +21,7 @@ mod experiment;
 mod shapes;
 mod tags;
 mod template;
+mod worker;
 
 #[allow(unreachable_pub, reason = "prost generates public items")]
 mod stored {
@@ -67,4 +68,5 @@ pub fn service() -> Service {
         .mutation::<op::UntagResource>()
         .query::<op::ListTagsForResource>()
         .recorded_settings(template::recorded_settings)
+        .reconciler_with_services(worker::Experiments::new)
 }
