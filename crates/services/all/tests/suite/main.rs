@@ -17,6 +17,7 @@ mod events;
 mod every_operation;
 mod examples;
 mod fidelity;
+mod fis;
 mod generated;
 mod iam_access;
 mod iam_policies;
