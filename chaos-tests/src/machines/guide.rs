@@ -158,6 +158,13 @@ impl Step<'_> {
         self.finish(machine, machine.wait_until(&self.commands))
     }
 
+    /// Returns the commands of a block that the caller runs outside the machines.
+    #[must_use]
+    pub fn into_script(self) -> String {
+        self.block.has_run.set(true);
+        self.commands
+    }
+
     fn finish(&self, machine: &Machine, output: String) -> String {
         self.block.has_run.set(true);
         self.guide.record(machine, &self.commands, &output);

@@ -27,6 +27,7 @@ mod distance;
 mod docker_engine;
 mod drills;
 mod endpoints;
+mod experiments;
 mod expiry;
 mod fleet;
 mod functions;

@@ -3,6 +3,7 @@
 
 mod compose;
 mod doctor;
+mod drills;
 mod encryption;
 mod fargate;
 mod file_systems;
@@ -25,12 +26,13 @@ mod volume_move;
 use chaos_tests::machines::guide::{Guide, docs_dir};
 
 /// The pages that are tested in addition to all runbooks.
-const GUIDES: [&str; 8] = [
+const GUIDES: [&str; 9] = [
     "how-to/go-to-production.md",
     "how-to/install.md",
     "how-to/migrate-from-aws.md",
     "how-to/back-up.md",
     "how-to/manage-masters.md",
+    "how-to/run-experiments.md",
     "how-to/run-postgresql.md",
     "how-to/stable-address.md",
     "how-to/upgrade.md",
@@ -41,6 +43,7 @@ const GUIDES: [&str; 8] = [
 #[test]
 fn every_documented_command_block_has_a_scenario() {
     let sources = concat!(
+        include_str!("separate_machines/drills.rs"),
         include_str!("separate_machines/incidents.rs"),
         include_str!("separate_machines/maintenance.rs"),
         include_str!("separate_machines/postgresql.rs"),
@@ -64,7 +67,8 @@ fn every_documented_command_block_has_a_scenario() {
     untested.retain(|(page, heading, number)| {
         let call: String = format!("step({heading:?},{number})").split_whitespace().collect();
         let has_scenario = [
-            &incidents::PAGES[..],
+            &drills::PAGES[..],
+            &incidents::PAGES,
             &maintenance::PAGES,
             &postgresql::PAGES,
             &public_site::PAGES,

@@ -117,6 +117,12 @@ async fn file_systems_converge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/clients: slow"]
+async fn experiment_templates_converge() {
+    assert_converges("terraform/experiments").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs Terraform"]
 async fn functions_converge() {
     // Zip files that hold one empty file, which is named after the release.

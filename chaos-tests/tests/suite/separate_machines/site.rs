@@ -123,12 +123,26 @@ impl Site {
 
     /// Runs a script of `chaos-tests/python` from the switch, as the administrator of `master-1`.
     pub(super) fn run_python(&self, script: &str, arguments: &[&str]) {
+        let mut command = self.network.command(chaos_tests::need::python());
+        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(script)).args(arguments);
+
+        self.run_as_administrator(command).lines().for_each(report::print);
+    }
+
+    /// Like [`Self::run_python`], for shell commands that use the AWS CLI. Returns their output.
+    pub(super) fn run_with_aws(&self, script: &str) -> String {
+        let aws = format!(r#"aws() {{ '{}' -m awscli "$@"; }}"#, chaos_tests::need::python());
+        let mut command = self.network.command("bash");
+        command.args(["-ec", &format!("{aws}; cd '{}'\n{script}", self.shared_dir().display())]);
+
+        self.run_as_administrator(command)
+    }
+
+    fn run_as_administrator(&self, mut command: std::process::Command) -> String {
         let variables =
             format!(r#"eval "$(barque env)"; cp "$AWS_CA_BUNDLE" {SHARED_DIR}/ca.pem; env | grep ^AWS_"#);
         let variables = self["master-1"].run(&variables);
 
-        let mut command = self.network.command(chaos_tests::need::python());
-        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(script)).args(arguments);
         command.envs(variables.lines().filter_map(|line| line.split_once('=')));
         command
             .env("AWS_CA_BUNDLE", self.shared_dir().join("ca.pem"))
@@ -136,12 +150,14 @@ impl Site {
             .env("no_proxy", "*");
 
         let output = command.output_with_timeout().unwrap();
-        String::from_utf8_lossy(&output.stdout).lines().for_each(report::print);
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+        let arguments: Vec<_> = command.get_args().collect();
         assert!(
             output.status.success(),
-            "{script} {arguments:?}: {}",
+            "{arguments:?}: {stdout}{}",
             String::from_utf8_lossy(&output.stderr)
         );
+        stdout
     }
 
     /// Registers a task definition.

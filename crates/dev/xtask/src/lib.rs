@@ -10,6 +10,7 @@
 //! cargo xtask fuzz        fuzzes the input parsers
 //! cargo xtask kubernetes-images  builds and pushes the images of EKS clusters
 //! cargo xtask machines    the installation guide and the runbooks, on separate machines
+//! cargo xtask latency     the faults of experiments, with delayed packets, under QEMU
 //! cargo xtask nfs         file systems on an NFS export, under QEMU
 //! cargo xtask wireguard   encrypted task traffic, under QEMU
 //! cargo xtask package     builds the Debian package, the tarball and the container image
@@ -33,7 +34,7 @@
 //! - [`verify`] runs the tiers, [`steps`] runs and logs commands, and [`panics`] extracts why tests failed.
 //! - [`worlds`] runs the simulators, [`mutants`] checks that they detect defects, and [`fuzz`] builds and
 //!   runs fuzzers.
-//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`], [`nfs`] and [`wireguard`] run tests in a virtual
+//! - [`counts`] counts instructions under callgrind, and [`cgroup_v2`], [`latency`], [`nfs`] and [`wireguard`] run tests in a virtual
 //!   machine.
 //! - [`package`] builds the release artifacts, and [`mod@bench`] runs the benchmarks.
 //! - [`scratch`] builds copies of the sources.
@@ -43,6 +44,7 @@ pub mod cgroup_v2;
 pub mod counts;
 pub mod fuzz;
 pub mod golden;
+pub mod latency;
 pub mod layers;
 pub mod mutants;
 pub mod nfs;

@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use xtask::steps::{Step, run_all};
 use xtask::{
-    bench, cgroup_v2, counts, fuzz, golden, mutants, nfs, package, proto, tidy, verify, wireguard, worlds,
+    bench, cgroup_v2, counts, fuzz, golden, latency, mutants, nfs, package, proto, tidy, verify, wireguard,
+    worlds,
 };
 
 /// Development commands for Barque.
@@ -36,6 +37,8 @@ enum Task {
     CgroupV2,
     /// Test EFS file systems on an NFS export with two hosts, under QEMU.
     Nfs,
+    /// Test the faults of experiments, including latency, under QEMU.
+    Latency,
     /// Test encrypted task traffic with three hosts, under QEMU.
     Wireguard,
     /// Count the instructions of the pure crates' hot paths with callgrind and compare them with the
@@ -114,6 +117,9 @@ fn main() -> ExitCode {
         }
         Task::Wireguard => {
             wireguard::run(&xtask::root()).inspect_err(|error| println!("wireguard: {error:#}")).is_ok()
+        }
+        Task::Latency => {
+            latency::run(&xtask::root()).inspect_err(|error| println!("latency: {error:#}")).is_ok()
         }
         Task::Nfs => nfs::run(&xtask::root()).inspect_err(|error| println!("nfs: {error:#}")).is_ok(),
         Task::Package(options) => {

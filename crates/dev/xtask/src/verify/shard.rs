@@ -65,6 +65,7 @@ pub const ALL: &[Shard] = &[
         "cgroup-v2",
         &[
             ("cgroup-v2", "cargo xtask cgroup-v2"),
+            ("latency", "cargo xtask latency"),
             ("nfs", "cargo xtask nfs"),
             ("wireguard", "cargo xtask wireguard"),
         ],
