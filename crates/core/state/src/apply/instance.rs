@@ -39,7 +39,13 @@ pub(super) fn register(change: &mut Change<'_>, command: &RegisterInstance) -> R
             }
             ContainerInstance { version: existing.version + 1, ..updated }
         }
-        None => apply_registration(command, &new_instance(command, now), &command.attributes, now),
+        None => {
+            // A write that expects a version of the deregistered instance must not apply to this one.
+            let version =
+                change.state.deregistered_instance(command.id).map_or(1, |previous| previous.version + 1);
+            let instance = ContainerInstance { version, ..new_instance(command, now) };
+            apply_registration(command, &instance, &command.attributes, now)
+        }
     };
     let instance = Arc::new(instance);
     network::add_zone(change, &instance)?;

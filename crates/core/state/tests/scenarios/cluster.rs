@@ -82,3 +82,18 @@ fn rejects_deleting_cluster_in_use() {
         "#]],
     );
 }
+
+#[test]
+fn version_continues_when_an_instance_is_registered_again() {
+    let mut world = barque_state::builder::Builder::new("default");
+
+    let versions = [1, 2].map(|_| {
+        let instance = world.instance(1, "a", 1024, 1024);
+        let version = world.state().instance(instance).unwrap().version;
+
+        let cluster = cluster_name("default");
+        world.accept(Command::DeregisterInstance(DeregisterInstance { cluster, instance, force: false }));
+        version
+    });
+    assert!(versions[0] < versions[1], "{versions:?}");
+}

@@ -216,7 +216,7 @@ fn forced_deregistration_stops_tasks() {
               TaskStopped 2
               InstanceDeregistered 1
             rejected: The specified container instance was not found.
-            instance 1 ACTIVE v1
+            instance 1 ACTIVE v3
               InstanceRegistered 1
             instance 1 ACTIVE connected cpu=0/1024 mem=0/1024 ports=[] running=0 pending=0
             task 1 on 1 STOPPED->STOPPED TerminationNotice "Container instance deregistration forced by user" v3 g14
