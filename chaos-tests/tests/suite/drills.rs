@@ -200,6 +200,12 @@ async fn drill_on_tasks_requires_permissions_on_them() {
     let issued = issue.args(["authority", "operator", "ann", "--authority"]).arg(authority).output().unwrap();
     let identity = write("ann.pem", String::from_utf8(issued.stdout).unwrap());
 
+    let task = command_line::json(installation, &["task", "ls"])["tasks"][0]["task"]["id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    assert!(run(&format!("drill stop-task {} --dry-run", &task[..8])).contains(&task));
+
     for (drill, expected) in [
         ("stop-task web", "ecs:StopTask"),
         ("kill-process web --process web", "ecs:StopTask"),

@@ -223,6 +223,7 @@ fn task_drills_reach_the_application_and_expire_without_barque() {
     for (arguments, expected) in [
         (format!("blackhole-port web --port 5432 --egress --duration 6 --probe {HOME}"), true),
         (format!("blackhole-port web --port 5432 --egress --duration 6 --probe {ORDERS}"), false),
+        (format!("blackhole-port web --port 8080 --duration 1 --probe {HOME}"), false),
         (format!("packet-loss db --percent 100 --duration 6 --probe {ORDERS}"), false),
         (
             format!(
@@ -243,13 +244,23 @@ fn task_drills_reach_the_application_and_expire_without_barque() {
     let (_, junit) = drill(site, "cpu-stress web --duration 1 --probe http://shop.test/cgi-bin");
     assert!(junit.contains("fails before the drill"), "{junit}");
 
-    // The agent dies first, because it would end the fault when the command does.
+    // A restarted agent ends the fault of its predecessor, long before the deadline.
+    master.run("systemd-run --unit long barque drill blackhole-port web --port 8080 --duration 300 --yes");
+    master.wait_until(&format!("! curl -sSf -m 1 {HOME}"));
+    site["agent-1"].run("systemctl kill --signal KILL --kill-whom main barque-agent");
+    wait_for_shop(site, 1);
+
+    // All three are suspended first, because each would end the fault on the death of another.
     wait_for_shop(site, 1);
     let is_down = format!("! curl -sSf -m 1 {HOME}");
     master.run("systemd-run --unit drill barque drill agent-loss --duration 30 --yes");
     master.wait_until(&is_down);
-    for (host, unit) in [("agent-1", "barque-agent"), ("master-1", "barque-server"), ("master-1", "drill")] {
+
+    let units = [("agent-1", "barque-agent"), ("master-1", "drill"), ("master-1", "barque-server")];
+    for (host, unit) in units {
         site[host].run(&format!("systemctl kill --signal STOP --kill-whom main {unit}"));
+    }
+    for (host, unit) in units {
         site[host].run(&format!("mkdir /run/systemd/system/{unit}.service.d; printf '[Service]\\nRestart=no' >/run/systemd/system/{unit}.service.d/no.conf
             systemctl daemon-reload; systemctl kill --signal KILL --kill-whom main {unit}"));
     }

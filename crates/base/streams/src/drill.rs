@@ -42,7 +42,10 @@ pub enum DrillError {
         remaining: usize,
     },
     /// Another drill holds a reservation.
-    #[error("Another drill is in progress. Wait until it has ended.")]
+    #[error(
+        "Another drill is in progress. Wait until it has ended, which can take until 20 s after its deadline if its \
+         coordinating master has failed."
+    )]
     InProgress,
     /// A master or an agent cannot take part.
     #[error("The drill cannot start, because {0}.")]

@@ -97,6 +97,7 @@ impl Agent {
         let shared = Shared::new(&config, runtime, checkpoint, restored, metadata, client, stop.clone());
         let shared = Arc::new(shared);
         task_network::restore(&shared, stored.task_network.as_ref()).await;
+        shared.faults.end_abandoned_drills().await;
         let (origin, incarnation) = resume(&config, &identity, &shared).await;
         let generations = tasks.iter().map(|(id, memory)| (*id, memory.generation)).collect();
         let mut fence = Fence::new(identity.generation, identity.recovered_at, generations);

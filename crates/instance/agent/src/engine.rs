@@ -146,6 +146,21 @@ pub(crate) struct Shared {
     pub(crate) stop: CancellationToken,
 }
 
+fn ms(duration: std::time::Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn settings(config: &AgentConfig) -> Settings {
+    Settings {
+        stop_timeout_ms: ms(config.stop_timeout),
+        create_deadline_ms: ms(config.create_timeout),
+        start_deadline_ms: ms(config.start_timeout),
+        pull_deadline_ms: ms(config.pull_timeout),
+        cleanup_wait_ms: ms(config.cleanup.task_wait),
+        ..Settings::default()
+    }
+}
+
 impl Shared {
     pub(crate) fn new(
         config: &AgentConfig,
@@ -166,7 +181,6 @@ impl Shared {
         // The Docker Engine would resolve a name, or follow a log router's link, after the agent has checked it.
         let is_own = |driver: &&str| policy.untrusted || is_agent_driver(driver, &capabilities);
         let agent_log_drivers: Vec<_> = DRIVERS.into_iter().filter(is_own).collect();
-        let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let views = Views::default();
         Self {
             faults: Arc::new(Faults::new(config, &runtime, &views)),
@@ -178,14 +192,7 @@ impl Shared {
             clock: Clock::start(),
             last_contact,
             has_fenced_tasks: AtomicBool::new(false),
-            settings: Settings {
-                stop_timeout_ms: ms(config.stop_timeout),
-                create_deadline_ms: ms(config.create_timeout),
-                start_deadline_ms: ms(config.start_timeout),
-                pull_deadline_ms: ms(config.pull_timeout),
-                cleanup_wait_ms: ms(config.cleanup.task_wait),
-                ..Settings::default()
-            },
+            settings: settings(config),
             cleanup_jitter_ms: ms(config.cleanup.task_wait_jitter),
             pull_behavior: config.pull_behavior,
             task_pids_max: config.task_pids_max,

@@ -1,21 +1,21 @@
 //! Injects faults into this host's tasks, for drills, experiments and the tasks themselves.
 //!
-//! A fault has a name that is unique within its task. The agent keeps no record of which faults are in effect, so any
+//! A fault has a name that is unique within its task. The kernel is the record of which faults are in effect, so any
 //! later agent process can end one, and each ends at its deadline without an agent.
 
 mod destinations;
+mod drill;
 mod journal;
 
 use crate::config::AgentConfig;
 use crate::engine::{Views, container_id};
-use barque_host::fault::{self as host, FaultNamespace, NetworkFault, stress};
+use barque_host::fault::{self as host, FaultNamespace, stress};
 use barque_model::TaskId;
 use barque_proto::types::v1::TaskFault;
 use barque_proto::types::v1::task_fault::{KillProcess, Kind};
 use barque_proxy_api::ProxyLink;
-use barque_runtime::{Protocol, Runtime};
+use barque_runtime::Runtime;
 use barque_streams::task_fault::{self, InvalidFault};
-use futures::future::join_all;
 use journal::Journal;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +51,9 @@ pub(crate) enum FaultError {
     #[error(transparent)]
     Host(#[from] host::FaultError),
 }
+
+/// The directory of the records of faults, in the agent's data directory.
+const DIRECTORY: &str = "faults";
 
 /// Returns whether an agent can inject faults into its tasks.
 pub(crate) fn is_supported(config: &AgentConfig, runtime: &dyn Runtime) -> bool {
@@ -156,70 +159,6 @@ impl Faults {
         let outcome = target.start(id, fault, deadline).await;
         journal.record(&outcome).await.and(outcome)
     }
-
-    /// Blocks the traffic of all tasks and load balancer nodes until `deadline`, as if the host had been lost. An agent
-    /// that cannot inject faults blocks nothing.
-    pub(crate) async fn cut_off(&self, name: &str, deadline: Instant) -> Result<CutOff, FaultError> {
-        let mut cut_off = CutOff { name: name.to_owned(), namespaces: Vec::new() };
-        let Some(data_dir) = &self.data_dir else { return Ok(cut_off) };
-
-        // The host's own network also carries SSH and possibly a master, so only some of its sockets are blocked.
-        let mut on_host = host::processes_using(&data_dir.join("proxy"));
-        let mut namespaces = BTreeMap::new();
-
-        for view in self.views.all() {
-            for init in self.inits(view.id).await.0 {
-                // A container can exit at any time.
-                let Ok(namespace) = network_of(init) else { continue };
-                if namespace.is_host() {
-                    on_host.extend(host::container_processes(init).unwrap_or_default());
-                } else {
-                    namespaces.insert(namespace.id(), namespace);
-                }
-            }
-        }
-
-        let config = self.proxy.as_ref().and_then(|link| link.config.borrow().clone());
-        let nodes = config.iter().flat_map(|config| config.nodes.values());
-        let paths = nodes.filter_map(|node| self.runtime.interface_namespace(&node.interface));
-        namespaces.extend(paths.flat_map(FaultNamespace::open).map(|namespace| (namespace.id(), namespace)));
-
-        let mut endpoints = host::listening_endpoints(&on_host)?;
-        endpoints.extend(self.ingress_dns.iter().flat_map(|at| [(Protocol::Udp, *at), (Protocol::Tcp, *at)]));
-
-        let mut faults = vec![NetworkFault::Isolation; namespaces.len()];
-        cut_off.namespaces.extend(namespaces.into_values());
-        faults.push(NetworkFault::Unreachable(endpoints));
-        cut_off.namespaces.push(FaultNamespace::open("/proc/self/ns/net")?);
-
-        let injections = cut_off
-            .namespaces
-            .iter()
-            .zip(faults)
-            .map(|(namespace, fault)| namespace.inject(name, fault, deadline));
-        let Some(error) = join_all(injections).await.into_iter().find_map(Result::err) else {
-            return Ok(cut_off);
-        };
-
-        cut_off.end().await;
-        Err(error.into())
-    }
-}
-
-/// The namespaces that [`Faults::cut_off`] has changed.
-pub(crate) struct CutOff {
-    name: String,
-    namespaces: Vec<FaultNamespace>,
-}
-
-impl CutOff {
-    /// Ends the fault before its deadline.
-    pub(crate) async fn end(self) {
-        let removals = join_all(self.namespaces.iter().map(|namespace| namespace.remove(&self.name))).await;
-        for error in removals.into_iter().filter_map(Result::err) {
-            tracing::warn!(%error, "failed to end a fault before its deadline");
-        }
-    }
 }
 
 impl Target {
@@ -237,9 +176,14 @@ impl Target {
             return self.kill(kill);
         }
         if let Kind::CpuStress(load) = kind {
-            return Ok(
-                stress::start(&self.stress_name(name), init, load.workers, load.percent, deadline).await?
-            );
+            return Ok(stress::start(
+                &stress_name(self.task, name),
+                init,
+                load.workers,
+                load.percent,
+                deadline,
+            )
+            .await?);
         }
 
         let namespaces = self.namespaces();
@@ -258,7 +202,7 @@ impl Target {
 
     /// Ends a fault, if it is in effect. After an error it may still be.
     pub(crate) async fn stop(&self, name: &str) -> Result<(), FaultError> {
-        stress::stop(&self.stress_name(name)).await;
+        stress::stop(&stress_name(self.task, name)).await;
 
         for namespace in self.namespaces() {
             namespace.remove(name).await?;
@@ -288,15 +232,16 @@ impl Target {
     /// Returns the task's own network namespaces: one in `awsvpc` mode, and one per container in `bridge` mode.
     fn namespaces(&self) -> Vec<FaultNamespace> {
         let mut seen = BTreeSet::new();
-        let opened = self.inits.iter().filter_map(|init| network_of(*init).ok());
+        let opened = self.inits.iter().filter_map(|init| FaultNamespace::open(network_of(*init)).ok());
         opened.filter(|namespace| !namespace.is_host() && seen.insert(namespace.id())).collect()
-    }
-
-    fn stress_name(&self, name: &str) -> String {
-        format!("{}/{name}", self.task)
     }
 }
 
-fn network_of(init: u32) -> Result<FaultNamespace, host::FaultError> {
-    FaultNamespace::open(format!("/proc/{init}/ns/net"))
+/// Returns the name of a task's CPU stress among all on the host.
+fn stress_name(task: impl std::fmt::Display, name: &str) -> String {
+    format!("{task}/{name}")
+}
+
+fn network_of(init: u32) -> PathBuf {
+    format!("/proc/{init}/ns/net").into()
 }

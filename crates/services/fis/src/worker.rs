@@ -110,12 +110,11 @@ impl Reconciler for Experiments {
             role_arn: definition.role_arn.clone(),
         };
 
-        let resolution = match stored.status() {
-            Status::Initiating => match resolve::targets(&calls, &definition).await {
-                Err(error) if is_transient(&error) => return Err(error.into()),
-                resolution => Some(resolution),
-            },
-            _ => None,
+        let is_initiating = stored.status() == Status::Initiating;
+        let resolution = if is_initiating { Some(resolve::targets(&calls, &definition).await) } else { None };
+        let resolution = match resolution {
+            Some(Err(error)) if is_transient(&error) => return Err(error.into()),
+            resolution => resolution,
         };
         let outcomes = jobs.take_outcomes();
 

@@ -37,11 +37,16 @@ impl Failure {
 
 impl From<FaultError> for Failure {
     fn from(error: FaultError) -> Self {
-        let status = match error {
-            FaultError::Invalid(_) | FaultError::Unresolved(_) | FaultError::Host(HostError::HostNetwork) => {
-                StatusCode::BAD_REQUEST
-            }
-            FaultError::Host(HostError::LatencyInEffect | HostError::TooMany(_)) => StatusCode::CONFLICT,
+        let is_invalid = matches!(
+            error,
+            FaultError::Invalid(_) | FaultError::Unresolved(_) | FaultError::Host(HostError::HostNetwork)
+        );
+        let is_conflict =
+            matches!(error, FaultError::Host(HostError::LatencyInEffect | HostError::TooMany(_)));
+
+        let status = match (is_invalid, is_conflict) {
+            (true, _) => StatusCode::BAD_REQUEST,
+            (_, true) => StatusCode::CONFLICT,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self(status, error.to_string())

@@ -1,6 +1,6 @@
 //! Records the faults that experiments have requested, so that none is injected twice, even across a restart.
 
-use super::FaultError;
+use super::{DIRECTORY, FaultError};
 use barque_files::durable;
 use barque_model::TaskId;
 use barque_streams::task_fault::DURATION_MAX;
@@ -15,7 +15,7 @@ pub(super) struct Journal(PathBuf);
 
 impl Journal {
     pub(super) fn new(data_dir: &Path, task: TaskId, id: &str) -> Self {
-        Self(data_dir.join("faults").join(format!("{task}-{id}")))
+        Self(data_dir.join(DIRECTORY).join(format!("{task}-{id}")))
     }
 
     /// Returns the recorded outcome. If there is none, the caller may inject the fault.

@@ -2,14 +2,12 @@
 
 use super::error::StreamError;
 use super::frames::{CallerSender, Outcome};
-use crate::fault::{FaultError, Faults};
+use crate::fault::Faults;
 use barque_identity::{FAULT_DURATION_MAX, Isolation, Traffic};
 use barque_model::TaskId;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::{Connected, FaultRequest, Output, StreamFrame, TaskFaultRequest};
-use barque_proto::types::v1::TaskFault;
 use barque_streams::task_fault::DURATION_MAX;
-use futures::future::join_all;
 use std::time::{Duration, Instant};
 use tonic::Streaming;
 
@@ -24,7 +22,6 @@ pub(super) async fn serve(
     let FaultRequest { caller: principal, duration_ms, task_fault, tasks } = request;
     let duration = Duration::from_millis(duration_ms.into()).min(FAULT_DURATION_MAX);
     let tasks = tasks.iter().map(|task| parse(task)).collect::<Result<Vec<_>, _>>()?;
-    let name = format!("drill-{:016x}", rand::random::<u64>());
 
     caller.send(Frame::Connected(Connected {})).await?;
     let Ok(Some(_start)) = input.message().await else { return Err(StreamError::CallerDisconnected) };
@@ -36,40 +33,26 @@ pub(super) async fn serve(
     };
 
     let deadline = Instant::now() + duration;
-    if let Some(fault) = task_fault {
+    let drill = if let Some(fault) = task_fault {
         tracing::warn!(principal, duration_ms, ?fault, ?tasks, "a drill is injecting a fault into tasks");
-        hold_in_tasks(faults, &name, &tasks, &fault, deadline, closed).await?;
+        let drill = faults.impair(&tasks, &fault, deadline).await?;
+
+        let _ = tokio::time::timeout_at(deadline.into(), closed).await;
+        Some(drill)
     } else {
         tracing::warn!(principal, duration_ms, "a drill is cutting off this agent and its tasks");
         let fault = isolation.start(Traffic::All, duration).ok_or(StreamError::FaultInEffect)?;
-        let cut_off = faults.cut_off(&name, deadline).await?;
+        let drill = faults.cut_off(deadline).await?;
 
         fault.hold(closed).await;
-        cut_off.end().await;
-    }
+        drill
+    };
 
+    if let Some(drill) = drill {
+        faults.end_drill(drill).await;
+    }
     tracing::warn!("the drill's fault has ended");
     Ok(0)
-}
-
-async fn hold_in_tasks(
-    faults: &Faults,
-    name: &str,
-    tasks: &[TaskId],
-    fault: &TaskFault,
-    deadline: Instant,
-    closed: impl Future<Output = ()>,
-) -> Result<(), FaultError> {
-    let start = async |task: TaskId| faults.target(task).await?.start(name, fault, deadline).await;
-    let stop = async |task: TaskId| faults.target(task).await?.stop(name).await;
-
-    let started: Result<(), _> = join_all(tasks.iter().copied().map(start)).await.into_iter().collect();
-    if started.is_ok() {
-        let _ = tokio::time::timeout_at(deadline.into(), closed).await;
-    }
-
-    let stopped = join_all(tasks.iter().copied().map(stop)).await.into_iter().collect();
-    started.and(stopped)
 }
 
 /// Starts or ends the fault of an experiment.

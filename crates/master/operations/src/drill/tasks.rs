@@ -4,7 +4,7 @@ use super::{Drill, DrillKind, DrillPlan};
 use crate::Operations;
 use crate::error::OperationError;
 use barque_context::access::{Permission, ResourceType};
-use barque_context::managed;
+use barque_context::{managed, resolve};
 use barque_model::id::ServiceKey;
 use barque_model::{DesiredStatus, SchedulingStrategy, Task, TaskStatus};
 use barque_proto::types::v1::task_fault::Kind;
@@ -26,12 +26,15 @@ impl Operations {
         let target = drill.target.as_deref().unwrap_or_default();
         let Ok(cluster) = self.scope().parse_cluster(drill.cluster.as_deref()) else { return Vec::new() };
 
-        let task = self.scope().parse_task(&cluster, target).ok().and_then(|id| state.task(id));
         let name = self.scope().parse_service(&cluster, target).ok();
         let service = name.map(|name| ServiceKey { cluster: cluster.clone(), name });
 
+        // A service's name may also be the prefix of a task's ID.
+        let is_service = service.as_ref().is_some_and(|key| state.service(key).is_some());
+        let task = resolve::task(state, self.scope(), &cluster, target).ok().filter(|_| !is_service);
+
         let of_service = service.iter().flat_map(|key| state.live_tasks_of_service(key));
-        let found = of_service.chain(task.filter(|task| task.cluster == cluster)).filter(is_running);
+        let found = of_service.chain(task).filter(is_running);
         found
             .filter(|task| drill.tasks.is_empty() || drill.tasks.contains(&task.id.to_string()))
             .cloned()

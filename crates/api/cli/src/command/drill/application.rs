@@ -69,7 +69,7 @@ impl Application {
         let mut probes = Vec::new();
 
         for url in &arguments.urls {
-            let client = http_client(Duration::from_secs(arguments.probe_timeout.into()))?;
+            let client = http_client(url, Duration::from_secs(arguments.probe_timeout.into()))?;
             let limits = Limits {
                 streak: RECOVERY_STREAK,
                 recovery: Some(Duration::from_secs(arguments.max_recovery.into())),
@@ -204,14 +204,19 @@ impl Probe {
 }
 
 /// Returns a client that opens a connection for each request, so that each resolves the name again.
-fn http_client(timeout: Duration) -> Result<reqwest::Client, Error> {
+fn http_client(url: &Url, timeout: Duration) -> Result<reqwest::Client, Error> {
     let failed =
         |error: &dyn std::error::Error| Error::CheckFailed(format!("failed to create the probe: {error}"));
     let tls = barque_outbound::tls_config(barque_outbound::system_roots()).map_err(|error| failed(&error))?;
 
     // The connect timeout is divided among the name's addresses, so an address that is lost leaves time for the others.
     let builder = reqwest::Client::builder().timeout(timeout).connect_timeout(timeout * 3 / 5);
-    let builder = builder.pool_max_idle_per_host(0);
+    let mut builder = builder.pool_max_idle_per_host(0);
+
+    // Browsers and curl resolve these names themselves (RFC 6761), and `barque dev` gives them to load balancers.
+    if let Some(name) = url.domain().filter(|name| name.ends_with(".localhost")) {
+        builder = builder.resolve(name, (std::net::Ipv4Addr::LOCALHOST, 0).into());
+    }
     builder.tls_backend_preconfigured(tls).user_agent("barque-drill").build().map_err(|error| failed(&error))
 }
 

@@ -166,6 +166,12 @@ fn failure_during(
             && outage.recovery.as_ref().is_none_or(|it| it.end > fault.end)
     };
     if let Some(outage) = outages.iter().find(lasts_to_the_end) {
+        if outage.recovery.as_ref().is_some_and(|recovery| recovery.start < fault.end) {
+            return Some(
+                "recovered too near the end of the fault to confirm it; try a longer duration".to_owned(),
+            );
+        }
+
         let length = seconds((fault.end - outage.first_at).as_millis());
         return Some(format!(
             "did not recover while the fault lasted, after failing for {length}: {}",
@@ -271,7 +277,7 @@ mod tests {
     fn application_fails_if_only_the_end_of_the_fault_restores_it() {
         for (requests, expected) in [
             (".......xxxx...", "did not recover while the fault lasted"),
-            (".......x.x....", "did not recover while the fault lasted"),
+            (".......x.x....", "recovered too near the end"),
             (".......hhhh...", "did not recover while the fault lasted"),
             (".hhhhhhhhhh...", "kept failing for more than 4 s"),
             (".x.x.x.x......", "kept failing for more than 4 s"),

@@ -48,6 +48,8 @@ struct Scenario<'a> {
 /// What happened from the start of the fault until the recovery.
 struct Course {
     fault: Range<Instant>,
+    /// When the masters confirmed the fault. Until then, a request can still have been served without it.
+    confirmed_at: Instant,
     aborted: Option<String>,
     recovery_ms: Option<u128>,
     problems: Vec<String>,
@@ -134,6 +136,7 @@ impl Scenario<'_> {
     async fn inject(&mut self) -> Result<Course, Error> {
         let started_at = Instant::now();
         let mut control = self.fault.start(self.coordinator).await?;
+        let confirmed_at = Instant::now();
         eprintln!("The fault is in effect. Press Ctrl-C to end it early.");
 
         let harm = async {
@@ -158,8 +161,13 @@ impl Scenario<'_> {
         };
         let ended_at = if is_timed { expires_at.min(Instant::now()) } else { Instant::now() };
 
-        let mut course =
-            Course { fault: started_at..ended_at, aborted: None, recovery_ms: None, problems: Vec::new() };
+        let mut course = Course {
+            fault: started_at..ended_at,
+            confirmed_at,
+            aborted: None,
+            recovery_ms: None,
+            problems: Vec::new(),
+        };
         match ending {
             Ending::Completed => {}
             Ending::Aborted(reason) => course.aborted = Some(reason),
@@ -208,9 +216,9 @@ impl Scenario<'_> {
 
     /// Verifies the writes and the tasks, and collects the measurements.
     async fn report(&self, course: Course, leader_before: String) -> Report {
-        let Course { fault, aborted, recovery_ms, mut problems } = course;
+        let Course { fault, confirmed_at, aborted, recovery_ms, mut problems } = course;
         let duration_ms = self.origin.elapsed().as_millis();
-        let probes = self.application.reports(self.origin, &self.periods(&fault));
+        let probes = self.application.reports(self.origin, &self.periods(&(confirmed_at..fault.end)));
 
         let mut spared = self.fault.instances().iter().filter(|it| !it.reaches_tasks && it.running_tasks > 0);
         if let Some(instance) = spared.next().filter(|_| !probes.is_empty()) {
