@@ -30,9 +30,6 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
     if let Some(other) = providers.find(|other| other.group_name() == group_name(&command.group)) {
         return Err(CapacityRejection::GroupInUse(other.name.clone()).into());
     }
-
-    // A write that expects a version of the deleted provider must not apply to this one.
-    let version = change.state.deleted_capacity_provider(name).map_or(1, |deleted| deleted.version + 1);
     let provider = CapacityProvider {
         name: name.clone(),
         group: command.group.clone(),
@@ -40,7 +37,7 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
         machine: None,
         tags: command.tags.clone(),
         fleet: Fleet::default(),
-        version,
+        version: 1,
     };
     change.state.deleted_capacity_providers.retain(|deleted| deleted.name != *name);
     change.state.capacity_providers.insert(name.clone(), Arc::new(provider));
