@@ -19,7 +19,7 @@ PAUSE_S = 0.02
 CASES = []
 # What targets have seen, and what releases them.
 ARRIVALS, DEPARTURES, LAST_WORDS = queue.Queue(), queue.Queue(), queue.Queue()
-FIRST_EVENT_READ = threading.Semaphore(0)
+EVENT_STREAMS = queue.Queue()
 
 SOCKET_KEY, SOCKET_GUID = base64.b64encode(bytes(16)), b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 OK = b"HTTP/1.1 200 OK\r\n"
@@ -85,8 +85,11 @@ class WebTarget(socketserver.StreamRequestHandler):
         self.wfile.write(OK + b"Connection: close\r\nContent-Length: %d\r\n\r\n" % len(LARGE) + LARGE)
 
     def serve_events(self):
+        # Each response has its own signal, so that it cannot take the one for an earlier proxy's response.
+        first_was_read = threading.Event()
+        EVENT_STREAMS.put(first_was_read)
         self.wfile.write(CHUNKED + b"Connection: close\r\n\r\n5\r\nfirst\r\n")
-        FIRST_EVENT_READ.acquire(timeout=TIMEOUT_S)
+        first_was_read.wait(TIMEOUT_S)
         self.wfile.write(b"0\r\n\r\n")
 
     def serve_never(self):
@@ -244,7 +247,7 @@ def _(ports):
         received = b""
         while b"first" not in received:
             received += stream.recv(1024)
-        FIRST_EVENT_READ.release()
+        EVENT_STREAMS.get(timeout=TIMEOUT_S).set()
         return "first" if b"\r\n0\r\n" not in received else "buffered"
 
 
