@@ -11,7 +11,7 @@ impl ToProto for CapacityProvider {
     type Proto = wire::CapacityProvider;
 
     fn to_proto(&self) -> wire::CapacityProvider {
-        let Self { name, group, settings, machine, tags, fleet, version } = self;
+        let Self { name, group, settings, machine, tags, fleet, version, predecessor_version } = self;
         wire::CapacityProvider {
             name: name.to_string(),
             group: group.clone(),
@@ -21,6 +21,7 @@ impl ToProto for CapacityProvider {
             scaled_at_ms: fleet.scaled_at.0,
             leaving: to_strings(&fleet.leaving),
             version: *version,
+            predecessor_version: *predecessor_version,
             machine: machine.to_proto(),
         }
     }
@@ -42,6 +43,7 @@ impl FromProto for CapacityProvider {
                 leaving: instances(&proto.leaving)?,
             },
             version: proto.version,
+            predecessor_version: proto.predecessor_version,
         })
     }
 }

@@ -31,6 +31,8 @@ pub struct CapacityProvider {
     pub fleet: Fleet,
     /// Version, incremented on every change.
     pub version: u64,
+    /// The last version of the deleted provider that had this name, or 0. Versions continue after it.
+    pub predecessor_version: u64,
 }
 
 impl CapacityProvider {

@@ -323,6 +323,7 @@ fn built_in(name: &CapacityProviderName) -> Option<Arc<CapacityProvider>> {
             tags: Vec::new(),
             fleet: Fleet::default(),
             version: 1,
+            predecessor_version: 0,
         })
     })
 }

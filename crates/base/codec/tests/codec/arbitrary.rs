@@ -177,8 +177,8 @@ fn capacity_provider() -> impl Strategy<Value = CapacityProvider> {
     let fleet = (any::<u32>(), time(), vec(instance_id(), 0..3))
         .prop_map(|(size, scaled_at, leaving)| Fleet { size, scaled_at, leaving });
     let machine = (resources(), vec(text(), 0..3)).prop_map(|(size, zones)| Machine { size, zones });
-    (name(), text(), provider_settings(), of(machine), tags(), fleet, any::<u64>()).prop_map(
-        |(name, group, settings, machine, tags, fleet, version)| CapacityProvider {
+    (name(), text(), provider_settings(), of(machine), tags(), fleet, any::<[u64; 2]>()).prop_map(
+        |(name, group, settings, machine, tags, fleet, [version, predecessor_version])| CapacityProvider {
             name,
             group,
             settings,
@@ -186,6 +186,7 @@ fn capacity_provider() -> impl Strategy<Value = CapacityProvider> {
             tags,
             fleet,
             version,
+            predecessor_version,
         },
     )
 }

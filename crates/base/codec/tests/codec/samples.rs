@@ -1014,6 +1014,7 @@ fn known_provider() -> CapacityProvider {
         tags: tags(),
         fleet: Fleet { size: 3, scaled_at: Timestamp(1_700_000_000_000), leaving: vec![INSTANCE] },
         version: 4,
+        predecessor_version: 0,
     }
 }
 

@@ -30,6 +30,10 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
     if let Some(other) = providers.find(|other| other.group_name() == group_name(&command.group)) {
         return Err(CapacityRejection::GroupInUse(other.name.clone()).into());
     }
+
+    // A write that expects a version of the deleted provider must not apply to this one.
+    let predecessor_version =
+        change.state.deleted_capacity_provider(name).map_or(0, |deleted| deleted.version);
     let provider = CapacityProvider {
         name: name.clone(),
         group: command.group.clone(),
@@ -37,7 +41,8 @@ pub(super) fn create(change: &mut Change<'_>, command: &CreateCapacityProvider) 
         machine: None,
         tags: command.tags.clone(),
         fleet: Fleet::default(),
-        version: 1,
+        version: predecessor_version + 1,
+        predecessor_version,
     };
     change.state.deleted_capacity_providers.retain(|deleted| deleted.name != *name);
     change.state.capacity_providers.insert(name.clone(), Arc::new(provider));
@@ -88,6 +93,7 @@ pub(super) fn ensure_fargate_provider(change: &mut Change<'_>, task: &Task) {
         tags: Vec::new(),
         fleet: Fleet::default(),
         version: 1,
+        predecessor_version: 0,
     };
     change.state.capacity_providers.insert(name.clone(), Arc::new(provider));
     change.emit(Event::CapacityProviderUpdated(name));

@@ -27,3 +27,14 @@ fn deleted_providers_are_retained_up_to_a_limit() {
     let retained = names.iter().filter(|name| restored.deleted_capacity_provider(name).is_some());
     assert!(retained.eq(&names[1..]));
 }
+
+#[test]
+fn version_continues_when_a_provider_is_created_again() {
+    let mut world = Builder::new("default");
+
+    let versions = [1, 2].map(|_| {
+        let name = create_and_delete(&mut world, 1);
+        world.state().deleted_capacity_provider(&name).unwrap().version
+    });
+    assert!(versions[0] < versions[1], "{versions:?}");
+}

@@ -22,10 +22,11 @@ pub(crate) fn capacity_provider(view: &CapacityProviderView, include_tags: bool)
         };
     }
     // Changes complete before the call returns. Terraform waits for UPDATE_COMPLETE after an update.
-    let (status, update_status) = match (view.is_deleted, provider.version) {
+    let is_updated = provider.version > provider.predecessor_version + 1;
+    let (status, update_status) = match (view.is_deleted, is_updated) {
         (true, _) => ("INACTIVE", "DELETE_COMPLETE"),
-        (false, ..=1) => ("ACTIVE", "CREATE_COMPLETE"),
-        (false, _) => ("ACTIVE", "UPDATE_COMPLETE"),
+        (false, false) => ("ACTIVE", "CREATE_COMPLETE"),
+        (false, true) => ("ACTIVE", "UPDATE_COMPLETE"),
     };
     shapes::CapacityProvider {
         capacity_provider_arn: Some(view.arn.clone()),
