@@ -16,9 +16,7 @@ impl BackupService for Api {
     ) -> Result<Response<CreateBackupResponse>, Status> {
         let token = self.token(&request.get_ref().client_token, request.get_ref())?;
         self.change(async {
-            let created = self.operations.create_backup();
-            let find = |name: String| async move { self.operations.find_backup(&name).await };
-            let created = self.operations.once(self.caller(), token, created, find).await.map_err(status)?;
+            let created = self.operations.create_backup(self.caller(), token).await.map_err(status)?;
             Ok(CreateBackupResponse { backup: Some(view(created)) })
         })
         .await

@@ -1,8 +1,7 @@
 //! The `VolumeBackups` service. Each long operation runs inside its response stream, and so ends with the call.
 
 use barque_backup::volume::VolumeBackup as StoredBackup;
-use barque_operations::user_store::not_found;
-use barque_operations::{OperationError, precondition};
+use barque_operations::OperationError;
 use barque_proto::control::v1::volume_backup_service_server::VolumeBackupService;
 use barque_proto::control::v1::{
     CreateVolumeBackupRequest, CreateVolumeBackupResponse, DeleteVolumeBackupRequest,
@@ -213,22 +212,19 @@ async fn lookup<T>(found: impl Future<Output = Result<T, OperationError>>) -> Re
     with_timeout(async { found.await.map_err(status) }, "timed out looking up the volume").await
 }
 
-/// Backs a volume up, unless an earlier call with `token` has.
+/// Backs a volume up, unless that has happened since an earlier call with `token`.
 async fn back_up_once(volume: &Volume, token: Option<ClientToken>) -> Result<CreatedBackup, OperationError> {
-    let create = async {
-        volume.master.require_unused_token().await?;
+    let now_ms = volume.master.replica().wall_clock().0;
 
-        // The token must be recorded after the backup, not with a change that the backup makes on its way.
-        let created = precondition::if_version(None, volume.back_up(false)).await?;
-        precondition::name_created(&created.backup.id);
-        Ok(created)
-    };
-    let find = |id: String| async move {
-        let backup = volume.list_backups().await?.backups.into_iter().find(|backup| backup.id == id);
-        let backup = backup.ok_or_else(|| not_found("backup", &id))?;
-        Ok(CreatedBackup { backup, paused_ms: 0, lacking_masters: Vec::new() })
-    };
-    volume.master.once(&volume.caller, token, create, find).await
+    if let Some(since_ms) = volume.master.earlier_position(&volume.caller, token, now_ms).await? {
+        let is_result = |backup: &StoredBackup| backup.created_at.0 >= since_ms && !backup.is_scheduled;
+        let results = volume.list_backups().await?.backups.into_iter().filter(is_result);
+
+        if let Some(backup) = results.min_by_key(|backup| backup.created_at) {
+            return Ok(CreatedBackup { backup, paused_ms: 0, lacking_masters: Vec::new() });
+        }
+    }
+    volume.back_up(false).await
 }
 
 fn view(backup: StoredBackup) -> VolumeBackup {

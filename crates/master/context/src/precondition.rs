@@ -30,6 +30,11 @@ fn pending() -> Option<Precondition> {
     CURRENT.try_with(|scope| scope.pending.borrow().clone()).ok().flatten()
 }
 
+/// Returns a commit that only carries the pending token.
+const fn empty_commit() -> Commit {
+    Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: Vec::new() }
+}
+
 /// Runs `operation`, whose first change is rejected unless its resource has the `expected`
 /// [version](barque_state::version).
 pub async fn if_version<F: Future>(expected: Option<u64>, operation: F) -> F::Output {
@@ -116,6 +121,32 @@ impl MasterContext {
         CURRENT.scope(Scope::new(Some(precondition)), work).await
     }
 
+    /// Records `position`, such as a log index or a time, with the `token` of an authorized call. If an earlier call has
+    /// recorded a position, returns that one. Work outside the replicated state uses it to find what an interrupted
+    /// call has left.
+    ///
+    /// # Errors
+    ///
+    /// Returns `ConflictException` if the token was used with other parameters, or an unavailable error if there is no
+    /// leader.
+    pub async fn earlier_position(
+        &self,
+        caller: &Caller,
+        token: Option<ClientToken>,
+        position: u64,
+    ) -> Result<Option<u64>, OperationError> {
+        if token.is_none() {
+            return Ok(None);
+        }
+
+        let record = async {
+            self.require_unused_token().await?;
+            name_created(&position.to_string());
+            self.commit(caller, empty_commit()).await.map(|()| None)
+        };
+        self.once(caller, token, record, |recorded| async move { Ok(recorded.parse().ok()) }).await
+    }
+
     /// Ends an authorized operation of [`Self::once`] before it has any effect, if its token has been used.
     ///
     /// # Errors
@@ -135,8 +166,7 @@ impl MasterContext {
             return;
         }
 
-        let empty = Commit { level: BASE_LEVEL, conditions: Vec::new(), writes: Vec::new() };
-        if let Err(error) = Box::pin(self.commit(caller, empty)).await {
+        if let Err(error) = Box::pin(self.commit(caller, empty_commit())).await {
             // The resource exists, and an error would imply that it does not.
             tracing::debug!(%error, "failed to record a client token");
         }

@@ -4,30 +4,35 @@ use crate::Consistency;
 use crate::Operations;
 use crate::error::{ErrorKind, OperationError};
 use barque_backup::{Backups, StoredBackup};
+use barque_context::Caller;
 use barque_context::access::Permission;
+use barque_state::command::ClientToken;
 
 impl Operations {
-    /// Creates a backup immediately.
+    /// Creates a backup immediately. A call that repeats a `token` returns the oldest backup since the first call, if
+    /// there is one.
     ///
     /// # Errors
     ///
     /// Returns an error if backups are not configured on this master or the backup fails.
-    pub async fn create_backup(&self) -> Result<StoredBackup, OperationError> {
+    pub async fn create_backup(
+        &self,
+        caller: &Caller,
+        token: Option<ClientToken>,
+    ) -> Result<StoredBackup, OperationError> {
         self.authorize(Permission::new("barque:CreateBackup")).await?;
+        let backups = self.backups()?;
 
-        let backup = self.backups()?.create().await?;
-        crate::precondition::name_created(&backup.name);
-        Ok(backup)
-    }
+        let applied = *self.replica().applied().borrow();
+        if let Some(index) = self.earlier_position(caller, token, applied).await? {
+            let is_result = |backup: &StoredBackup| backup.index > index && backup.is_complete();
+            let results = backups.list().await?.into_iter().filter(is_result);
 
-    /// Returns a retained backup, without authorization.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if this master's store does not have it or is unreachable.
-    pub async fn find_backup(&self, name: &str) -> Result<StoredBackup, OperationError> {
-        let found = self.backups()?.list().await?.into_iter().find(|backup| backup.name == name);
-        found.ok_or_else(|| crate::user_store::not_found("backup", name))
+            if let Some(oldest) = results.min_by_key(|backup| backup.index) {
+                return Ok(oldest);
+            }
+        }
+        Ok(backups.create().await?)
     }
 
     /// Returns the backup location and the retained backups, newest first.

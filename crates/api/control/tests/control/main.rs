@@ -4,6 +4,7 @@
 mod access;
 mod agent;
 mod agents;
+mod backups;
 mod calls;
 mod client;
 mod machines;
