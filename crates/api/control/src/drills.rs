@@ -1,4 +1,3 @@
-use barque_model::capability::FAULT_INJECTION;
 use barque_operations::drill::{self as operation, DrillKind};
 use barque_proto::control::v1::drill::Kind;
 use barque_proto::control::v1::drill_service_server::DrillService;
@@ -93,7 +92,7 @@ fn view(drill: Drill, plan: operation::DrillPlan) -> DrillPlan {
         name: view.instance.name.clone(),
         cluster: view.instance.cluster.to_string(),
         running_tasks: view.running_task_count,
-        reaches_tasks: view.instance.attributes.iter().any(|attribute| attribute.name == FAULT_INJECTION),
+        reaches_tasks: view.instance.injects_faults(),
     });
     let tasks = plan.tasks.iter().map(|task| task.id.to_string()).collect();
 

@@ -10,8 +10,9 @@ use thiserror::Error;
 
 /// Maximum duration of a fault in a task, as in FIS.
 pub const DURATION_MAX: Duration = Duration::from_hours(12);
-/// Maximum number of destinations in a list. Each becomes a rule that every packet passes.
-const DESTINATIONS_MAX: usize = 256;
+/// Maximum number of destinations in a list. Each becomes a rule that every packet passes. The limit admits a zone of
+/// a fleet of 5,000 instances.
+const DESTINATIONS_MAX: usize = 4096;
 /// Maximum length of a domain name.
 const NAME_BYTES_MAX: usize = 253;
 

@@ -59,6 +59,12 @@ impl ContainerInstance {
             .map(|attribute| attribute.value.as_deref().unwrap_or_default())
     }
 
+    /// Returns whether the instance's agent can inject faults into its tasks.
+    #[must_use]
+    pub fn injects_faults(&self) -> bool {
+        self.attribute(crate::capability::FAULT_INJECTION).is_some()
+    }
+
     /// Returns whether the instance has the attribute, with a matching value if `required` specifies one.
     #[must_use]
     pub fn has_attribute(&self, required: &Attribute) -> bool {

@@ -1,7 +1,8 @@
 //! Injects faults into this host's tasks, for drills, experiments and the tasks themselves.
 //!
 //! A fault has a name that is unique within its task. The kernel is the record of which faults are in effect, so any
-//! later agent process can end one, and each ends at its deadline without an agent.
+//! later agent process can end one, and each ends at its deadline without an agent. Files record only which requests
+//! have been served.
 
 mod destinations;
 mod drill;

@@ -4,11 +4,12 @@ use crate::error::OperationError;
 use crate::{MasterContext, managed};
 use barque_model::attribute::{ADDRESS, AVAILABILITY_ZONE};
 use barque_model::task_definition::NetworkMode;
-use barque_model::{ContainerInstance, InstanceId, Task, TaskStatus, capability};
+use barque_model::{InstanceId, Task, TaskStatus};
 use barque_proto::types::v1::TaskFault;
 use barque_proto::types::v1::task_fault::{Kind, Latency, PacketLoss};
 use barque_state::State;
-use barque_streams::task_fault::{is_network_fault, validate};
+use barque_streams::task_fault::{InvalidFault, is_network_fault, validate};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl MasterContext {
     /// Checks that `fault` can be injected into `task`, and returns the task's instance.
@@ -23,15 +24,14 @@ impl MasterContext {
         task: &Task,
         fault: &TaskFault,
     ) -> Result<InstanceId, OperationError> {
-        let kind = validate(fault)
-            .map_err(|error| OperationError::invalid(format!("The fault is invalid: {error}.")))?;
+        let kind = validate(fault).map_err(invalid)?;
         managed::check_task(state, task)?;
 
         let refused =
             |cause: &str| OperationError::client(format!("Task {} cannot take the fault: {cause}.", task.id));
         let instance = state.instance_of(task).filter(|_| task.last_status == TaskStatus::Running);
         let instance = instance.ok_or_else(|| refused("it is not running"))?;
-        if !injects_faults(instance) {
+        if !instance.injects_faults() {
             return Err(refused(&format!(
                 "the agent of {} does not run real containers as root",
                 instance.name
@@ -49,32 +49,40 @@ impl MasterContext {
     }
 }
 
-/// Returns whether the agent of an instance can inject faults into its tasks.
-#[must_use]
-pub fn injects_faults(instance: &ContainerInstance) -> bool {
-    instance.attributes.iter().any(|attribute| attribute.name == capability::FAULT_INJECTION)
-}
-
 /// Replaces each destination that is a zone with the zone's subnets and the addresses of its instances.
-#[must_use]
-pub fn expand_zones(state: &State, mut fault: TaskFault) -> TaskFault {
-    let expand = |destination: String| {
-        let subnets = state.network().subnets().iter().filter(|subnet| subnet.zone == destination);
-        let instances = state.instances().filter(|it| it.attribute(AVAILABILITY_ZONE) == Some(&destination));
-        let addresses = instances.filter_map(|instance| instance.attribute(ADDRESS)).map(str::to_owned);
-
-        let found: Vec<String> = subnets.map(|subnet| subnet.range.to_string()).chain(addresses).collect();
-        if found.is_empty() { vec![destination] } else { found }
-    };
-
+///
+/// # Errors
+///
+/// Returns `InvalidParameterException` if the result exceeds the limits of a fault.
+pub fn expand_zones(state: &State, mut fault: TaskFault) -> Result<TaskFault, OperationError> {
     if let Some(
         Kind::PacketLoss(PacketLoss { destinations: Some(destinations), .. })
         | Kind::Latency(Latency { destinations: Some(destinations), .. }),
     ) = &mut fault.kind
     {
+        let mut zones = BTreeMap::<&str, Vec<String>>::new();
+        for subnet in state.network().subnets() {
+            zones.entry(&subnet.zone).or_default().push(subnet.range.to_string());
+        }
+        for instance in state.instances() {
+            if let Some((zone, address)) =
+                instance.attribute(AVAILABILITY_ZONE).zip(instance.attribute(ADDRESS))
+            {
+                zones.entry(zone).or_default().push(address.to_owned());
+            }
+        }
+
         for list in [&mut destinations.included, &mut destinations.excluded] {
-            *list = std::mem::take(list).into_iter().flat_map(expand).collect();
+            let distinct = BTreeSet::from_iter(std::mem::take(list));
+            let expand = |name: String| zones.get(name.as_str()).cloned().unwrap_or_else(|| vec![name]);
+            *list = distinct.into_iter().flat_map(expand).collect();
         }
     }
-    fault
+
+    validate(&fault).map_err(invalid)?;
+    Ok(fault)
+}
+
+fn invalid(error: InvalidFault) -> OperationError {
+    OperationError::invalid(format!("The fault is invalid: {error}."))
 }

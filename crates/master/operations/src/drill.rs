@@ -118,7 +118,7 @@ impl Operations {
             DrillKind::StopTasks | DrillKind::TaskFault => self.select_tasks(drill)?,
         };
 
-        let remaining_voters = self.streams().check_drill(&self.drill_fault(drill, &plan)).await?;
+        let remaining_voters = self.streams().check_drill(&self.drill_fault(drill, &plan)?).await?;
         let without_redundancy = self.replica().with_state(|state| tasks::without_redundancy(state, &plan));
         Ok(DrillPlan { voters: status.voters.len(), remaining_voters, without_redundancy, ..plan })
     }
@@ -152,7 +152,7 @@ impl Operations {
         let name = self.replica().consensus().name().unwrap_or_default();
         let message = format!("master {name} is starting a drill of {seconds} s: {effect}");
         self.replica().record_master_event(&caller.principal, &name, &message).await;
-        let running = self.streams().start_drill(&caller.principal, self.drill_fault(drill, &plan)).await?;
+        let running = self.streams().start_drill(&caller.principal, self.drill_fault(drill, &plan)?).await?;
 
         for task in plan.tasks.iter().filter(|_| drill.kind == DrillKind::StopTasks) {
             let cluster = Some(task.cluster.as_str());
@@ -173,7 +173,7 @@ impl Operations {
         self.authorize_all(Consistency::Linearizable, required).await
     }
 
-    fn drill_fault(&self, drill: &Drill, plan: &DrillPlan) -> DrillFault {
+    fn drill_fault(&self, drill: &Drill, plan: &DrillPlan) -> Result<DrillFault, OperationError> {
         let mut instances: BTreeMap<_, _> =
             plan.instances.iter().map(|view| (view.instance.id, Vec::new())).collect();
         for task in plan.tasks.iter().filter(|_| drill.kind == DrillKind::TaskFault) {
@@ -183,13 +183,13 @@ impl Operations {
         }
 
         let expand = |fault| self.replica().with_state(|state| expand_zones(state, fault));
-        DrillFault {
+        Ok(DrillFault {
             masters: plan.masters.keys().copied().collect(),
             is_partition: drill.kind == DrillKind::Partition,
             instances,
-            task_fault: drill.task_fault.clone().map(expand),
+            task_fault: drill.task_fault.clone().map(expand).transpose()?,
             duration: drill.duration,
-        }
+        })
     }
 
     fn select_zone(&self, status: &Status, zone: Option<&str>) -> Result<DrillPlan, OperationError> {

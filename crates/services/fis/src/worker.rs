@@ -2,6 +2,7 @@
 //!
 //! Everything that matters is in the experiment's row, so a new leader starts with no state of its own.
 
+mod drain;
 mod job;
 mod progress;
 mod resolve;

@@ -10,7 +10,7 @@ use barque_model::{DesiredStatus, SchedulingStrategy, Task, TaskStatus};
 use barque_proto::types::v1::task_fault::Kind;
 use barque_state::State;
 use rand::seq::SliceRandom;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Maximum number of tasks that a drill selects, as in FIS.
@@ -35,10 +35,8 @@ impl Operations {
 
         let of_service = service.iter().flat_map(|key| state.live_tasks_of_service(key));
         let found = of_service.chain(task).filter(is_running);
-        found
-            .filter(|task| drill.tasks.is_empty() || drill.tasks.contains(&task.id.to_string()))
-            .cloned()
-            .collect()
+        let chosen = BTreeSet::from_iter(&drill.tasks);
+        found.filter(|task| chosen.is_empty() || chosen.contains(&task.id.to_string())).cloned().collect()
     }
 
     /// Returns the permission that a drill on tasks needs on them, so that a policy can keep it from some.

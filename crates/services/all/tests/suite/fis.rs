@@ -23,6 +23,16 @@ fn loss(duration: &str) -> Value {
     on_tasks("task-network-packet-loss", json!({"duration": duration}), &[])
 }
 
+fn cluster() -> Value {
+    let arn = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
+    json!({"resourceType": "aws:ecs:cluster", "resourceArns": [arn], "selectionMode": "ALL"})
+}
+
+fn drain(duration: &str) -> Value {
+    json!({"actionId": "aws:ecs:drain-container-instances", "targets": {"Clusters": "target"},
+        "parameters": {"duration": duration, "drainagePercentage": "100"}})
+}
+
 fn template(target: Value, actions: Value) -> Value {
     json!({
         "clientToken": NEXT_TOKEN.fetch_add(1, Ordering::Relaxed).to_string(),
@@ -195,11 +205,7 @@ async fn drain_activates_only_the_instances_that_it_drained() {
     let mut fleet = Fleet::start().await;
     fleet.drain(2).await;
 
-    let arn = "arn:aws:ecs:us-east-1:000000000000:cluster/default";
-    let target = json!({"resourceType": "aws:ecs:cluster", "resourceArns": [arn], "selectionMode": "ALL"});
-    let drain = json!({"actionId": "aws:ecs:drain-container-instances", "targets": {"Clusters": "target"},
-        "parameters": {"duration": "PT1H", "drainagePercentage": "100"}});
-    let id = fleet.run(template(target, json!({"drain": drain}))).await;
+    let id = fleet.run(template(cluster(), json!({"drain": drain("PT1H")}))).await;
     fleet.until_instances([InstanceStatus::Draining; 2]).await;
 
     fleet.replace_worker().await;
@@ -208,6 +214,56 @@ async fn drain_activates_only_the_instances_that_it_drained() {
 
     fleet.until(&id, "stopped").await;
     fleet.until_instances([InstanceStatus::Active, InstanceStatus::Draining]).await;
+}
+
+#[tokio::test]
+async fn instance_stays_drained_until_its_last_drain_ends() {
+    let fleet = Fleet::start().await;
+    let mut long = drain("PT1H");
+    long["startAfter"] = json!(["wait"]);
+    let wait = json!({"actionId": "aws:fis:wait", "parameters": {"duration": "PT1S"}});
+
+    let actions = json!({"short": drain("PT5S"), "wait": wait, "long": long});
+    let id = fleet.run(template(cluster(), actions)).await;
+    wait::until_true("the short drain has ended", async || {
+        let output = fleet.master.ok("fis:GetExperiment", json!({"id": id})).await;
+        statuses(&output["experiment"])["short"] == "completed"
+    })
+    .await;
+    fleet.until_instances([InstanceStatus::Draining; 2]).await;
+
+    fleet.master.ok("fis:StopExperiment", json!({"id": id})).await;
+    fleet.until(&id, "stopped").await;
+    fleet.until_instances([InstanceStatus::Active; 2]).await;
+}
+
+#[tokio::test]
+async fn kill_fails_if_its_task_stopped_before_the_action() {
+    let fleet = Fleet::start().await;
+    let kill = on_tasks("task-kill-process", json!({"processName": "web"}), &["loss"]);
+
+    fleet.set_responsive(false);
+    let id = fleet.run(template(tasks("COUNT(1)"), json!({"loss": loss("PT3S"), "kill": kill}))).await;
+    fleet.until_requests(1).await;
+
+    let (instance, task, _) = fleet.requests().remove(0);
+    fleet.report(instance, &task, TaskStatus::Stopped).await;
+    fleet.set_responsive(true);
+
+    let experiment = fleet.until(&id, "failed").await;
+    assert!(reason(&experiment).contains("has stopped"), "{experiment}");
+}
+
+#[tokio::test]
+async fn zone_with_many_instances_is_a_valid_destination() {
+    let fleet = Fleet::start().await;
+    fleet.add_zone("large", 300).await;
+
+    let loss = on_tasks("task-network-packet-loss", json!({"duration": "PT1H", "sources": "large"}), &[]);
+    fleet.run(template(tasks("COUNT(1)"), json!({"loss": loss}))).await;
+    fleet.until_requests(1).await;
+
+    assert_eq!(barque_streams::task_fault::validate(&fleet.first_fault()).err(), None);
 }
 
 #[tokio::test]

@@ -2,19 +2,17 @@
 
 use super::Calls;
 use crate::action::Effect;
-use crate::stored::{Experiment, FaultState};
-use crate::tags::Named;
-use barque_context::Consistency;
-use barque_context::access::{Authorizer, Principal, Requester};
-use barque_context::task_fault::{expand_zones, injects_faults};
-use barque_model::{InstanceId, InstanceStatus, Tag, Task, TaskStatus};
+use crate::stored::FaultState;
+use barque_context::access::Authorizer;
+use barque_context::task_fault::expand_zones;
+use barque_model::{InstanceId, Tag, Task, TaskStatus};
 use barque_proto::agent::v1::TaskFaultRequest;
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::types::v1::TaskFault;
 use barque_service_kit::code::from_operation;
-use barque_service_kit::{Access, Code, Error, Transaction, View, read};
-use serde_json::{Value, json};
+use barque_service_kit::{Access, Code, Error};
+use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +30,8 @@ pub(super) struct Job {
     /// The ARN of a task or a container instance.
     pub(super) arn: String,
     pub(super) effect: Effect,
+    /// When the action started, on the masters' clock.
+    pub(super) started_at_ms: u64,
     /// When the fault ends, on the masters' clock, unless it is instantaneous.
     pub(super) deadline_ms: Option<u64>,
     /// Whether the fault is to be ended instead of injected.
@@ -53,15 +53,14 @@ impl Job {
         match (&self.effect, self.is_ending) {
             (Effect::Wait, _) | (Effect::StopTask, true) => Ok(FaultState::Ended),
             (Effect::StopTask, false) => self.stop_task(calls).await,
-            (Effect::Drain { .. }, false) => self.drain(calls).await,
-            (Effect::Drain { .. }, true) => self.activate(calls).await,
+            (Effect::Drain { .. }, _) => super::drain::run(self, calls).await,
             (Effect::InTask { fault, document }, false) => self.inject(calls, fault, document).await,
             (Effect::InTask { .. }, true) => self.end(calls).await,
         }
     }
 
     /// Returns the name of the resource's cluster, and the resource's ID.
-    fn resource(&self) -> (&str, &str) {
+    pub(super) fn resource(&self) -> (&str, &str) {
         let mut parts = self.arn.split('/').skip(1);
         (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
     }
@@ -71,11 +70,6 @@ impl Job {
         calls.master.replica().with_state(|state| state.task(id).cloned())
     }
 
-    fn instance_status(&self, calls: &Calls) -> Option<InstanceStatus> {
-        let id = self.resource().1.parse().ok()?;
-        calls.master.replica().with_state(|state| Some(state.instance(id)?.status))
-    }
-
     async fn stop_task(&self, calls: &Calls) -> Outcome {
         let reason = format!("Stopped by FIS experiment {}", calls.experiment_id);
         let input = json!({"cluster": self.resource().0, "task": self.arn, "reason": reason});
@@ -83,76 +77,25 @@ impl Job {
         calls.invoke("ecs:StopTask", input).await.map(|_| FaultState::Ended)
     }
 
-    fn status_request(&self, status: &str) -> Value {
-        json!({"cluster": self.resource().0, "containerInstances": [self.arn], "status": status})
-    }
-
-    /// Drains the instance in the log entry that marks the fault as injected. The experiment therefore activates exactly
-    /// the instances that it has drained.
-    async fn drain(&self, calls: &Calls) -> Outcome {
-        let replica = calls.master.replica();
-        let now = replica.now();
-        let view = replica.with_state(|state| View::new(state, now, calls.master.scope(), None));
-        let mut tx = Transaction::new(view, rand::random());
-
-        let mut experiment = Experiment::find(&tx, &calls.experiment_id)?.value;
-        let state = self.state_in(&experiment);
-        if state != FaultState::Pending {
-            return Ok(state);
-        }
-        if self.instance_status(calls) != Some(InstanceStatus::Active) {
-            return Ok(FaultState::Ended);
-        }
-
-        let run = experiment.actions.entry(self.action.clone()).or_default();
-        run.faults.insert(self.arn.clone(), FaultState::Injected.into());
-        tx.put(&experiment)?;
-
-        let commit =
-            tx.into_commit().ok_or_else(|| Error::new(Code::Internal, "The drain cannot be recorded."))?;
-        let committing = Calls { master: calls.master.clone().with_commit(commit), ..calls.clone() };
-        let output =
-            committing.invoke("ecs:UpdateContainerInstancesState", self.status_request("DRAINING")).await?;
-
-        let Some(reason) = output["failures"][0]["reason"].as_str() else { return Ok(FaultState::Injected) };
-        Err(Error::invalid(format!("The instance {} cannot be drained: {reason}.", self.arn)))
-    }
-
-    async fn activate(&self, calls: &Calls) -> Outcome {
-        let find = |view: &View<'_>| Experiment::find(view, &calls.experiment_id);
-        let experiment = read(&calls.master, Consistency::Linearizable, find).await?;
-
-        let is_drained = self.instance_status(calls) == Some(InstanceStatus::Draining);
-        if is_drained && self.state_in(&experiment) == FaultState::Injected {
-            // The role may have been deleted meanwhile.
-            let root =
-                Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
-            let input = self.status_request("ACTIVE");
-            calls.services.invoke(&calls.master, &root, "ecs:UpdateContainerInstancesState", input).await?;
-        }
-        Ok(FaultState::Ended)
-    }
-
-    fn state_in(&self, experiment: &Experiment) -> FaultState {
-        let state = experiment.actions.get(&self.action).and_then(|run| run.faults.get(&self.arn));
-        state.and_then(|state| FaultState::try_from(*state).ok()).unwrap_or(FaultState::Ended)
-    }
-
     async fn inject(&self, calls: &Calls, fault: &TaskFault, document: &str) -> Outcome {
         let master = &calls.master;
-        let task = self.task(calls).filter(|task| task.last_status == TaskStatus::Running);
-
-        // The killed process may have been the task's last, and an earlier leader may have failed to record that.
-        if task.is_none() && self.deadline_ms.is_none() {
-            return Ok(FaultState::Ended);
-        }
-        let task = task.ok_or_else(|| Error::invalid(format!("The task {} has stopped.", self.arn)))?;
-
+        let stopped = || Error::invalid(format!("The task {} has stopped.", self.arn));
+        let task = self.task(calls).ok_or_else(stopped)?;
         self.authorize(calls, &task, document).await?;
+
+        if task.last_status != TaskStatus::Running {
+            // The killed process may have been the task's last, and an earlier leader may have failed to record that.
+            let ended_at = task.times.stopping_at;
+            let may_be_killed =
+                self.deadline_ms.is_none() && ended_at.is_none_or(|at| at.0 >= self.started_at_ms);
+            return if may_be_killed { Ok(FaultState::Ended) } else { Err(stopped()) };
+        }
+
         let instance = master.replica().with_state(|state| master.check_task_fault(state, &task, fault));
+        let instance = instance.map_err(from_operation)?;
         let fault = master.replica().with_state(|state| expand_zones(state, fault.clone()));
 
-        self.send(calls, instance.map_err(from_operation)?, Some(fault)).await?;
+        self.send(calls, instance, Some(fault.map_err(from_operation)?)).await?;
         Ok(if self.deadline_ms.is_some() { FaultState::Injected } else { FaultState::Ended })
     }
 
@@ -180,7 +123,7 @@ impl Job {
         let instance_of =
             |task: Arc<Task>| calls.master.replica().with_state(|state| state.instance_of(&task).cloned());
         let instance = self.task(calls).filter(|task| !task.is_stopped()).and_then(instance_of);
-        let Some(instance) = instance.filter(|it| injects_faults(it)) else { return Ok(FaultState::Ended) };
+        let Some(instance) = instance.filter(|it| it.injects_faults()) else { return Ok(FaultState::Ended) };
 
         // After the deadline, the request only removes what the fault has left.
         let ended = self.send(calls, instance.id, None).await;

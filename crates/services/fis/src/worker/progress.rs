@@ -166,6 +166,7 @@ impl Experiment {
                         fault_id: format!("{}-{position}", self.id),
                         arn: arn.clone(),
                         effect: effect.clone(),
+                        started_at_ms: run.started_at_ms,
                         deadline_ms,
                         is_ending,
                     });

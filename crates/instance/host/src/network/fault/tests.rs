@@ -89,6 +89,9 @@ async fn faults_drop_only_the_selected_packets() {
         |protocol, is_egress, excluded| NetworkFault::Blackhole { protocol, port: 7000, is_egress, excluded };
     let loss = |destinations| NetworkFault::Loss { percent: 100, destinations };
 
+    let zone = (0..4095).map(|number| Ipv4Net::from(Ipv4Addr::from_bits(0xac10_0000 + 2 * number)));
+    let zone: Vec<Ipv4Net> = zone.chain(peers()).collect();
+
     // Each row has what arrives at the peer, at the task, at its other port, and from that port within the task.
     for (fault, expected) in [
         (NetworkFault::Isolation, [0, 0, 0, 1]),
@@ -100,6 +103,7 @@ async fn faults_drop_only_the_selected_packets() {
         (blackhole(Protocol::Udp, true, peers()), [1, 1, 1, 0]),
         (blackhole(Protocol::Tcp, false, Vec::new()), [1, 1, 1, 1]),
         (loss(everywhere(100)), [0, 1, 1, 1]),
+        (loss(Destinations { included: zone, ..everywhere(100) }), [0, 1, 1, 1]),
         (loss(Destinations { excluded: peers(), ..everywhere(100) }), [1, 1, 1, 1]),
         (
             loss(Destinations { included: vec!["10.0.1.0/24".parse().unwrap()], ..everywhere(100) }),

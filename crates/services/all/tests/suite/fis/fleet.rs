@@ -1,7 +1,7 @@
 //! Two instances with two running tasks each, and a master that runs the worker of experiments.
 
 use crate::master::Master;
-use barque_model::attribute::AVAILABILITY_ZONE;
+use barque_model::attribute::{ADDRESS, AVAILABILITY_ZONE};
 use barque_model::capability::FAULT_INJECTION;
 use barque_model::{
     Attribute, ClusterName, DesiredStatus, InstanceId, InstanceStatus, Resources, TaskStatus, Verbatim,
@@ -10,6 +10,7 @@ use barque_operations::access::{Principal, Requester};
 use barque_proto::agent::v1::stream_frame::Frame;
 use barque_proto::agent::v1::stream_open::StreamRequest;
 use barque_proto::agent::v1::{StreamEnd, StreamFrame, TaskFaultRequest};
+use barque_proto::types::v1::TaskFault;
 use barque_state::Command;
 use barque_state::builder::task_report;
 use barque_state::command::{CreateCluster, RegisterInstance, ReportTasks};
@@ -67,12 +68,9 @@ impl Fleet {
         let mut fleet = Self { master, agents, worker: JoinSet::new() };
 
         let cluster = ClusterName::new("default").unwrap();
-        fleet
-            .master
-            .propose(Command::CreateCluster(CreateCluster { name: cluster.clone(), tags: Vec::new() }))
-            .await;
+        fleet.master.propose(Command::CreateCluster(CreateCluster { name: cluster, tags: Vec::new() })).await;
         for number in [1, 2] {
-            fleet.register(&cluster, number).await;
+            fleet.register(number, &format!("zone-{number}")).await;
             fleet.launch(number, "bridge").await;
             fleet.launch(number, "bridge").await;
         }
@@ -97,19 +95,26 @@ impl Fleet {
         self.master.services.invoke(&self.master.operations, &root, action, input).await.unwrap()
     }
 
-    async fn register(&self, cluster: &ClusterName, number: u128) {
-        let zone = Attribute { name: AVAILABILITY_ZONE.to_owned(), value: Some(format!("zone-{number}")) };
+    /// Registers `count` instances whose addresses are not adjacent.
+    pub(super) async fn add_zone(&self, zone: &str, count: u128) {
+        futures::future::join_all((100..100 + count).map(|number| self.register(number, zone))).await;
+    }
+
+    async fn register(&self, number: u128, zone: &str) {
+        let zone = Attribute { name: AVAILABILITY_ZONE.to_owned(), value: Some(zone.to_owned()) };
+        let address = format!("192.168.{}.{}", number / 100, number % 100 * 2);
+        let address = Attribute { name: ADDRESS.to_owned(), value: Some(address) };
         let capabilities = [FAULT_INJECTION, "com.amazonaws.ecs.capability.docker-remote-api.1.18"];
         let capabilities = capabilities.map(|name| Attribute { name: name.to_owned(), value: None });
 
         let instance = RegisterInstance {
             id: InstanceId(number),
-            cluster: cluster.clone(),
+            cluster: ClusterName::new("default").unwrap(),
             name: format!("host-{number}"),
             registered: Resources { cpu_units: 1024, memory_mib: 1024 },
             reserved_ports: Vec::new(),
             devices: Vec::new(),
-            attributes: capabilities.into_iter().chain([zone]).collect(),
+            attributes: capabilities.into_iter().chain([zone, address]).collect(),
             agent_version: "1".to_owned(),
             runtime_version: String::new(),
             verbatim: Verbatim::default(),
@@ -215,6 +220,10 @@ impl Fleet {
             .iter()
             .map(|(instance, request)| (instance.0, request.task.clone(), request.fault.is_some()))
             .collect()
+    }
+
+    pub(super) fn first_fault(&self) -> TaskFault {
+        self.agents.requests.borrow()[0].1.fault.clone().unwrap()
     }
 
     /// Returns the distinct pairs of a task and a fault's ID, for each of which an agent injects one fault.
