@@ -26,13 +26,14 @@
 //! - The library spawns no task of its own: watches and mirrors advance while they are awaited.
 //! - It depends on no crate of the server other than the generated code.
 //!
-//! **Not here**: the CLI's contexts (`barque-cli`), and the tests, which need masters (`barque-control` and
+//! **Not here**: the CLI's contexts (`barque-cli`), and the tests that need masters (`barque-control` and
 //! `chaos-tests`).
 #![warn(missing_docs)]
 
 mod channel;
 mod config;
 mod credentials;
+mod failure;
 mod masters;
 mod method;
 mod mirror;
@@ -44,6 +45,7 @@ pub use barque_proto::read_mask;
 pub use barque_proto::types::v1 as types;
 pub use channel::Channel;
 pub use config::{Config, Error};
+pub use failure::{DeploymentFailures, TaskFailure};
 pub use mirror::{Kind, Mirror};
 pub use pages::Paginated;
 pub use watch::{Watch, WatchEvent};
