@@ -71,6 +71,23 @@ fn ecs_metrics_match_aws_examples() {
 }
 
 #[test]
+fn tasks_without_a_reservation_have_absolute_usage() {
+    let mut builder = Builder::new("default");
+    let definition = builder.definition("web", 0, 1024, &[]);
+    builder.service("web", &definition, 1);
+    let instance = builder.instance(1, "a", 2048, 4096);
+    let task = builder.service_task(1, "web", instance);
+    builder.report(task, TaskStatus::Running);
+    builder.wait_ms(60_000);
+
+    let measured = sample(&builder, &[(1, 250, 512)], true);
+    assert_eq!(values(&measured, "CpuUtilized")[1], Some(256.0));
+    assert_eq!(values(&measured, "CPUUtilization")[1], None);
+    assert_eq!(values(&measured, "MemoryUtilized")[1], None, "the task reserves memory");
+    assert_eq!(values(&sample(&builder, &[], true), "CpuUtilized")[1], None, "the agent reports no usage");
+}
+
+#[test]
 fn missing_report_never_lowers_the_load() {
     let mut builder = fleet();
     let one = [(1, 500, 512)];

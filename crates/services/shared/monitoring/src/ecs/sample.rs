@@ -82,6 +82,8 @@ const fn single(value: f64, unit: &'static str) -> Reading {
 #[derive(Debug, Default)]
 struct ServiceTotals {
     utilization: Ratios,
+    /// The usage of the tasks that reserve none of a resource, and so have no utilization.
+    unreserved: Ratios,
     running: u32,
     pending: u32,
 }
@@ -151,11 +153,15 @@ impl Sampler {
         totals.running += u32::from(task.last_status == TaskStatus::Running);
         totals.pending += u32::from(task.last_status < TaskStatus::Running);
         totals.utilization.is_unknown |= is_missing && !self.is_complete;
+        totals.unreserved.is_unknown = totals.utilization.is_unknown;
         // A draining task receives no new work, and would understate the load on the others.
         let is_serving = !task.is_terminating();
         let is_warm = task.times.started_at.is_some_and(|at| self.now.since_ms(at) > WARM_UP_MS);
         if let Some(used) = used.filter(|_| is_serving && is_warm) {
-            totals.utilization.add(used, amounts(task.reserved));
+            let reserved = amounts(task.reserved);
+            totals.utilization.add(used, reserved);
+            // A percentage of 100 is the amount itself.
+            totals.unreserved.add(used, reserved.map(|amount| if amount > 0.0 { 0.0 } else { 100.0 }));
         }
     }
 
@@ -196,6 +202,11 @@ fn add_service(
     let periods_s = service.settings.monitoring.unwrap_or_default().periods_s();
     for ((name, period_s), reading) in periods_s.into_iter().zip(totals.utilization.readings(true)) {
         let reading = reading.map(|reading| Reading { is_high_resolution: period_s < 60, ..reading });
+        all.extend(reading.map(|reading| (Metric::new(NAMESPACE, name, dimensions), reading)));
+    }
+    let absolute = [("CpuUtilized", "None"), ("MemoryUtilized", "Megabytes")];
+    for ((name, unit), reading) in absolute.into_iter().zip(totals.unreserved.readings(true)) {
+        let reading = reading.map(|reading| Reading { unit, ..reading });
         all.extend(reading.map(|reading| (Metric::new(NAMESPACE, name, dimensions), reading)));
     }
     all.push((Metric::new(NAMESPACE, "LiveTaskCount", dimensions), single(totals.running.into(), "Count")));
