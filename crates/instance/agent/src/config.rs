@@ -279,6 +279,13 @@ pub trait ImageLoader: std::fmt::Debug + Send + Sync + 'static {
     ///
     /// Returns a human-readable message if the archive is invalid or the store fails.
     async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError>;
+
+    /// Returns the size in bytes of every image in the store, loaded or pulled, by its reference.
+    ///
+    /// # Errors
+    ///
+    /// Returns a human-readable message if the store fails.
+    async fn list(&self) -> Result<Vec<(String, u64)>, ProviderError>;
 }
 
 /// An image that was loaded.

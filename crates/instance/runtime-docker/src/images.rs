@@ -8,7 +8,9 @@ use barque_runtime::{
 };
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
-use bollard::query_parameters::{CreateImageOptionsBuilder, ImportImageOptionsBuilder, RemoveImageOptions};
+use bollard::query_parameters::{
+    CreateImageOptionsBuilder, ImportImageOptionsBuilder, ListImagesOptions, RemoveImageOptions,
+};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use http::HeaderValue;
@@ -89,6 +91,19 @@ pub(super) async fn import(
     find(engine, reference)
         .await?
         .ok_or_else(|| RuntimeError::new(KIND, format!("image {reference} was not found after import")))
+}
+
+/// Returns the reference and the size in bytes of each tag.
+pub(super) async fn list(engine: &Engine) -> Result<Vec<(String, u64)>, RuntimeError> {
+    let call = engine.client.list_images(None::<ListImagesOptions>);
+    let listed = with_timeout(engine.config.timeouts.remove, "listed", call).await?;
+    let images = listed.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))?;
+
+    let tags = images.into_iter().flat_map(|image| {
+        let size_bytes = u64::try_from(image.size).unwrap_or_default();
+        image.repo_tags.into_iter().map(move |tag| (tag, size_bytes))
+    });
+    Ok(tags.filter(|(tag, _)| !tag.starts_with("<none>")).collect())
 }
 
 /// Untags an image and removes it if that was its last tag. Removing an unknown image succeeds. An image that

@@ -159,6 +159,15 @@ impl DockerRuntime {
         images::load(&self.engine, archive).await
     }
 
+    /// Returns the size in bytes of every tagged image of the Docker Engine, by its reference.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the Docker Engine is unavailable or times out.
+    pub async fn list_images(&self) -> Result<Vec<(String, u64)>, RuntimeError> {
+        images::list(&self.engine).await
+    }
+
     /// Imports a root file system tar as an image. `changes` are Dockerfile instructions such as `ENV`,
     /// `CMD`, `ENTRYPOINT`, `EXPOSE`, `USER` and `WORKDIR`.
     ///

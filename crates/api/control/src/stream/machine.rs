@@ -49,7 +49,7 @@ fn check(command: &MachineCommand) -> Result<(), Status> {
     match Action::try_from(command.action) {
         Err(_) => return Err(invalid("action: unknown value; the client may be newer than this master")),
         Ok(Action::Unspecified) if !has_command => return Err(invalid("command is missing")),
-        Ok(Action::PruneImages | Action::CollectLogs) if has_command => {
+        Ok(action) if has_command && action != Action::Unspecified => {
             return Err(invalid("command and action are mutually exclusive"));
         }
         Ok(_) => {}

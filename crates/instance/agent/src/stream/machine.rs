@@ -5,6 +5,7 @@ mod access;
 mod collect;
 mod command;
 mod group;
+mod images;
 mod invocation;
 mod script;
 mod update;
@@ -50,6 +51,11 @@ pub(super) async fn serve(
         Ok(Action::CollectLogs) => {
             tracing::info!(principal, "collecting agent logs at an operator's request");
             collect::serve(shared, access, caller).await
+        }
+        Ok(Action::ListImages) => images::list(shared, access, caller).await,
+        Ok(Action::RemoveImage) => {
+            tracing::info!(principal, image = command.image, "removing an image at an operator's request");
+            images::remove(shared, access, &command.image).await
         }
         Err(_) => Err(StreamError::Unsupported),
     }

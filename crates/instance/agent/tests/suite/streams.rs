@@ -160,6 +160,10 @@ impl ImageLoader for SizeLoader {
         let size = std::fs::metadata(archive)?.len();
         Ok(vec![LoadedImage { reference: format!("weighs:{size}"), image_id: "sha256:1".into() }])
     }
+
+    async fn list(&self) -> Result<Vec<(String, u64)>, ProviderError> {
+        Ok(Vec::new())
+    }
 }
 
 #[tokio::test]

@@ -24,6 +24,12 @@ impl ImageLoader for OciImages {
         };
         Ok(images.into_iter().map(image).collect())
     }
+
+    async fn list(&self) -> Result<Vec<(String, u64)>, ProviderError> {
+        let store = self.0.clone();
+        let images = tokio::task::spawn_blocking(move || store.list()).await??;
+        Ok(images.into_iter().map(|image| (image.reference, image.size_bytes)).collect())
+    }
 }
 
 /// Loads images into Docker Engine.
@@ -40,5 +46,9 @@ impl ImageLoader for DockerImages {
     async fn load(&self, archive: &Path) -> Result<Vec<LoadedImage>, ProviderError> {
         let names = self.0.load_image(archive).await?;
         Ok(names.into_iter().map(|reference| LoadedImage { reference, image_id: String::new() }).collect())
+    }
+
+    async fn list(&self) -> Result<Vec<(String, u64)>, ProviderError> {
+        Ok(self.0.list_images().await?)
     }
 }

@@ -135,6 +135,7 @@ impl Run {
             action: action.into(),
             time_limit_s: self.timeout,
             input: input.transpose()?.unwrap_or_default().into(),
+            image: String::new(),
         })
     }
 

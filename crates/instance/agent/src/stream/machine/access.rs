@@ -2,7 +2,7 @@
 
 use crate::binary::AgentBinary;
 use crate::cleanup::GarbageCollector;
-use crate::config::AgentConfig;
+use crate::config::{AgentConfig, ImageLoader};
 use crate::operator::OperatorPolicy;
 use crate::session_view::SessionView;
 use crate::stream::error::StreamError;
@@ -18,6 +18,7 @@ pub(crate) struct MachineAccess {
     pub(super) policy: OperatorPolicy,
     pub(super) binary: Option<Arc<dyn AgentBinary>>,
     pub(super) cleaner: Arc<GarbageCollector>,
+    pub(super) images: Option<Arc<dyn ImageLoader>>,
     pub(super) session: Arc<Mutex<SessionView>>,
     pub(super) version: String,
     /// Allows one update at a time. A successful update keeps the permit, because the agent then exits.
@@ -41,6 +42,7 @@ impl MachineAccess {
             policy: config.operators.clone(),
             binary: config.program.clone(),
             cleaner,
+            images: config.image_loader.clone(),
             session,
             version: config.agent_version.clone(),
             updates: Semaphore::new(1),
