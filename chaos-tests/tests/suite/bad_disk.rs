@@ -293,7 +293,7 @@ async fn agent_keeps_identity_across_power_cuts() {
         let agent = Agent::restart(&installation, "agent-1");
         // Two tasks give the agent state to checkpoint. Each command waits until its task is running.
         for _ in 0..2 {
-            text(&installation, &["run", "--image", "x", "--wait", "--", "x"]);
+            text(&installation, &["run", "-d", "--image", "x", "--wait", "--", "x"]);
         }
         cut_power([&disk]);
         drop(agent);

@@ -71,7 +71,7 @@ fn agent_works_through_proxy() {
     // Loading an image and reading logs use streams on further connections.
     let _ = image::archive(&network.shared_dir());
     master.run("barque image load /mnt/shared/guest.tar.gz");
-    master.run(&format!("barque run --image {} -- say tunnelled", image::name(&network.shared_dir())));
+    master.run(&format!("barque run -d --image {} -- say tunnelled", image::name(&network.shared_dir())));
     master
         .wait_until("barque logs $(barque task ls --stopped | awk 'NR == 2 { print $1 }') | grep tunnelled");
 

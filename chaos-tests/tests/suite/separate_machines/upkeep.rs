@@ -112,7 +112,7 @@ fn joining_master_inherits_the_machine_driver() {
         r#"printf '[machines]\ndriver = "command"\ncommand = ["sh", "-c", "touch /mnt/shared/calls/$(uname -n)"]\n' > driver
         install -d -m 777 /mnt/shared/calls; barque config set --from driver
         barque capacity create workers --group workers --target 100 --default-weight 1
-        barque run --image absent -- x"#,
+        barque run -d --image absent -- x"#,
     );
     site["master-1"].wait_until("test -e /mnt/shared/calls/master-1");
 

@@ -1,6 +1,7 @@
 //! The subcommands, one file per noun.
 
 pub(crate) mod alarm;
+mod attach;
 mod audit;
 mod backup;
 mod capacity;
@@ -10,6 +11,7 @@ mod compose;
 mod console;
 mod context;
 mod cp;
+mod definition;
 mod discard;
 mod drill;
 mod env;
@@ -124,13 +126,13 @@ pub enum Command {
     /// Manage ECS account settings
     #[command(subcommand)]
     Setting(setting::Setting),
-    /// Run tasks from a task definition or an image
+    /// Run an image and show its output, or start tasks from a task definition
     Run(run::Run),
     /// Show where tasks would be placed, without starting them
     Plan(plan::Plan),
     /// Show which instances can take one more task, and why the others cannot
     Explain(plan::Explain),
-    /// Print the logs of a task
+    /// Print the logs of a task or a service
     Logs(logs::Logs),
     /// Run a command in a container
     Exec(exec::Exec),
@@ -138,7 +140,7 @@ pub enum Command {
     Cp(cp::Cp),
     /// Forward local ports to container ports, whether published or not
     PortForward(port_forward::PortForward),
-    /// Manage images on instances
+    /// Manage images in the registry and on instances
     #[command(subcommand)]
     Image(image::Image),
     /// Manage shared volumes, which keep data on an instance after its tasks stop

@@ -60,10 +60,15 @@ impl Error {
 }
 
 /// Hints for ECS messages that do not state a remedy.
-const HINTS: [(&str, &str); 4] = [
+const HINTS: [(&str, &str); 5] = [
+    (
+        "task longArn, shortId or id",
+        "`barque task ls` lists the tasks, and `barque service ls` the services.",
+    ),
     (
         "Unable to describe task definition.",
-        "`barque taskdef ls` lists the task definitions; `barque taskdef register FILE` registers one.",
+        "`barque taskdef ls` lists the task definitions; `barque taskdef register FILE` registers one. For an \
+         image, use --image IMAGE.",
     ),
     ("The referenced task was not found.", "`barque task ls --all` lists the tasks."),
     ("The specified container instance was not found.", "`barque instance ls` lists the instances."),
@@ -86,7 +91,7 @@ fn hint(status: &tonic::Status) -> Option<&'static str> {
         return Some("An administrator can give you a policy that allows it: `barque policy attach`.");
     }
     // ECS distinguishes these errors only by their message.
-    if let Some((_, hint)) = HINTS.iter().find(|(message, _)| status.message() == *message) {
+    if let Some((_, hint)) = HINTS.iter().find(|(message, _)| status.message().starts_with(message)) {
         return Some(hint);
     }
     match status.code() {

@@ -104,7 +104,7 @@ pub(crate) fn time_left(until_ms: u64) -> String {
     until_ms.checked_sub(now_ms()).map_or_else(|| "-".into(), span)
 }
 
-fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     u64::try_from(Timestamp::now().as_millisecond()).unwrap_or_default()
 }
 

@@ -52,7 +52,7 @@ pub enum ContextCommand {
         file: PathBuf,
     },
     /// Delete a context and the credentials that were imported with it
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Context name
         #[arg(value_parser = parse_name)]

@@ -25,7 +25,7 @@ const HANGUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// Options of `barque exec`.
 #[derive(Debug, Args)]
 pub struct Exec {
-    /// TASK or TASK/CONTAINER, where TASK is an ID, a unique ID prefix or an ARN
+    /// TASK or TASK/CONTAINER, where TASK is an ID, a unique ID prefix, an ARN, or a service for its oldest task
     task: ContainerName,
     /// Container name; defaults to the first essential container
     #[arg(long, short = 'c', default_value = "")]
@@ -62,12 +62,14 @@ impl Exec {
         if self.tty && !RawTerminal::is_available() {
             return Err(Error::Input("-t requires a terminal; omit it in scripts".into()));
         }
-        let mut client = TaskServiceClient::new(self.target.connect().await?);
+        let channel = self.target.connect().await?;
+        let task = super::task::resolve(&channel, &self.cluster, self.task.task).await?;
+        let mut client = TaskServiceClient::new(channel);
         let (requests, rx) = mpsc::channel(64);
         let (columns, rows) = if self.tty { terminal::size() } else { (0, 0) };
         let open = ExecOpen {
             cluster: self.cluster,
-            task: self.task.task,
+            task,
             container: Some(self.container).filter(|name| !name.is_empty()).unwrap_or(self.task.container),
             command: self.command,
             tty: self.tty,

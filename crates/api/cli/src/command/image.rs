@@ -1,8 +1,11 @@
 //! `barque image`.
 
 mod certificate;
+mod inventory;
 pub(super) mod push;
 pub(crate) mod registry;
+
+pub(super) use inventory::resolve;
 
 use crate::connection::Target;
 use crate::error::Error;
@@ -21,6 +24,10 @@ use std::process::ExitCode;
 /// Manage images in the registry and on instances.
 #[derive(Debug, Subcommand)]
 pub enum Image {
+    /// List the images in the installation's registry and on the instances
+    Ls(inventory::List),
+    /// Delete images from the installation's registry and from the instances
+    Rm(inventory::Remove),
     /// Push an image to the installation's registry, creating its repository if necessary, and print its name
     Push(push::Push),
     /// Print the CA certificate that clients such as Docker need to trust the registry
@@ -56,6 +63,8 @@ impl Image {
     /// Runs the command. The exit code is 0 if it succeeded on all instances.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
         match self {
+            Self::Ls(list) => list.run().await.map(|()| ExitCode::SUCCESS),
+            Self::Rm(remove) => remove.run().await.map(|()| ExitCode::SUCCESS),
             Self::Push(push) => push.run().await.map(|()| ExitCode::SUCCESS),
             Self::Certificate(certificate) => certificate.run().await.map(|()| ExitCode::SUCCESS),
             Self::Load { file, instance, cluster, target } => {

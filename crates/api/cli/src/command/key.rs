@@ -41,7 +41,7 @@ pub enum Key {
         scope: CommonArgs,
     },
     /// Delete an access key
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Access key ID
         id: String,

@@ -30,7 +30,7 @@ pub enum Lb {
         scope: CommonArgs,
     },
     /// Delete a load balancer, and the target groups and security group that `--publish` created for it
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Load balancer name
         name: String,

@@ -29,7 +29,7 @@ use stored::{Query, Reader, Source, Streams};
 /// Options of `barque logs`.
 #[derive(Debug, Args)]
 pub struct Logs {
-    /// Task IDs, unique ID prefixes or ARNs. Use TASK/CONTAINER to select one container
+    /// Task IDs, unique ID prefixes or ARNs, or one service. Use TASK/CONTAINER to select one container
     #[arg(value_name = "TASK", required_unless_present_any = ["service", "group"])]
     tasks: Vec<ContainerName>,
     /// All tasks of this service; with -f, its running tasks and any that start later
@@ -54,7 +54,7 @@ pub struct Logs {
     #[arg(long, value_parser = since)]
     since: Option<u64>,
     /// Only this many of the most recent lines of each container
-    #[arg(long, default_value_t = 0, value_name = "LINES")]
+    #[arg(long, short = 'n', default_value_t = 0, value_name = "LINES")]
     tail: u32,
     /// Prefix each line with its timestamp
     #[arg(long, short = 't')]
@@ -111,8 +111,19 @@ impl Logs {
         Self { tasks, service: None, ..Self::of_families(Vec::new(), place, (true, false), (None, 0)) }
     }
 
-    pub(super) async fn run(self) -> Result<(), Error> {
+    pub(super) async fn run(mut self) -> Result<(), Error> {
         let channel = self.target.connect().await?;
+        if let [ContainerName { task: name, container }] = self.tasks.clone().as_slice()
+            && self.group.is_none()
+            && super::task::names_service(&channel, &self.cluster, name).await
+        {
+            self.service = Some(name.clone());
+            self.tasks.clear();
+            if !container.is_empty() {
+                self.container.clone_from(container);
+            }
+        }
+
         if self.stored || self.filter.is_some() || self.group.is_some() {
             return self.print_stored(&channel, self.follow).await;
         }

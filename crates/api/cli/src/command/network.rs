@@ -96,7 +96,7 @@ fn render_table(network: Option<&NetworkView>) -> String {
 
 /// The network configuration options of tasks.
 #[derive(Debug, Args)]
-pub struct NetworkArgs {
+pub(super) struct NetworkArgs {
     /// Subnet for tasks in network mode awsvpc, as listed by `barque network ls`; may be repeated [default:
     /// all of the default VPC]
     #[arg(long = "subnet", value_name = "SUBNET")]

@@ -1,6 +1,7 @@
 //! `barque plan` and `barque explain`, which simulate task placement.
 
 use crate::connection::Target;
+use crate::diagnosis::with_remedy;
 use crate::error::Error;
 use crate::output::{Output, short, table};
 use barque_proto::control::v1::placement_service_client::PlacementServiceClient;
@@ -70,7 +71,7 @@ impl Plan {
         if plan.unplaced == 0 {
             return Ok(ExitCode::SUCCESS);
         }
-        eprintln!("barque: {} could not be placed: {}", plan.unplaced, plan.summary);
+        eprintln!("barque: {} could not be placed: {}", plan.unplaced, with_remedy(&plan.summary));
         Ok(ExitCode::FAILURE)
     }
 }
@@ -106,7 +107,8 @@ fn findings(plan: &PlanTasksResponse) -> String {
             finding.detail.clone(),
         ]
     });
-    let summary = if plan.summary.is_empty() { "One more task can be placed." } else { &plan.summary };
+    let summary =
+        with_remedy(if plan.summary.is_empty() { "One more task can be placed." } else { &plan.summary });
     format!("{}\n{summary}", table(&["instance", "machine", "zone", "fits", "why not"], rows))
 }
 

@@ -58,7 +58,7 @@ pub enum Policy {
         scope: CommonArgs,
     },
     /// Delete a policy that is not attached to any user, group or role
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Policy name
         name: String,
@@ -71,7 +71,7 @@ impl Policy {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Put { name, file, scope: CommonArgs { target, output } } => {
-                let document = crate::file::text(&file)?;
+                let document = crate::file::member(&file, "/policy/document")?;
                 let mut client = PolicyServiceClient::new(target.connect().await?);
                 let put = client
                     .put_policy(PutPolicyRequest { name, document, ..Default::default() })

@@ -6,11 +6,15 @@ use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::invoke::{Invoker, error_code, print_document, text, timestamp_ms};
 use crate::output::{age, key_values, table, time};
+use barque_client::Channel;
 use clap::{Subcommand, ValueEnum};
 use grant::{Grant, GrantArgs};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+
+/// The execution role of the task definitions that `barque run` and `barque service` register.
+const DEFAULT_EXECUTION_ROLE: &str = "barque-execution";
 
 /// Manage IAM roles.
 #[derive(Debug, Subcommand)]
@@ -64,7 +68,7 @@ pub enum Role {
         scope: CommonArgs,
     },
     /// Delete a role, its inline policies and the instance profile of its name. Tasks lose its permissions
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Role name
         name: String,
@@ -114,8 +118,10 @@ impl Role {
         let output = scope.output;
         let name = match self {
             Self::Create { name, purpose, trust, grants, .. } => {
-                let trust =
-                    trust.map_or_else(|| Ok(purpose.trust_policy()), |file| crate::file::text(&file))?;
+                let trust = trust.map_or_else(
+                    || Ok(purpose.trust_policy()),
+                    |file| crate::file::member(&file, "/Role/AssumeRolePolicyDocument"),
+                )?;
                 let grants: Vec<Grant> =
                     purpose.grant().into_iter().chain(grants.resolve(&client).await?).collect();
                 let created = create(&client, &name, &trust, &grants, purpose == Purpose::Instance).await?;
@@ -151,6 +157,38 @@ impl Role {
         let grants = grant::list(&client, &name).await?;
         role["Policies"] = grants.iter().map(Grant::to_json).collect();
         print_document(output, &role, |role| render_details(&role["Role"], &grants))
+    }
+}
+
+/// Returns the ARN of the execution role for images in the built-in registry, and creates the role if it is missing.
+/// The result is empty if the caller may not do that, because an instance profile can also pull images.
+pub(super) async fn default_execution_role(channel: &Channel) -> Result<String, Error> {
+    let client = Invoker::new(channel.clone());
+    let mut role = client.call("iam:GetRole", json!({"RoleName": DEFAULT_EXECUTION_ROLE})).await;
+
+    if role.as_ref().is_err_and(|error| error_code(error) == Some("NoSuchEntity")) {
+        let statement = json!({"Effect": "Allow", "Action": "logs:CreateLogGroup", "Resource": "arn:aws:logs:*:*:log-group:/ecs/*"});
+        let document = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
+        let mut grants = Vec::from_iter(Purpose::Execution.grant());
+        grants.push(Grant::Inline { name: "create-log-groups".into(), document });
+
+        role =
+            create(&client, DEFAULT_EXECUTION_ROLE, &Purpose::Execution.trust_policy(), &grants, false).await;
+        if role.is_ok() {
+            eprintln!(
+                "Created the role {DEFAULT_EXECUTION_ROLE}, with which tasks pull images and write logs."
+            );
+        }
+    }
+
+    match role {
+        Err(error) if error_code(&error).is_some_and(|code| code.starts_with("AccessDenied")) => {
+            eprintln!(
+                "barque: warning: the task has no execution role; pass --execution-role if the pull fails: {error}"
+            );
+            Ok(String::new())
+        }
+        role => Ok(text(&role?["Role"]["Arn"])),
     }
 }
 

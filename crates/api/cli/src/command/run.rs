@@ -1,22 +1,26 @@
 //! `barque run`.
 
+use super::attach::Attached;
+use super::definition::{self, ContainerArgs, DefinitionArgs};
 use super::network::NetworkArgs;
 use super::task;
 use crate::connection::Target;
-use crate::diagnosis::explain;
+use crate::diagnosis::{explain, with_remedy};
 use crate::error::Error;
 use crate::output::Output;
+use crate::terminal::RawTerminal;
 use crate::wait::{self, Progress};
 use barque_client::Channel;
-use barque_proto::control::v1::task_definition_service_client::TaskDefinitionServiceClient;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
-    GetTaskDefinitionRequest, RegisterTaskDefinitionRequest, RunTaskRequest, RunTaskResponse,
-    StartTaskRequest, StartTaskResponse, TaskView,
+    RunTaskRequest, RunTaskResponse, StartTaskRequest, StartTaskResponse, TaskView,
 };
-use barque_proto::types::v1::{ContainerDefinition, PortMapping, TaskDefinitionSpec};
+use barque_proto::types::v1::{ContainerDefinition, ContainerOverride, PortMapping, TaskOverride};
 use clap::Args;
 use std::process::ExitCode;
+
+/// How long the container of `--interactive` lives if this process is killed before it can stop the task: a day.
+const INTERACTIVE_LIFETIME_S: u32 = 86_400;
 
 /// Options of `barque run`.
 #[derive(Debug, Args)]
@@ -24,36 +28,43 @@ pub struct Run {
     /// Task definition, as family or family:revision; required unless --image is set
     #[arg(required_unless_present = "image", conflicts_with = "image")]
     taskdef: Option<String>,
-    /// Run this image, after registering a task definition named after it
-    #[arg(long)]
-    image: Option<String>,
-    /// Memory of the container, in MiB
-    #[arg(long, default_value_t = 128, requires = "image", value_name = "MIB")]
-    memory: u32,
+    #[command(flatten)]
+    container: ContainerArgs,
     /// Ports to publish: CONTAINER for a dynamic host port, or HOST:CONTAINER; may be repeated
-    #[arg(long = "port", short = 'p', requires = "image", value_name = "PORT")]
+    #[arg(long = "port", short = 'p', alias = "publish", requires = "image", value_name = "PORT")]
     ports: Vec<String>,
-    /// Network mode: bridge, host, none or awsvpc
-    #[arg(long, default_value = "bridge", requires = "image", value_name = "MODE")]
-    network: String,
+    /// Print the tasks instead of their output; the default for a task definition, several tasks and -o json
+    #[arg(long, short = 'd')]
+    detach: bool,
+    /// Print the task's output, and exit with its exit code; the default for --image
+    #[arg(long, short = 'a', conflicts_with_all = ["detach", "count", "format"])]
+    attach: bool,
+    /// Send standard input to COMMAND [default: sh], which runs without the image's entry point. The image needs `sleep`
+    #[arg(long, short = 'i', requires = "image", conflicts_with_all = ["detach", "count", "format"])]
+    interactive: bool,
+    /// Allocate a terminal
+    #[arg(long, short = 't', requires = "image")]
+    tty: bool,
+    /// Accepted for scripts that were written for Docker; stopped tasks are always removed after a while
+    #[arg(long, hide = true)]
+    rm: bool,
+    #[command(flatten)]
+    definition: DefinitionArgs,
     #[command(flatten)]
     interfaces: NetworkArgs,
     /// Use launch type FARGATE and network mode awsvpc, on an instance that Barque provisions
     #[arg(long)]
     fargate: bool,
-    /// Keep the log only on the instance, instead of also storing it in the log group /ecs/FAMILY
-    #[arg(long, requires = "image")]
-    local_logs: bool,
     /// Number of tasks
     #[arg(long, default_value_t = 1)]
     count: u32,
     /// Run on this instance, by ID or host name; may be repeated to run one task on each
     #[arg(long, value_name = "INSTANCE", conflicts_with_all = ["count", "fargate"])]
     on: Vec<String>,
-    /// Wait until the tasks are running, and pass their health checks
+    /// If detached, wait until the tasks are running and pass their health checks
     #[arg(long)]
     wait: bool,
-    /// Maximum seconds to wait
+    /// Maximum seconds for --wait
     #[arg(long, default_value_t = 120, value_name = "SECONDS")]
     timeout: u64,
     /// Cluster name
@@ -63,49 +74,130 @@ pub struct Run {
     target: Target,
     #[command(flatten)]
     output: Output,
-    /// Override the image's command
-    #[arg(last = true, value_name = "COMMAND")]
-    command: Vec<String>,
+}
+
+/// What to start, and how to follow it.
+#[derive(Default)]
+struct Launch {
+    task_definition: String,
+    overrides: Option<TaskOverride>,
+    /// The container whose exit code becomes this process's.
+    container_index: usize,
+    /// Whether an essential container has a health check. Only those decide a task's health.
+    has_health_check: bool,
+    /// The command of `--interactive`.
+    session: Option<Vec<String>>,
 }
 
 impl Run {
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
+        if (self.attach || self.interactive) && self.on.len() > 1 {
+            return Err(Error::Input("only one task can be attached; name one instance with --on".into()));
+        }
+        if self.interactive && self.tty && !RawTerminal::is_available() {
+            return Err(Error::Input("-it requires a terminal; omit -t in scripts".into()));
+        }
+
         let channel = self.target.connect().await?;
-        let task_definition = match (&self.taskdef, &self.image) {
-            (Some(_), _) if !self.command.is_empty() => {
-                return Err(Error::Input(
-                    "a command requires --image; a task definition specifies its own command".into(),
-                ));
-            }
-            (Some(named), _) => named.clone(),
-            (None, Some(image)) => self.register(channel.clone(), image).await?,
-            (None, None) => return Err(Error::Input("specify a task definition or --image".into())),
+        let launch = match &self.taskdef {
+            Some(name) => self.of_definition(&channel, name).await?,
+            None => self.of_image(&channel).await?,
         };
-        let has_check =
-            self.wait && self.image.is_none() && has_health_check(&channel, task_definition.clone()).await?;
 
         let mut client = TaskServiceClient::new(channel.clone());
-        let mut response = self.start(&mut client, task_definition).await?;
+        let mut response = self.start(&mut client, &launch).await?;
+        if self.is_attached() && response.failures.is_empty() {
+            let task = task::id(response.tasks.first());
+            let attached = Attached { channel, target: self.target, cluster: self.cluster, task };
+            return match launch.session {
+                Some(command) => attached.interact(command, self.tty).await,
+                None => attached.follow(launch.container_index).await,
+            };
+        }
+
         if self.wait && response.failures.is_empty() {
-            let outcome = self.until_ready(&mut client, &mut response.tasks, has_check).await;
+            let outcome = self.until_ready(&mut client, &mut response.tasks, launch.has_health_check).await;
             explain(outcome, &channel, async { Ok(response.tasks.clone()) }).await?;
         }
-        self.output.print(&response, |response| task::render_table(&response.tasks))?;
+        if !self.is_attached() {
+            self.output.print(&response, |response| task::render_table(&response.tasks))?;
+        }
         for failure in &response.failures {
-            eprintln!("barque: not placed: {} {} {}", failure.reason, failure.detail, failure.arn);
+            eprintln!(
+                "barque: not placed: {} {} {}",
+                failure.reason,
+                failure.arn,
+                with_remedy(&failure.detail)
+            );
         }
         Ok(if response.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    fn is_attached(&self) -> bool {
+        let is_one_task = self.count == 1 && self.on.len() <= 1;
+        self.attach || self.taskdef.is_none() && is_one_task && !self.detach && !self.output.is_json()
+    }
+
+    async fn of_definition(&self, channel: &Channel, name: &str) -> Result<Launch, Error> {
+        let has_tag = name.split_once(':').is_some_and(|(_, revision)| revision.parse::<u32>().is_err());
+        if !name.starts_with("arn:") && (has_tag || name.contains('/')) {
+            return Err(Error::Input(format!(
+                "'{name}' is not a task definition; try `barque run --image {name}`"
+            )));
+        }
+        if !self.container.is_override() {
+            let message =
+                "a task definition accepts only variables and a command; the other options require --image";
+            return Err(Error::Input(message.into()));
+        }
+
+        // A plain start needs no permission to read the definition.
+        let mut launch = Launch { task_definition: name.to_owned(), ..Launch::default() };
+        if !self.wait && !self.attach && !self.container.is_set() {
+            return Ok(launch);
+        }
+
+        let spec = definition::fetch(channel, name.to_owned()).await?;
+        launch.container_index = definition::container_index(&spec, None)?;
+        launch.has_health_check =
+            spec.containers.iter().any(|it| it.essential() && it.health_check.is_some());
+
+        if self.container.is_set() {
+            let container = ContainerOverride {
+                name: spec.containers[launch.container_index].name.clone(),
+                command: self.container.command.clone(),
+                environment: self.container.environment()?,
+                ..ContainerOverride::default()
+            };
+            launch.overrides = Some(TaskOverride { containers: vec![container], ..TaskOverride::default() });
+        }
+        Ok(launch)
+    }
+
+    async fn of_image(&self, channel: &Channel) -> Result<Launch, Error> {
+        let family = family_of(self.container.image.as_deref().unwrap_or_default());
+        let ports = self.ports.iter().map(|text| port(text)).collect::<Result<_, _>>()?;
+        let mut spec = self.definition.spec(channel, family, ports, self.fargate).await;
+        self.container.apply(channel, &mut spec, 0).await?;
+
+        let container = &mut spec.containers[0];
+        container.pseudo_terminal = (self.tty && !self.interactive).then_some(true);
+        let session = self.interactive.then(|| take_command(container));
+
+        let task_definition = definition::register(channel, spec).await?;
+        Ok(Launch { task_definition, session, ..Launch::default() })
     }
 
     async fn start(
         &self,
         client: &mut TaskServiceClient<Channel>,
-        task_definition: String,
+        launch: &Launch,
     ) -> Result<RunTaskResponse, Error> {
         if !self.on.is_empty() {
             let request = StartTaskRequest {
                 cluster: self.cluster.clone(),
-                task_definition,
+                task_definition: launch.task_definition.clone(),
+                overrides: launch.overrides.clone(),
                 instances: self.on.clone(),
                 network_configuration: self.interfaces.configuration(),
                 ..StartTaskRequest::default()
@@ -115,48 +207,14 @@ impl Run {
         }
         let request = RunTaskRequest {
             cluster: self.cluster.clone(),
-            task_definition,
+            task_definition: launch.task_definition.clone(),
+            overrides: launch.overrides.clone(),
             count: self.count,
             network_configuration: self.interfaces.configuration(),
             launch_type: if self.fargate { "FARGATE".into() } else { String::new() },
             ..RunTaskRequest::default()
         };
         Ok(client.run_task(request).await?.into_inner())
-    }
-
-    async fn register(&self, channel: Channel, image: &str) -> Result<String, Error> {
-        let family = family_of(image);
-        // On Fargate, the `awslogs` driver requires an execution role.
-        let log_configuration = if self.local_logs || self.fargate {
-            None
-        } else {
-            Some(crate::log_configuration(channel.clone(), &family).await)
-        };
-        let container = ContainerDefinition {
-            log_configuration,
-            name: "main".into(),
-            image: image.into(),
-            memory_mib: Some(self.memory),
-            essential: Some(true),
-            command: self.command.clone(),
-            port_mappings: self.ports.iter().map(|text| port(text)).collect::<Result<_, _>>()?,
-            ..ContainerDefinition::default()
-        };
-        let mut spec = TaskDefinitionSpec {
-            family,
-            network_mode: self.network.clone(),
-            containers: vec![container],
-            ..TaskDefinitionSpec::default()
-        };
-        if self.fargate {
-            let (cpu_units, memory_mib) = fargate_size(self.memory);
-            spec.network_mode = "awsvpc".into();
-            (spec.cpu_units, spec.memory_mib) = (Some(cpu_units), Some(memory_mib));
-        }
-        let request = RegisterTaskDefinitionRequest { spec: Some(spec), ..Default::default() };
-        let registered =
-            TaskDefinitionServiceClient::new(channel).register_task_definition(request).await?.into_inner();
-        Ok(registered.arn)
     }
 
     /// Refreshes `views` until all tasks are running and, if they have a health check, healthy.
@@ -195,27 +253,23 @@ impl Run {
     }
 }
 
-/// Returns whether an essential container has a health check. Only those decide a task's health.
-async fn has_health_check(channel: &Channel, task_definition: String) -> Result<bool, Error> {
-    let request = GetTaskDefinitionRequest { task_definition, stale: false };
-    let response =
-        TaskDefinitionServiceClient::new(channel.clone()).get_task_definition(request).await?.into_inner();
+/// Makes a container idle, and returns its command. ECS can send input only to a command that `exec` has started.
+fn take_command(container: &mut ContainerDefinition) -> Vec<String> {
+    let mut command = std::mem::replace(&mut container.entry_point, vec!["sleep".into()]);
+    command.extend(std::mem::replace(&mut container.command, vec![INTERACTIVE_LIFETIME_S.to_string()]));
 
-    let spec = response.task_definition.and_then(|definition| definition.spec).unwrap_or_default();
-    Ok(spec.containers.iter().any(|container| container.essential() && container.health_check.is_some()))
+    // As the first process of a container, `sleep` ignores SIGTERM.
+    container.stop_timeout_s = Some(2);
+    if command.is_empty() { vec!["sh".into()] } else { command }
 }
 
-/// Derives a family name from an image: `ghcr.io/team/web:1.2` becomes `web`.
+/// Derives a family name from an image: `ghcr.io/team/web:1.2` becomes `run-web`. Without the prefix, a one-off command
+/// would become the latest revision of the service `web`.
 fn family_of(image: &str) -> String {
     let last = image.rsplit('/').next().unwrap_or(image);
     let name = last.split([':', '@']).next().unwrap_or(last);
-    name.chars().map(|c| if c.is_ascii_alphanumeric() || c == '-' || c == '_' { c } else { '-' }).collect()
-}
-
-/// Returns the smallest Fargate size with at least this much memory.
-fn fargate_size(memory_mib: u32) -> (u32, u32) {
-    let sizes = [(256, 512), (256, 1024), (256, 2048), (512, 4096), (1024, 8192), (2048, 16384)];
-    sizes.into_iter().find(|(_, max_memory)| memory_mib <= *max_memory).unwrap_or((4096, 30720))
+    let name = name.chars().map(|c| if c.is_ascii_alphanumeric() || c == '-' || c == '_' { c } else { '-' });
+    format!("run-{}", String::from_iter(name))
 }
 
 fn port(text: &str) -> Result<PortMapping, Error> {
@@ -236,8 +290,8 @@ mod tests {
 
     #[test]
     fn derives_family_from_image() {
-        assert_eq!(family_of("registry.example:5000/team/web.app:1.2"), "web-app");
-        assert_eq!(family_of("busybox@sha256:abc"), "busybox");
+        assert_eq!(family_of("registry.example:5000/team/web.app:1.2"), "run-web-app");
+        assert_eq!(family_of("busybox@sha256:abc"), "run-busybox");
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub enum Secret {
         scope: CommonArgs,
     },
     /// Schedule a secret for deletion in 30 days. Tasks that use it can no longer start
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Secret name or ARN
         name: String,

@@ -50,7 +50,7 @@ pub enum SecurityGroup {
     /// Revoke rules; also applies to open connections
     Revoke(Rules),
     /// Delete an unused security group
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// Group name or ID
         group: String,

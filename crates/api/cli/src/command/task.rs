@@ -5,10 +5,11 @@ use crate::error::Error;
 use crate::output::{Output, age, key_values, short, table, time, time_left};
 use crate::wait::{self, Progress};
 use barque_client::Channel;
+use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
-    GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListTasksRequest, ProtectTasksRequest,
-    StopTaskRequest, TaskView,
+    GetServiceRequest, GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListTasksRequest,
+    ProtectTasksRequest, StopTaskRequest, TaskView,
 };
 use clap::{Args, Subcommand};
 
@@ -182,6 +183,32 @@ pub(super) async fn list_deployment_tasks(
     let mut tasks = list_service_tasks(channel, cluster, service).await?;
     tasks.retain(|view| view.task.as_ref().is_some_and(|task| task.deployment == deployment));
     Ok(tasks)
+}
+
+/// Returns whether an argument that could be a task names a service. A name such as `db` is also a prefix of task IDs.
+pub(super) async fn names_service(channel: &Channel, cluster: &str, name: &str) -> bool {
+    let is_task = name.starts_with(crate::container::ARN)
+        || name.len() >= 8 && name.bytes().all(|it| it.is_ascii_hexdigit());
+    let request = GetServiceRequest { cluster: cluster.into(), service: name.into(), stale: false };
+
+    !is_task && ServiceServiceClient::new(channel.clone()).get_service(request).await.is_ok()
+}
+
+/// Returns the ID of the oldest running task if `name` is a service, and otherwise `name`.
+pub(super) async fn resolve(channel: &Channel, cluster: &str, name: String) -> Result<String, Error> {
+    if !names_service(channel, cluster, &name).await {
+        return Ok(name);
+    }
+
+    let views = list_service_tasks(channel, cluster, &name).await?;
+    let tasks = views.into_iter().filter(|view| view.connected).filter_map(|view| view.task);
+    let running = tasks.filter(|task| task.last_status == "RUNNING" && task.desired_status == "RUNNING");
+
+    running.min_by_key(|task| task.created_at_ms).map(|task| task.id).ok_or_else(|| {
+        Error::NotReached(format!(
+            "the service {name} has no running task; `barque service show {name}` says why"
+        ))
+    })
 }
 
 /// Fetches a task with a linearizable read.

@@ -1,5 +1,6 @@
 //! `barque taskdef`.
 
+use super::definition::as_request;
 use super::scope::CommonArgs;
 use crate::DefinitionDecoder;
 use crate::error::Error;
@@ -37,7 +38,7 @@ pub enum Taskdef {
         scope: CommonArgs,
     },
     /// Register a revision from a JSON file, in the format of `aws ecs register-task-definition
-    /// --cli-input-json` or of the output of `aws ecs describe-task-definition`
+    /// --cli-input-json` or of the output of `aws ecs describe-task-definition` or `barque taskdef show -o json`
     Register {
         /// JSON file, or - for standard input
         file: PathBuf,
@@ -52,6 +53,7 @@ pub enum Taskdef {
         scope: CommonArgs,
     },
     /// Delete INACTIVE revisions once nothing uses them
+    #[command(name = "rm")]
     Delete {
         /// Up to 10 revisions, as family:revision
         #[arg(required = true)]
@@ -118,17 +120,21 @@ impl Taskdef {
 /// Reads a task definition from a file, or from standard input for `-`.
 fn read_definition(file: &Path, decode: DefinitionDecoder) -> Result<TaskDefinitionSpec, Error> {
     let text = crate::file::text(file)?;
+    if serde_json::from_str::<serde_json::Value>(&text)
+        .is_ok_and(|shown| shown["task_definition"].is_object())
+    {
+        let shown: GetTaskDefinitionResponse = crate::file::message(file, &text)?;
+        return Ok(as_request(
+            shown.task_definition.and_then(|definition| definition.spec).unwrap_or_default(),
+        ));
+    }
+
     let (spec, ignored) =
         decode(&text).map_err(|cause| Error::Input(format!("{}: {cause}", file.display())))?;
     for path in ignored {
         eprintln!("barque: warning: {}: ignored the unknown field {path}", file.display());
     }
-    let mut spec = spec.to_proto();
-    // In a request, an omitted network mode is an empty one.
-    if !spec.network_mode_given {
-        spec.network_mode.clear();
-    }
-    Ok(spec)
+    Ok(as_request(spec.to_proto()))
 }
 
 async fn families(prefix: String, scope: CommonArgs) -> Result<(), Error> {

@@ -36,7 +36,7 @@ pub enum User {
         scope: CommonArgs,
     },
     /// Delete a user and its access keys
-    #[command(visible_alias = "rm")]
+    #[command(name = "rm")]
     Delete {
         /// User name
         name: String,

@@ -1,27 +1,20 @@
 //! `barque compose run`.
 
 use super::session::Pass;
-use super::status::stop_reason;
 use super::up::{Deployment, DeploymentArgs};
 use super::{jobs, services};
 use crate::DefinitionDecoder;
-use crate::command::exec::exit_code;
-use crate::command::logs::Logs;
+use crate::command::attach::Attached;
+use crate::command::definition;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::print;
-use crate::wait::{self, Progress};
 use barque_compose::{OneOff, Options};
 use clap::Args;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde_json::json;
 use std::io::IsTerminal;
 use std::process::ExitCode;
-
-/// The time to wait for the command to finish: a year.
-const COMMAND_TIMEOUT_S: u64 = 365 * 86_400;
-/// The exit code of a process that `SIGINT` has ended.
-const INTERRUPTED: i32 = 130;
 
 /// How long the writer of a pipe has to produce its first byte.
 const INPUT_TIMEOUT: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
@@ -109,46 +102,15 @@ impl Run {
             return print(&id).map(|()| ExitCode::SUCCESS);
         }
 
-        let cluster = &session.names.cluster;
-        let until = async |statuses: &[&str]| {
-            let reached = wait::until(COMMAND_TIMEOUT_S, true, async || {
-                let task = jobs::fetch(session, &ids).await?.pop().and_then(|view| view.task);
-                let task =
-                    task.ok_or_else(|| Error::NotReached(format!("the task {id} no longer exists")))?;
-                let is_reached = statuses.contains(&task.last_status.as_str());
-                Ok(if is_reached { Progress::Reached(task) } else { Progress::NotYet(task.last_status) })
-            });
-            reached.await
-        };
-        let finished = async {
-            let started = until(&["RUNNING", "STOPPED"]).await?;
-            if started.stop_code != "TaskFailedToStart"
-                && let Err(error) =
-                    Logs::of_task(id.clone(), (cluster.clone(), self.target.clone())).run().await
-            {
-                eprintln!("barque: failed to read the output of the task {id}: {error}");
-            }
-            until(&["STOPPED"]).await
-        };
-
-        let task = tokio::select! {
-            task = finished => task?,
-            Ok(()) = tokio::signal::ctrl_c() => {
-                let input = json!({"cluster": cluster, "task": id, "reason": "barque compose run was interrupted"});
-                return session.write("ecs:StopTask", input).await.map(|_| exit_code(INTERRUPTED));
-            }
-        };
-        let code = task.containers.first().and_then(|container| container.exit_code);
-        code.map(exit_code).ok_or_else(|| Error::NotReached(format!("the task {id} {}", stop_reason(&task))))
+        let channel = session.channel.clone();
+        let cluster = session.names.cluster.clone();
+        Attached { channel, target: self.target, cluster, task: id }.follow(0).await
     }
 
     /// Returns the variables of `--env`, in the form of ECS.
     fn environment(&self) -> Vec<serde_json::Value> {
-        let variable = |item: &String| match item.split_once('=') {
-            Some((name, value)) => Some(json!({"name": name, "value": value})),
-            None => Some(json!({"name": item, "value": std::env::var(item).ok()?})),
-        };
-        self.env.iter().filter_map(variable).collect()
+        let variables = self.env.iter().map(String::as_str).filter_map(definition::variable);
+        variables.map(|(name, value)| json!({"name": name, "value": value})).collect()
     }
 }
 

@@ -218,9 +218,7 @@ fn final_exit<'a>(service: &Service, tasks: impl Iterator<Item = &'a Task>) -> O
 }
 
 fn has_failed(task: &Task) -> bool {
-    task.last_status == "STOPPED"
-        && (matches!(task.stop_code.as_str(), "TaskFailedToStart" | "EssentialContainerExited")
-            || task.stopped_reason.contains("health checks"))
+    task.last_status == "STOPPED" && barque_client::TaskFailure::of(task).is_some()
 }
 
 /// Describes why a task stopped, as the predicate of a sentence.

@@ -77,7 +77,7 @@ pub(crate) async fn upload(
 }
 
 /// Returns the repository and the tag of an image name.
-fn destination(name: &str) -> Result<(String, String), Error> {
+pub(super) fn destination(name: &str) -> Result<(String, String), Error> {
     reference::normalize(name).map_err(invalid)?;
     if name.contains('@') {
         return Err(Error::Input(format!("'{name}' has a digest; name the image with --as REPOSITORY:TAG")));

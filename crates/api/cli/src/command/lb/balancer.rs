@@ -1,11 +1,14 @@
 //! A load balancer of either API, with its listeners, nodes and URLs.
 
+use super::site::Sites;
+use super::unpublish::optional;
 use super::{classic, elb, items};
 use crate::error::Error;
 use crate::invoke::{Invoker, text, timestamp_ms};
 use barque_client::Channel;
 use barque_proto::control::v1::ListResourcesRequest;
 use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
+use barque_proto::types::v1::{Service, target_group};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -134,19 +137,54 @@ impl Balancer {
             pages(invoker, &elb("DescribeListeners"), json!({"LoadBalancerArn": self.arn}), "Listeners")
                 .await?
         };
-        let urls = listeners.iter().map(|listener| {
-            let scheme = text(&listener["Protocol"]).to_lowercase();
-            let port = listener["Port"].as_u64().unwrap_or(0);
-            let port =
-                nodes.iter().find_map(|node| node.substituted_ports.get(&port)).map_or(port, |port| *port);
-            match (scheme.as_str(), port) {
-                ("http", 80) | ("https", 443) => format!("{scheme}://{}/", self.dns_name),
-                ("http" | "https", _) => format!("{scheme}://{}:{port}/", self.dns_name),
-                _ => format!("{scheme}://{}:{port}", self.dns_name),
-            }
-        });
-        Ok(urls.collect())
+        Ok(listeners.iter().map(|listener| self.url(listener, nodes)).collect())
     }
+
+    fn url(&self, listener: &Value, nodes: &[Node]) -> String {
+        let scheme = text(&listener["Protocol"]).to_lowercase();
+        let port = listener["Port"].as_u64().unwrap_or(0);
+        let port = nodes.iter().find_map(|node| node.substituted_ports.get(&port)).map_or(port, |port| *port);
+        match (scheme.as_str(), port) {
+            ("http", 80) | ("https", 443) => format!("{scheme}://{}/", self.dns_name),
+            ("http" | "https", _) => format!("{scheme}://{}:{port}/", self.dns_name),
+            _ => format!("{scheme}://{}:{port}", self.dns_name),
+        }
+    }
+}
+
+/// Returns the URLs of the sites and the listeners that forward to a service's target groups.
+pub(crate) async fn service_urls(channel: &Channel, service: &Service) -> Result<Vec<String>, Error> {
+    let invoker = Invoker::new(channel.clone());
+    let mut urls = Vec::new();
+
+    for balancer in service.routing.iter().flat_map(|routing| &routing.load_balancers) {
+        let Some(target_group::Kind::Arn(group)) = balancer.group.as_ref().and_then(|it| it.kind.as_ref())
+        else {
+            continue;
+        };
+        let described = invoker.call(&elb("DescribeTargetGroups"), json!({"TargetGroupArns": [group]})).await;
+        let described = optional(described, "TargetGroupNotFound")?.unwrap_or_default();
+
+        for arn in items(&described["TargetGroups"][0]["LoadBalancerArns"]) {
+            let found =
+                invoker.call(&elb("DescribeLoadBalancers"), json!({"LoadBalancerArns": [arn]})).await?;
+            let balancer = Balancer::from_v2(&found["LoadBalancers"][0]);
+            if balancer.kind == "application" {
+                let sites = Sites::read(&invoker, &balancer.arn).await?;
+                let routes = sites.routes().filter(|route| route.target_groups.contains(group));
+                urls.extend(
+                    routes.flat_map(|route| route.domains).map(|domain| format!("https://{domain}/")),
+                );
+            }
+
+            let nodes = balancer.nodes(channel.clone()).await?;
+            let input = json!({"LoadBalancerArn": arn});
+            let listeners = pages(&invoker, &elb("DescribeListeners"), input, "Listeners").await?;
+            let forwarding = listeners.iter().filter(|it| it["DefaultActions"].to_string().contains(group));
+            urls.extend(forwarding.map(|listener| balancer.url(listener, &nodes)));
+        }
+    }
+    Ok(urls)
 }
 
 /// Returns the items of all pages. Elastic Load Balancing names its token differently in requests and responses.

@@ -35,9 +35,9 @@ const ACTIVE_TIMEOUT_S: u64 = 15;
 /// The options that publish a service.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("exposure").multiple(true).conflicts_with("external")))]
-pub struct PublishArgs {
+pub(crate) struct PublishArgs {
     /// Create a load balancer that forwards HTTP, or with /tcp any TCP connection, and print its URL
-    #[arg(long, value_name = "PORT:CONTAINER_PORT[/tcp]", value_parser = parse_ports, group = "exposure")]
+    #[arg(long, short = 'p', value_name = "PORT:CONTAINER_PORT[/tcp]", value_parser = parse_ports, group = "exposure")]
     pub(crate) publish: Option<Ports>,
     /// Serve this domain over HTTPS, with a certificate that renews itself and a redirect from HTTP; may be repeated.
     /// It reaches the container port of --publish, or else the first port mapping

@@ -6,7 +6,7 @@ use clap::Args;
 
 /// Placement constraints and strategies.
 #[derive(Debug, Args)]
-pub struct PlacementArgs {
+pub(super) struct PlacementArgs {
     /// Place each task on a different instance
     #[arg(long)]
     distinct: bool,

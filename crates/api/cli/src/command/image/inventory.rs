@@ -1,0 +1,269 @@
+//! `barque image ls` and `barque image rm`, and the lookup of short image names.
+
+use super::push::destination;
+use super::registry::Registry;
+use crate::command::lb::items;
+use crate::connection::Target;
+use crate::error::Error;
+use crate::invoke::{Invoker, error_code, print_document, text};
+use crate::output::{Output, print, short, table};
+use crate::selection;
+use barque_client::Channel;
+use barque_image::reference::normalize;
+use barque_proto::agent::v1::MachineCommand;
+use barque_proto::agent::v1::machine_command::Action;
+use barque_proto::control::v1::machine_service_client::MachineServiceClient;
+use barque_proto::control::v1::run_command_response::Message;
+use barque_proto::control::v1::{InstanceView, ListTasksRequest, RunCommandRequest};
+use clap::Args;
+use futures::{StreamExt, stream};
+use indicatif::HumanBytes;
+use serde::Serialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// Number of instances whose images are listed concurrently.
+const PARALLEL_LISTINGS: usize = 32;
+/// Number of instances that a row of the table names.
+const NAMED_INSTANCES_MAX: usize = 3;
+
+/// Options of `barque image ls`.
+#[derive(Debug, Args)]
+pub struct List {
+    /// Cluster name
+    #[arg(long, default_value = "default")]
+    cluster: String,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Options of `barque image rm`.
+#[derive(Debug, Args)]
+pub struct Remove {
+    /// Image names, such as web:1.0
+    #[arg(required = true, value_name = "IMAGE")]
+    images: Vec<String>,
+    /// Delete an image even if a running task uses it
+    #[arg(long, short = 'f')]
+    force: bool,
+    /// Cluster name
+    #[arg(long, default_value = "default")]
+    cluster: String,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// The places that have an image.
+#[derive(Debug, Default, Serialize)]
+struct Copies {
+    size_bytes: u64,
+    in_registry: bool,
+    instances: Vec<String>,
+    #[serde(skip)]
+    instance_ids: Vec<String>,
+}
+
+/// Images by their full reference.
+type Inventory = BTreeMap<String, Copies>;
+
+impl List {
+    pub(super) async fn run(self) -> Result<(), Error> {
+        let images = inventory(&self.target.connect().await?, &self.cluster).await?;
+
+        print_document(self.output, &json!({"images": images}), |_| {
+            let rows = images.iter().map(|(reference, copies)| {
+                vec![
+                    familiar(reference).to_owned(),
+                    HumanBytes(copies.size_bytes).to_string(),
+                    copies.places(),
+                ]
+            });
+            table(&["image", "size", "location"], rows)
+        })
+    }
+}
+
+impl Copies {
+    fn places(&self) -> String {
+        let mut places = Vec::from_iter(self.in_registry.then(|| "registry".to_owned()));
+        match self.instances.len() {
+            ..=NAMED_INSTANCES_MAX => places.extend(self.instances.iter().cloned()),
+            count => places.push(format!("{count} instances")),
+        }
+        places.join(", ")
+    }
+}
+
+impl Remove {
+    pub(super) async fn run(self) -> Result<(), Error> {
+        let channel = self.target.connect().await?;
+        let mut images = inventory(&channel, &self.cluster).await?;
+
+        // Nothing is deleted until every name has been checked.
+        let mut selected = Inventory::new();
+        for name in &self.images {
+            let references =
+                [full_name(name), full_name(&builtin_name(&channel, name).await?.unwrap_or_default())];
+            selected.extend(references.iter().filter_map(|reference| images.remove_entry(reference)));
+            if !references.iter().any(|reference| selected.contains_key(reference)) {
+                return Err(Error::Input(format!(
+                    "the image {name} was not found; `barque image ls` lists the images"
+                )));
+            }
+        }
+        if !self.force {
+            self.check_unused(&channel, &selected).await?;
+        }
+
+        for (reference, copies) in &selected {
+            for instance in &copies.instance_ids {
+                run_action(&channel, (&self.cluster, instance), Action::RemoveImage, reference).await?;
+            }
+            if copies.in_registry {
+                delete_tag(&Invoker::new(channel.clone()), reference).await?;
+            }
+            print(&format!("deleted {} from {}", familiar(reference), copies.places()))?;
+        }
+        Ok(())
+    }
+
+    async fn check_unused(&self, channel: &Channel, images: &Inventory) -> Result<(), Error> {
+        let request = ListTasksRequest { cluster: self.cluster.clone(), ..ListTasksRequest::default() };
+
+        for task in channel.list(request).await?.tasks.into_iter().filter_map(|view| view.task) {
+            if let Some(container) =
+                task.containers.iter().find(|it| images.contains_key(&full_name(&it.image)))
+            {
+                return Err(Error::Input(format!(
+                    "the task {} of {} uses {} and could not be replaced without it; stop it first, or pass --force",
+                    short(&task.id),
+                    task.group,
+                    container.image
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn delete_tag(invoker: &Invoker, reference: &str) -> Result<(), Error> {
+    let (repository, tag) = destination(reference)?;
+    let input = json!({"repositoryName": repository, "imageIds": [{"imageTag": tag}]});
+
+    let deleted = invoker.call("ecr:BatchDeleteImage", input).await?;
+    let reason = deleted["failures"][0]["failureReason"].as_str();
+    reason.map_or(Ok(()), |reason| Err(Error::CheckFailed(format!("failed to delete {reference}: {reason}"))))
+}
+
+/// Lists the tagged images of the registry, and the images of the connected instances.
+async fn inventory(channel: &Channel, cluster: &str) -> Result<Inventory, Error> {
+    let invoker = Invoker::new(channel.clone());
+    let mut images = Inventory::new();
+
+    for repository in
+        invoker.list("ecr:DescribeRepositories", json!({}), ("repositories", "nextToken")).await?
+    {
+        let input = json!({"repositoryName": repository["repositoryName"]});
+        for image in invoker.list("ecr:DescribeImages", input, ("imageDetails", "nextToken")).await? {
+            let size_bytes = image["imageSizeInBytes"].as_u64().unwrap_or_default();
+            for tag in items(&image["imageTags"]) {
+                let reference = full_name(&format!("{}:{}", text(&repository["repositoryUri"]), text(tag)));
+                images.insert(reference, Copies { size_bytes, in_registry: true, ..Copies::default() });
+            }
+        }
+    }
+
+    let mut instances = selection::all(channel.clone(), cluster, "").await?;
+    instances.sort_by_cached_key(selection::name);
+    let listings = instances.iter().map(async |view| (view, list_instance(channel, cluster, view).await));
+    for (view, listing) in stream::iter(listings).buffered(PARALLEL_LISTINGS).collect::<Vec<_>>().await {
+        for (reference, size) in listing.lines().filter_map(|line| line.split_once(' ')) {
+            let new = || Copies { size_bytes: size.parse().unwrap_or_default(), ..Copies::default() };
+            let copies = images.entry(reference.to_owned()).or_insert_with(new);
+            copies.instances.push(selection::name(view));
+            copies.instance_ids.push(selection::id(view));
+        }
+    }
+    Ok(images)
+}
+
+/// Returns an agent's list of images. One instance that fails must not hide the images of the others.
+async fn list_instance(channel: &Channel, cluster: &str, view: &InstanceView) -> String {
+    let listed = run_action(channel, (cluster, &selection::id(view)), Action::ListImages, "").await;
+
+    listed.unwrap_or_else(|error| {
+        eprintln!("barque: warning: failed to list the images of {}: {error}", selection::name(view));
+        String::new()
+    })
+}
+
+/// Has an agent run a built-in action, and returns its output.
+async fn run_action(
+    channel: &Channel,
+    (cluster, instance): (&str, &str),
+    action: Action,
+    image: &str,
+) -> Result<String, Error> {
+    let command = MachineCommand { action: action.into(), image: image.into(), ..MachineCommand::default() };
+    let request =
+        RunCommandRequest { cluster: cluster.into(), instance: instance.into(), command: Some(command) };
+    let mut responses = MachineServiceClient::new(channel.clone()).run_command(request).await?.into_inner();
+
+    let mut output = String::new();
+    loop {
+        match responses.message().await?.and_then(|response| response.message) {
+            Some(Message::Output(chunk)) => output += &String::from_utf8_lossy(&chunk.data),
+            Some(Message::End(end)) if end.error.is_empty() => return Ok(output),
+            Some(Message::End(end)) => return Err(Error::NotReached(end.error)),
+            None => {
+                return Err(Error::NotReached("the connection was closed before the agent responded".into()));
+            }
+        }
+    }
+}
+
+/// Returns the name of an image for a task definition, and whether the image is in the installation's registry.
+pub(crate) async fn resolve(channel: &Channel, name: &str) -> Result<(String, bool), Error> {
+    let Some(builtin) = builtin_name(channel, name).await? else { return Ok((name.to_owned(), false)) };
+
+    if builtin != name {
+        eprintln!("Using {builtin}.");
+    }
+    Ok((builtin, true))
+}
+
+/// Returns the full name of an image in the installation's registry. As in Docker, a pushed `web:1` hides Docker Hub's.
+async fn builtin_name(channel: &Channel, name: &str) -> Result<Option<String>, Error> {
+    // A caller without access to the registry can still name the images of others.
+    let is_absent =
+        |code: &str| ["NotFound", "AccessDenied", "InvalidParameter"].iter().any(|part| code.contains(part));
+
+    let found = async {
+        let host = name.split_once('/').map(|(host, _)| host);
+        if let Some(host) = host.filter(|host| host.contains(['.', ':']) || *host == "localhost") {
+            return Ok((host == Registry::log_in(channel.clone()).await?.address).then(|| name.to_owned()));
+        }
+
+        let Ok((repository, tag)) = destination(name) else { return Ok(None) };
+        let input = json!({"repositoryName": repository, "imageIds": [{"imageTag": tag}]});
+        Invoker::new(channel.clone()).call("ecr:DescribeImages", input).await?;
+        Ok(Some(format!("{}/{repository}:{tag}", Registry::log_in(channel.clone()).await?.address)))
+    };
+
+    match found.await {
+        Err(error) if error_code(&error).is_some_and(is_absent) => Ok(None),
+        found => found,
+    }
+}
+
+fn full_name(name: &str) -> String {
+    normalize(name).unwrap_or_else(|_| name.to_owned())
+}
+
+/// Shortens a reference as Docker does.
+fn familiar(reference: &str) -> &str {
+    let short = ["docker.io/library/", "docker.io/"].iter().find_map(|prefix| reference.strip_prefix(prefix));
+    short.unwrap_or(reference)
+}
