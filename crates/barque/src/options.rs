@@ -4,6 +4,8 @@ mod generate;
 mod help;
 #[cfg(test)]
 mod reference;
+mod suggestion;
+mod verbs;
 
 use barque_daemon::agent::AgentOptions;
 use barque_daemon::authority::Authority;
@@ -26,9 +28,18 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Parses the process's arguments. Exits after printing help, the version or a usage error.
+    /// Parses the process's arguments. Exits after printing help, the version or a usage error, and if the user
+    /// declines a deletion.
     pub(crate) fn from_command_line() -> Self {
-        let mut matches = help::command().get_matches();
+        let mut root = help::command();
+        let arguments = Vec::from_iter(std::env::args_os());
+        let parsed = root.try_get_matches_from_mut(&arguments);
+        let mut matches = parsed.unwrap_or_else(|error| suggestion::add(error, &root, &arguments).exit());
+
+        if !verbs::confirm(&root, &matches) {
+            eprintln!("barque: cancelled; nothing was deleted");
+            std::process::exit(1);
+        }
         Self::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit())
     }
 }

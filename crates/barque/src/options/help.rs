@@ -83,18 +83,24 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque agent --config /etc/barque/agent.toml",
     "barque completions bash",
     "barque run web:2 --count 3 --wait",
-    "barque run --image docker.io/library/alpine:3 -- echo hello",
+    "barque run --image alpine:3 -e NAME=world -v data:/data -- printenv NAME",
+    "barque run -it --image alpine:3 -- sh",
+    "barque run -d --wait --image nginx:1.27 -p 80",
+    "barque run web --attach -- ./manage.py migrate",
     "barque compose up --remove-orphans",
     "barque compose diff app",
     "barque compose logs -f app",
     "barque compose exec db psql -U postgres",
     "barque compose run app ./manage.py migrate",
     "barque compose down --volumes",
+    "barque service create web --image web:1.0 --publish 8080:80 --wait",
+    "barque service create db --image postgres:17 --env-file db.env -v db:/var/lib/postgresql/data",
     "barque service create web --taskdef web --count 3 --wait",
     "barque service create shop --taskdef shop --domain shop.example.com",
     "barque certificate show shop.example.com",
     "barque alarm notify ops@example.com",
     "barque service update web --count 6",
+    "barque service update web --image web:1.1 -e LOG=debug --wait",
     "barque service update web --taskdef web:2 --on-failure rollback --wait",
     "barque service rollback web --wait",
     "barque service rm web --force --wait",
@@ -102,6 +108,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque task ls --stopped --since 2d",
     "barque task stop 3f2a9c1e --wait",
     "barque taskdef register web.json",
+    "barque image rm web:1.0",
     "barque image load app.tar",
     "barque image pull docker.io/library/nginx:1.27",
     "barque status --endpoint https://10.0.1.10:7010 --identity ann.pem",
@@ -109,7 +116,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque support-bundle --all-instances",
     "barque top web --once",
     "barque logs 3f2a9c1e --tail 100",
-    "barque logs --service web --follow",
+    "barque logs web --follow",
     "barque exec -it 3f2a9c1e -- sh",
     "barque cp 3f2a9c1e:/etc/nginx/nginx.conf nginx.conf",
     "barque port-forward 3f2a9c1e 8080:80",
@@ -154,7 +161,7 @@ pub(super) const EXAMPLES: &[&str] = &[
 
 /// Returns the command tree with grouped top-level help and examples.
 pub(super) fn command() -> Command {
-    let root = with_examples(Options::command(), "barque");
+    let root = with_examples(super::verbs::unify(Options::command()), "barque");
     let template = template(&root);
     root.help_template(template)
 }

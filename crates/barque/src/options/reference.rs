@@ -10,6 +10,9 @@ const PAGE_HEADER: &str = "\
 <!-- Generated from the command definitions. Update with `UPDATE_EXPECT=1 cargo test -p barque reference`. -->
 
 This page lists every `barque` command. `barque help COMMAND` prints the same information.
+
+Every noun accepts the same aliases for its verbs: `list` for `ls`, `inspect` and `describe` for `show`, `add` for `create`,
+and `delete` and `remove` for `rm`. On a terminal, a command that deletes something asks first, unless you pass `--yes`.
 ";
 
 const TABLE_HEADER: &str = "\n| Argument | Description |\n|---|---|\n";
