@@ -69,6 +69,28 @@ pub fn full_archive(dir: &Path) -> PathBuf {
     path
 }
 
+/// Returns the name of an image with BusyBox's `sh` and `sleep`.
+#[must_use]
+pub fn shell_name(dir: &Path) -> String {
+    name(dir).replace(":test", ":shell")
+}
+
+/// Writes the archive of the [`shell_name`] image into `dir`.
+///
+/// # Panics
+///
+/// Panics if the statically linked BusyBox is not installed. See also [`archive`].
+#[must_use]
+pub fn shell_archive(dir: &Path) -> PathBuf {
+    let busybox = std::fs::read("/bin/busybox").expect("BusyBox should be installed");
+    let files = ["bin/sh", "bin/sleep"].map(|path| Entry { path, contents: &busybox, mode: 0o755, owner: 0 });
+
+    let path = dir.join("shell.tar.gz");
+    std::fs::write(&path, build_archive(&shell_name(dir), &json!({ "Env": ["PATH=/bin"] }), &files))
+        .expect("the file should be writable");
+    path
+}
+
 /// A file in an image, or a directory if the path ends with a slash.
 struct Entry<'a> {
     path: &'a str,

@@ -25,6 +25,7 @@ mod disaster;
 mod discovery;
 mod distance;
 mod docker_engine;
+mod docker_habits;
 mod drills;
 mod endpoints;
 mod experiments;

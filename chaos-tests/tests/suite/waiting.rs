@@ -44,9 +44,36 @@ async fn rollback_is_reported_with_the_log_of_a_failed_task() {
     register(installation, &["say", "no database"]);
     let output =
         failure(installation, &words("service update web --taskdef web --on-failure rollback --wait"));
-    for expected in ["rolled back", "Essential container", "no database"] {
+    for expected in ["rolled back", "of web:2 failed", "Essential container", "exit code 0", "no database"] {
         assert!(output.contains(expected), "{output}");
     }
+
+    let shown = text(installation, &words("service show web"));
+    assert!(shown.lines().next().unwrap().contains("the deployment was rolled back"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
+async fn tasks_that_start_and_crash_are_reported_without_a_circuit_breaker() {
+    let installation = &start().await;
+    register(installation, &["serve", "80"]);
+    text(installation, &words("service create web --taskdef web --healthy-after 0 --wait"));
+
+    register(installation, &["lines", "2", ",", "sleep", "1", ",", "exit", "3"]);
+    let waited = failure(
+        installation,
+        &words("service update web --taskdef web --healthy-after 60 --wait --timeout 90"),
+    );
+    assert!(waited.contains("barque service rollback web"), "{waited}");
+
+    for output in [waited, text(installation, &words("service show web"))] {
+        for expected in ["tasks of web:2 failed", "exit code 3", "main | "] {
+            assert!(output.contains(expected), "{output}");
+        }
+    }
+
+    let listed = command_line::run(installation, &words("service ls"));
+    assert!(String::from_utf8_lossy(&listed.stderr).contains("exit code 3"), "{listed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
