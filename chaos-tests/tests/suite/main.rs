@@ -68,6 +68,7 @@ mod security;
 mod separate_machines;
 mod service_scaling;
 mod settings;
+mod single_sign_on;
 mod stored_logs;
 mod surroundings;
 mod task_files;

@@ -9,7 +9,8 @@
 //!
 //! **Invariants**
 //! - Pages obtain their data only from the public API, as the session's principal.
-//! - A GET request changes nothing. A POST request needs the console's own origin and the session's CSRF token.
+//! - A GET request changes nothing, except that the return from an identity provider starts a session. A POST request
+//!   needs the console's own origin and the session's CSRF token.
 //! - Text becomes markup only through `ui::Html` or a template, which both escape it.
 //! - The state of a view is in its URL.
 //! - Concurrent requests and event streams are limited. This crate spawns no tasks, and does no work while no
@@ -27,9 +28,12 @@ mod pages;
 mod security;
 mod session;
 mod sign_in;
+mod single_sign_on;
 mod topology;
 mod ui;
 mod url;
+
+pub use single_sign_on::{Attempt, Identity, IdentityProvider};
 
 use std::sync::Arc;
 
@@ -58,6 +62,7 @@ pub struct Console {
     operations: Operations,
     api: Routes,
     cookie_name: Arc<str>,
+    provider: Arc<dyn IdentityProvider>,
     /// The requests with a known session.
     signed_in: CallerLimiter,
     /// The requests without one. They have their own limit, so that they cannot lock users out of their sessions.
@@ -70,12 +75,19 @@ pub struct Console {
 impl Console {
     /// Creates a console that calls `api`, the routes of `barque-control`. `shutdown` ends its event streams.
     #[must_use]
-    pub fn new(operations: Operations, api: Routes, cluster_id: &str, shutdown: CancellationToken) -> Self {
+    pub fn new(
+        operations: Operations,
+        api: Routes,
+        cluster_id: &str,
+        provider: Arc<dyn IdentityProvider>,
+        shutdown: CancellationToken,
+    ) -> Self {
         Self {
             operations,
             api,
             // Browsers share cookies between ports, on which other installations may listen.
             cookie_name: format!("barque-{}", &session::digest("cookie", cluster_id)[..8]).into(),
+            provider,
             signed_in: CallerLimiter::new(ADDRESS_REQUESTS_MAX, REQUESTS_MAX),
             anonymous: CallerLimiter::new(ADDRESS_REQUESTS_MAX, REQUESTS_MAX),
             renders: Arc::new(Semaphore::new(RENDERS_MAX)),
@@ -98,6 +110,8 @@ impl Console {
             .route("/ui/assets/{name}", get(assets::serve))
             .route("/ui/changes", get(changes::stream))
             .route("/ui/sign-in", get(sign_in::form).post(sign_in::sign_in))
+            .route(single_sign_on::START_PATH, get(single_sign_on::start))
+            .route(single_sign_on::CALLBACK_PATH, get(single_sign_on::finish))
             .with_state(self.clone())
             .merge(pages)
             .route_layer(middleware::from_fn(security::protect))

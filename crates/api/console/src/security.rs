@@ -3,6 +3,7 @@
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use barque_service_kit::Origin;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 
 use crate::assets::SCRIPT_INTEGRITY;
@@ -61,6 +62,12 @@ fn content_security_policy(peers: &[String]) -> String {
 pub(crate) fn host<'a>(headers: &'a HeaderMap, uri: &'a Uri) -> &'a str {
     let header = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     header.or_else(|| Some(uri.authority()?.as_str())).unwrap_or_default()
+}
+
+/// Returns whether the browser uses HTTPS. A load balancer in front of the master may terminate TLS.
+pub(crate) fn is_tls(origin: Origin, headers: &HeaderMap) -> bool {
+    let names_https = |name| headers.get(name).is_some_and(|value| value.as_bytes().starts_with(b"https"));
+    origin.is_tls || names_https("origin") || names_https("x-forwarded-proto")
 }
 
 /// `SameSite` is not sufficient, because other ports of this host, such as load balancers, are the same site.

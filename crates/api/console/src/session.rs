@@ -56,19 +56,20 @@ pub(crate) fn admit(limiter: &CallerLimiter, source: Option<IpAddr>) -> Result<C
     limiter.try_acquire(source).ok_or_else(|| OperationError::new(ErrorKind::Throttled, message))
 }
 
+pub(crate) fn find_cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let lines =
+        headers.get_all(header::COOKIE).iter().filter_map(|line| std::str::from_utf8(line.as_bytes()).ok());
+    let mut cookies = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
+    cookies.find(|(own, _)| *own == name).map(|(_, value)| value)
+}
+
 impl Console {
     pub(crate) fn has_quorum(&self) -> bool {
         self.operations.replica().consensus().is_ready()
     }
 
     pub(crate) fn cookie<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
-        let lines = headers
-            .get_all(header::COOKIE)
-            .iter()
-            .filter_map(|line| std::str::from_utf8(line.as_bytes()).ok());
-        let mut cookies =
-            lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-        cookies.find(|(name, _)| *name == &*self.cookie_name).map(|(_, secret)| secret)
+        find_cookie(headers, &self.cookie_name)
     }
 
     /// Verifies the session cookie. Reads use the local state, so that the console works without a quorum.
@@ -169,10 +170,10 @@ pub(crate) async fn require(State(console): State<Console>, request: Request, ne
     let session = match console.session(&parts).await {
         Ok(Some(session)) => session,
         Ok(None) if console.cookie(&parts.headers).is_some() => {
-            return sign_in::page(StatusCode::UNAUTHORIZED, "Your session has ended.");
+            return sign_in::page(&console, StatusCode::UNAUTHORIZED, "Your session has ended.");
         }
-        Ok(None) => return sign_in::page(StatusCode::UNAUTHORIZED, ""),
-        Err(error) => return sign_in::unavailable(&error),
+        Ok(None) => return sign_in::page(&console, StatusCode::UNAUTHORIZED, ""),
+        Err(error) => return sign_in::unavailable(&console, &error),
     };
     let permit = match admit(&console.signed_in, session.requester.source) {
         Ok(permit) => permit,

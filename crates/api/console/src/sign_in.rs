@@ -14,7 +14,7 @@ use http::{HeaderMap, StatusCode, header};
 
 use crate::api::{Api, ApiError};
 use crate::ui::Html;
-use crate::{Console, session};
+use crate::{Console, security, session};
 
 const KEY_COMMAND: &str = r#"curl -X POST "$AWS_ENDPOINT_URL/ui/link" \
   --aws-sigv4 "aws:amz:$AWS_REGION:signin" \
@@ -24,18 +24,24 @@ const KEY_COMMAND: &str = r#"curl -X POST "$AWS_ENDPOINT_URL/ui/link" \
 #[template(path = "sign_in.html")]
 struct SignIn<'a> {
     message: &'a str,
+    has_provider: bool,
 }
 
-pub(crate) fn page(status: StatusCode, message: &str) -> Response {
-    (status, axum::response::Html(Html::render(&SignIn { message }).to_string())).into_response()
+pub(crate) fn page(console: &Console, status: StatusCode, message: &str) -> Response {
+    let page = SignIn { message, has_provider: console.provider.is_configured() };
+    (status, axum::response::Html(Html::render(&page).to_string())).into_response()
 }
 
-pub(crate) fn unavailable(error: &OperationError) -> Response {
-    page(StatusCode::SERVICE_UNAVAILABLE, &format!("Failed to access the session: {}", error.message))
+pub(crate) fn unavailable(console: &Console, error: &OperationError) -> Response {
+    page(
+        console,
+        StatusCode::SERVICE_UNAVAILABLE,
+        &format!("Failed to access the session: {}", error.message),
+    )
 }
 
-pub(crate) async fn form() -> Response {
-    page(StatusCode::OK, "")
+pub(crate) async fn form(State(console): State<Console>) -> Response {
+    page(&console, StatusCode::OK, "")
 }
 
 pub(crate) async fn sign_in(
@@ -46,36 +52,44 @@ pub(crate) async fn sign_in(
 ) -> Response {
     let permit = match session::admit(&console.anonymous, origin.source) {
         Ok(permit) => permit,
-        Err(error) => return page(StatusCode::TOO_MANY_REQUESTS, &error.message),
+        Err(error) => return page(&console, StatusCode::TOO_MANY_REQUESTS, &error.message),
     };
     let form = permit.run(session::read_form(body)).await.flatten().unwrap_or_default();
-    let token = form.get("link").trim().rsplit('#').next().unwrap_or_default();
+    start_session(&console, form.get("link"), security::is_tls(origin, &headers)).await
+}
+
+/// Redeems a sign-in link or its token, and responds with the session's cookie.
+pub(crate) async fn start_session(console: &Console, link: &str, is_tls: bool) -> Response {
+    let token = link.trim().rsplit('#').next().unwrap_or_default();
     let (secret, expires_at) = match console::sign_in(&console.operations, token).await {
         Ok(Some(session)) => session,
         Ok(None) => {
-            return page(StatusCode::UNAUTHORIZED, "This link has already been used, or has expired.");
+            return page(
+                console,
+                StatusCode::UNAUTHORIZED,
+                "This link has already been used, or has expired.",
+            );
         }
-        Err(error) => return unavailable(&error),
+        Err(error) => return unavailable(console, &error),
     };
     let max_age_s = expires_at.0.saturating_sub(console.operations.replica().wall_clock().0) / 1000;
-    // A load balancer in front of the master may terminate TLS.
-    let is_tls =
-        origin.is_tls || headers.get(header::ORIGIN).is_some_and(|url| url.as_bytes().starts_with(b"https:"));
-    let cookie = cookie(&console, &secret, max_age_s) + if is_tls { "; Secure" } else { "" };
+    let cookie = cookie(&console.cookie_name, &secret, max_age_s, is_tls);
     ([(header::SET_COOKIE, cookie)], Redirect::to("/ui/")).into_response()
 }
 
 pub(crate) async fn sign_out(State(console): State<Console>, headers: HeaderMap) -> Response {
     match console::sign_out(&console.operations, console.cookie(&headers).unwrap_or_default()).await {
         Ok(()) => {
-            ([(header::SET_COOKIE, cookie(&console, "", 0))], Redirect::to("/ui/sign-in")).into_response()
+            ([(header::SET_COOKIE, cookie(&console.cookie_name, "", 0, false))], Redirect::to("/ui/sign-in"))
+                .into_response()
         }
-        Err(error) => unavailable(&error),
+        Err(error) => unavailable(&console, &error),
     }
 }
 
-fn cookie(console: &Console, secret: &str, max_age_s: u64) -> String {
-    format!("{}={secret}; Path=/ui; Max-Age={max_age_s}; HttpOnly; SameSite=Lax", console.cookie_name)
+pub(crate) fn cookie(name: &str, secret: &str, max_age_s: u64, is_tls: bool) -> String {
+    let secure = if is_tls { "; Secure" } else { "" };
+    format!("{name}={secret}; Path=/ui; Max-Age={max_age_s}; HttpOnly; SameSite=Lax{secure}")
 }
 
 /// Responds with a sign-in link for the signer of the request, as plain text.

@@ -22,6 +22,7 @@ mod machines;
 mod mail;
 pub(crate) mod metrics;
 mod monitoring;
+mod oidc;
 mod ports;
 mod registration;
 mod revocations;
@@ -215,7 +216,8 @@ async fn serve(
     let has_key = administrator.is_some();
     let listeners_stop = stop.child_token();
     let credentials = UserKeys::new(operations.to_context(), administrator);
-    let (api, gateway) = front_ends(&operations, &services, cluster_id, credentials, listeners_stop.clone());
+    let (api, gateway) =
+        front_ends(&operations, &services, &settings, cluster_id, credentials, listeners_stop.clone());
     let grpc = traffic.add_services(routes(&operations, api, &dispatcher, authority, &gateway));
     let grpc = grpc.add_service(blobs.embedded.service()).add_service(settings.service());
     tracing::info!(name = config.name, zone = config.zone, "master is serving");
@@ -275,6 +277,7 @@ async fn unlock(
 fn front_ends(
     operations: &Operations,
     services: &Services,
+    settings: &Settings,
     cluster_id: String,
     credentials: UserKeys,
     stop: CancellationToken,
@@ -286,7 +289,8 @@ fn front_ends(
         barque_services::catalog(services),
         services.clone(),
     );
-    let console = Console::new(operations.clone(), api.clone(), &cluster_id, stop);
+    let provider = Arc::new(oidc::Provider::new(operations.clone(), settings.subscribe()));
+    let console = Console::new(operations.clone(), api.clone(), &cluster_id, provider, stop);
     let credentials = Arc::new(credentials);
     let config = barque_gateway::Config::new(operations.to_context(), credentials.clone());
     let gateway = barque_services::gateway(&config, services)

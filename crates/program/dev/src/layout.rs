@@ -242,6 +242,7 @@ impl Layout {
                 metrics: Default::default(),
                 acme: Default::default(),
                 mail: None,
+                oidc: None,
                 backup: None,
                 replace_masters_after_s: 300,
                 operators: OperatorsConfig { updates: true },

@@ -13,7 +13,8 @@ use std::path::PathBuf;
 use toml::{Table, Value};
 
 /// The keys whose values `barque config ls` hides.
-const SECRET_KEYS: [&str; 5] = ["key_hex", "otlp_headers_hex", "password", "secret", "secret_access_key"];
+const SECRET_KEYS: [&str; 6] =
+    ["client_secret", "key_hex", "otlp_headers_hex", "password", "secret", "secret_access_key"];
 
 /// Subcommands of `barque config`.
 #[derive(Debug, Subcommand)]

@@ -23,6 +23,7 @@ use super::kubernetes::KubernetesConfig;
 use super::logs::{LogsConfig, MetricsConfig};
 use super::machines::MachinesConfig;
 use super::mail::MailConfig;
+use super::oidc::OidcConfig;
 use barque_consensus::Timing;
 use barque_controller::Retention;
 use barque_operations::rate::RateLimits;
@@ -178,6 +179,9 @@ pub struct ServerConfig {
     /// The relay through which notifications are mailed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mail: Option<MailConfig>,
+    /// Single sign-on for the console.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<OidcConfig>,
     /// Backup destination and schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupConfig>,

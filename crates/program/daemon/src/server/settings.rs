@@ -113,6 +113,7 @@ fn validate(config: &ServerConfig) -> Result<(), Error> {
     config.blobs.open_bucket()?;
     config.logs.export_endpoint()?;
     config.mail.as_ref().map(|mail| mail.relay()).transpose()?;
+    config.oidc.as_ref().map(|oidc| oidc.discovery_url()).transpose()?;
     config.machines.as_ref().map(|machines| machines.driver(config.authority.clone())).transpose()?;
     config.backup.iter().try_for_each(|backup| backup.secret().map(drop))
 }

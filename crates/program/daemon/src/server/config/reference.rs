@@ -14,7 +14,7 @@ A master reads its settings from one TOML file (`barque server --config server.t
 ";
 
 /// The name of each TOML table, the type that it decodes to, and the source file of that type.
-const TABLES: [(&str, &str, &str); 14] = [
+const TABLES: [(&str, &str, &str); 15] = [
     ("", "struct ServerConfig", include_str!("../config.rs")),
     ("[masters]", "struct MasterConfig", include_str!("../config.rs")),
     ("encryption", "struct EncryptionConfig", include_str!("../encryption.rs")),
@@ -27,6 +27,7 @@ const TABLES: [(&str, &str, &str); 14] = [
     ("kubernetes", "struct KubernetesConfig", include_str!("../kubernetes.rs")),
     ("acme", "struct AcmeConfig", include_str!("../acme.rs")),
     ("mail", "struct MailConfig", include_str!("../mail.rs")),
+    ("oidc", "struct OidcConfig", include_str!("../oidc.rs")),
     ("backup", "struct BackupConfig", include_str!("../backup.rs")),
     ("machines", "enum MachinesConfig", include_str!("../machines.rs")),
 ];

@@ -14,7 +14,7 @@ use toml::{Table, Value};
 pub const KIND: &str = "settings:installation";
 
 /// The top-level keys that running masters take from the document.
-pub(crate) const LIVE_KEYS: [&str; 20] = [
+pub(crate) const LIVE_KEYS: [&str; 21] = [
     "acme",
     "api_destination_networks",
     "api_rate_administrators",
@@ -31,6 +31,7 @@ pub(crate) const LIVE_KEYS: [&str; 20] = [
     "machines",
     "mail",
     "metrics",
+    "oidc",
     "outbound_networks",
     "replace_masters_after_s",
     "stopped_tasks_kept_s",
