@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::events;
+use crate::pages::Failures;
 use crate::ui::{Badge, Card, Html, Meter, Notice, Page, Stat, Table, Tone, format};
 use crate::url::Url;
 
@@ -157,16 +158,27 @@ async fn deployments(
     for cluster in clusters.by_ref().take(CLUSTERS_MAX) {
         match services(context, cluster).await {
             Ok(services) => {
-                rows.extend(services.iter().filter_map(|service| deployment_row(cluster, service)))
+                let failures = Failures::of_services(context, cluster, &services).await;
+                for service in &services {
+                    let failures = failures.get(&service.name);
+                    rows.extend(
+                        deployment_row(cluster, service, failures).map(|row| (failures.is_none(), row)),
+                    );
+                }
             }
             Err(error) => errors.push(error),
         }
     }
+
+    // The first page shows the services that fail.
+    rows.sort_by_key(|(is_sound, _)| *is_sound);
+
     let table = Table::new(&context.url, &["Service", "Status", "Running", "~Started"])
         .prefix("deployments-")
         .page_rows(ROWS)
-        .empty("No deployment is running", "Services that deploy, or that lack tasks, appear here.");
-    let table = (errors.is_empty() || !rows.is_empty()).then(|| table.rows(rows));
+        .empty("No deployment is running", "Services that deploy, fail or lack tasks appear here.");
+    let table =
+        (errors.is_empty() || !rows.is_empty()).then(|| table.rows(rows.into_iter().map(|(_, row)| row)));
     let omitted = format!("Only the first {CLUSTERS_MAX} clusters were searched.");
     let omitted = clusters.next().map(|_| Notice::new(Tone::Neutral, "", omitted));
     Ok(Html::from(table).and(errors.pop()).and(omitted))
@@ -188,24 +200,25 @@ async fn services(context: &Context, cluster: &str) -> Result<Vec<ServiceSummary
     Ok(services)
 }
 
-/// Returns a row for a service that is deploying, has failed to deploy, or lacks tasks.
-fn deployment_row(cluster: &str, service: &ServiceSummary) -> Option<[Html; 4]> {
+/// Returns a row for a service that is deploying, has failed tasks, or lacks tasks.
+fn deployment_row(cluster: &str, service: &ServiceSummary, failures: Option<&Failures>) -> Option<[Html; 4]> {
     let primary = service.primary.as_ref().filter(|_| service.status == "ACTIVE")?;
     let badge = match primary.rollout_state.as_str() {
-        state @ ("IN_PROGRESS" | "FAILED") => Badge::status(state),
+        "FAILED" => Badge::status("FAILED"),
+        _ if let Some(failures) = failures => failures.badge(),
+        "IN_PROGRESS" => Badge::status("IN_PROGRESS"),
         _ if service.running_count < service.desired_count => Badge::new(Tone::Warning, "Below desired"),
         _ => return None,
     };
     let running = service.primary_running_count;
     let desired = service.desired_count;
-    let failures =
-        (primary.failed_tasks > 0).then(|| format!(" · {} failed", format::count(primary.failed_tasks)));
+    let failures = failures.map(|failures| format!(" · {}", failures.summary()));
     let detail = format!("{}:{}{}", primary.family, primary.revision, failures.unwrap_or_default());
     let definition = Html::element("div", "muted small", detail);
     Some([
         Html::link(&Url::new(["services", cluster, &service.name]), &service.name).and(definition),
         badge.into(),
-        Meter::new(running, desired).label(format!("{running} of {desired}")).into(),
+        Meter::new(running, desired).label(format::running_of(running, desired)).into(),
         Html::time(primary.created_at_ms),
     ])
 }

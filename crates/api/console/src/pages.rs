@@ -18,6 +18,8 @@ mod widget;
 use axum::Router;
 use axum::routing::get;
 
+pub(crate) use self::service::Failures;
+
 pub(crate) fn routes() -> Router {
     Router::new()
         .route("/ui/clusters", get(cluster::list))

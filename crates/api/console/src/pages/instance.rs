@@ -11,6 +11,7 @@ use barque_proto::types::v1::{Attribute, ContainerInstance, Resources};
 
 use super::link;
 use super::task::{self, Scope};
+use super::widget::usage::Usage;
 use super::widget::{self, Search, chips, div, page_of};
 use crate::api::ApiError;
 use crate::context::Context;
@@ -47,12 +48,18 @@ async fn summaries(context: &Context, cluster: &str) -> Result<Vec<InstanceSumma
 
 pub(super) async fn list(context: Context) -> Page {
     let (cluster, clusters) = context.select_cluster().await;
-    let table =
-        summaries(&context, &cluster).await.map(|instances| table(&context, &cluster, &clusters, instances));
+    let (instances, used) = tokio::join!(summaries(&context, &cluster), Usage::load(&context, &cluster, ""));
+    let table = instances.map(|instances| table(&context, &cluster, &clusters, instances, &used));
     Page::new(&context, "Instances").push(Card::new("", table))
 }
 
-fn table(context: &Context, cluster: &str, clusters: &[String], mut instances: Vec<InstanceSummary>) -> Html {
+fn table(
+    context: &Context,
+    cluster: &str,
+    clusters: &[String],
+    mut instances: Vec<InstanceSummary>,
+    used: &Usage,
+) -> Html {
     let zones: BTreeSet<&str> =
         instances.iter().map(|each| each.zone.as_str()).filter(|zone| !zone.is_empty()).collect();
     let zones: Vec<_> = [("", "All")].into_iter().chain(zones.into_iter().map(|zone| (zone, zone))).collect();
@@ -62,16 +69,24 @@ fn table(context: &Context, cluster: &str, clusters: &[String], mut instances: V
     let zone = context.query("zone");
     let status = context.query("status");
     let order = context.query("sort");
-    let table =
-        Table::new(&context.url, &["Name", "Status", "~Zone", "~CPU reserved", "~Memory reserved", "#Tasks"])
-            .filter(|filter| {
-                filter
-                    .search("q", "Filter by name or ID")
-                    .choice("cluster", "Cluster", cluster, clusters.iter().map(|name| (name, name)))
-                    .choice("zone", "Zone", zone, zones)
-                    .choice("status", "Status", status, states)
-                    .choice("sort", "Sort by", order, orders)
-            });
+    let columns = [
+        "Name",
+        "Status",
+        "~Zone",
+        "~CPU reserved",
+        "~Memory reserved",
+        "#~CPU used",
+        "#~Memory used",
+        "#Tasks",
+    ];
+    let table = Table::new(&context.url, &columns).filter(|filter| {
+        filter
+            .search("q", "Filter by name or ID")
+            .choice("cluster", "Cluster", cluster, clusters.iter().map(|name| (name, name)))
+            .choice("zone", "Zone", zone, zones)
+            .choice("status", "Status", status, states)
+            .choice("sort", "Sort by", order, orders)
+    });
     let table = match instances.len() {
         0 => table.empty("No instances in this cluster", Html::command("barque join --help")),
         _ => table.empty(
@@ -98,12 +113,16 @@ fn table(context: &Context, cluster: &str, clusters: &[String], mut instances: V
     let (shown, pager) = page_of(context, "page", &sorted, PAGE_ROWS);
     let rows = shown.iter().map(|(_, each)| {
         let [(cpu, cpu_total), (memory, memory_total)] = usage(each);
+        let ([cpu_used, memory_used], _) =
+            used.totals(each.running_task_count, |report| report.instance_name == each.name);
         [
             link::instance(cluster, &each.id, &each.name),
             Badge::status(state(&each.status, each.connected)).into(),
             Html::from(&each.zone),
             meter(cpu, cpu_total, &format::cpu(cpu_total)),
             meter(memory, memory_total, &format::memory(memory_total)),
+            cpu_used,
+            memory_used,
             Html::from(each.running_task_count + each.pending_task_count),
         ]
     });
@@ -141,6 +160,7 @@ pub(super) async fn show(context: Context, Path((cluster, id)): Path<(String, St
     let tasks =
         task::table(&context, &Scope { cluster: &cluster, instance: &instance.id, ..Scope::default() }, &[])
             .await;
+    let used = Usage::load(&context, &cluster, "").await;
     let action = |name| link::action(name, &[("cluster", &cluster), ("instance", &instance.id)]);
     let button = match instance.status.as_str() {
         "ACTIVE" => Html::button(&action("drain-instance"), "Drain", "danger"),
@@ -154,7 +174,7 @@ pub(super) async fn show(context: Context, Path((cluster, id)): Path<(String, St
         .badge(is_lost.then(|| Badge::status("DISCONNECTED")))
         .action(button)
         .push(is_lost.then(|| Notice::new(Tone::Bad, "The agent is not connected.", since)))
-        .push(stats(&instance, &view))
+        .push(stats(&instance, &view, &used))
         .push(Card::new("Tasks", tasks))
         .push(div(
             "columns",
@@ -165,7 +185,7 @@ pub(super) async fn show(context: Context, Path((cluster, id)): Path<(String, St
         ))
 }
 
-fn stats(instance: &ContainerInstance, view: &InstanceView) -> Html {
+fn stats(instance: &ContainerInstance, view: &InstanceView, used: &Usage) -> Html {
     let total: Resources = instance.registered.unwrap_or_default();
     let free: Resources = view.remaining.unwrap_or_default();
     let cpu = total.cpu_units.saturating_sub(free.cpu_units);
@@ -175,8 +195,12 @@ fn stats(instance: &ContainerInstance, view: &InstanceView) -> Html {
         .iter()
         .find(|each| each.name == "ecs.availability-zone")
         .and_then(|each| each.value.as_deref());
+    let [cpu_used, memory_used] =
+        used.stats(view.running_task_count, |report| report.instance_name == instance.name);
     let stats = [
         Stat::new("Running tasks", view.running_task_count, format!("{} pending", view.pending_task_count)),
+        cpu_used,
+        memory_used,
         Stat::new(
             "CPU reserved",
             format::cpu(cpu),

@@ -1,7 +1,10 @@
 //! The list of services, and the page of a service.
 
 mod deployment;
+mod endpoint;
 mod events;
+mod failure;
+mod logs;
 mod overview;
 mod scaling;
 mod traffic;
@@ -13,12 +16,13 @@ use barque_proto::control::v1::{
 };
 use barque_proto::types::v1::{Deployment, Service};
 
+pub(crate) use self::failure::Failures;
+use super::link;
 use super::task::{self, Scope};
-use super::widget::{self, div, humanize, log, placement};
-use super::{link, task_definition};
+use super::widget::{self, div, humanize, log, placement, two_lines};
 use crate::api::ApiError;
 use crate::context::Context;
-use crate::ui::{Badge, Card, Empty, Html, Meter, Page, Table, Tone};
+use crate::ui::{Badge, Card, Html, Meter, Page, Table, Tone, format};
 use crate::url::Url;
 
 const TABS: [(&str, &str); 7] = [
@@ -89,10 +93,16 @@ impl Loaded {
 }
 
 /// Summarizes a service's condition. `counts` are those of the desired, running and pending tasks.
-fn condition(status: &str, counts: [u32; 3], primary: Option<&Deployment>) -> Badge {
+fn condition(
+    status: &str,
+    counts: [u32; 3],
+    primary: Option<&Deployment>,
+    failures: Option<&Failures>,
+) -> Badge {
     match (primary.map_or("", |primary| &primary.rollout_state), counts) {
         _ if status != "ACTIVE" => Badge::status(status),
         ("FAILED", _) => Badge::new(Tone::Bad, "Deployment failed"),
+        _ if let Some(failures) = failures => failures.badge(),
         (_, [1..=u32::MAX, 0, 0]) => Badge::new(Tone::Bad, "No tasks running"),
         ("IN_PROGRESS", _) => Badge::new(Tone::Busy, "Deploying"),
         (_, [desired, running, _]) if running < desired => Badge::new(Tone::Warning, "Below desired count"),
@@ -117,26 +127,27 @@ async fn summaries(context: &Context, cluster: &str) -> Result<Vec<ServiceSummar
 
 pub(super) async fn list(context: Context) -> Page {
     let (cluster, clusters) = context.select_cluster().await;
+    let services = summaries(&context, &cluster).await;
+    let failures = Failures::of_services(&context, &cluster, services.as_deref().unwrap_or_default()).await;
+
     let row = |each: &ServiceSummary| {
+        let failures = failures.get(&each.name);
         let primary = each.primary.as_ref();
         let running = each.running_count;
         let desired = each.desired_count;
         [
             link::service(&cluster, &each.name),
-            condition(&each.status, [desired, running, each.pending_count], primary).into(),
-            Meter::new(running, desired)
-                .label(if running > desired {
-                    format!("{running}, {desired} desired")
-                } else {
-                    format!("{running} of {desired}")
-                })
-                .into(),
+            two_lines(
+                condition(&each.status, [desired, running, each.pending_count], primary, failures),
+                failures.map(Failures::summary),
+            ),
+            Meter::new(running, desired).label(format::running_of(running, desired)).into(),
             primary.map(|primary| link::definition(&primary.family, primary.revision)).into(),
             humanize(&each.scheduling_strategy).into(),
             primary.map(|primary| Html::time(primary.created_at_ms)).into(),
         ]
     };
-    let table = summaries(&context, &cluster).await.map(|services| {
+    let table = services.map(|services| {
         Table::new(&context.url, &["Name", "Status", "Running tasks", "~Definition", "~Type", "~Deployed"])
             .searchable("Filter services")
             .filter(|filter| {
@@ -169,12 +180,27 @@ pub(super) async fn show(context: Context, Path((cluster, name)): Path<(String, 
                     .then(|| Html::button(&loaded.action("scale-service"), "Scale", "primary")),
             );
     }
+
+    let (failures, history, urls) = tokio::join!(
+        Failures::of(&context, service),
+        loaded.history(&context),
+        endpoint::urls(&context, service),
+    );
+    let history = history.ok();
+    let mut notices = deployment::outcome(&loaded, history.as_ref());
+    if let Some(failures) = &failures {
+        notices = notices.and(failures.notice(&context, &loaded).await);
+    }
+
     let page = page
+        .subtitle(urls)
         .badge(condition(
             &service.status,
             [service.desired_count, view.running_count, view.pending_count],
             loaded.primary(),
+            failures.as_ref(),
         ))
+        .push(div("slot", [notices]))
         .push(widget::tabs(&context, &loaded.url(), &TABS));
     match context.query("tab") {
         "tasks" => page.push(Card::new(
@@ -188,36 +214,7 @@ pub(super) async fn show(context: Context, Path((cluster, name)): Path<(String, 
         "events" => {
             page.push(Card::new("", events::table(&context, service, usize::MAX).searchable("Filter events")))
         }
-        "logs" => page.refresh_ms(log::REFRESH_MS).push(Card::new("", logs(&context, service).await)),
-        _ => page.push(overview::body(&context, &loaded).await),
+        "logs" => page.refresh_ms(log::REFRESH_MS).push(Card::new("", logs::tab(&context, service).await)),
+        _ => page.push(overview::body(&context, &loaded, history.as_ref(), failures.as_ref()).await),
     }
-}
-
-/// Shows the stored log of one container of the service's task definition.
-async fn logs(context: &Context, service: &Service) -> Result<Html, ApiError> {
-    let definition =
-        task_definition::get(context, &format!("{}:{}", service.family, service.revision)).await?;
-    let containers = definition.spec.unwrap_or_default().containers;
-    let logged: Vec<_> =
-        containers.iter().filter_map(|each| Some((each.name.as_str(), log::destination(each)?))).collect();
-    let Some((name, (group, prefix))) =
-        logged.iter().find(|(name, _)| *name == context.query("container")).or(logged.first())
-    else {
-        return Ok(Empty::new(
-            "No stored logs",
-            "No container uses the awslogs log driver. Each task's page shows its own log.",
-        )
-        .into());
-    };
-    let filter = log::search(context).choice(
-        "container",
-        "Container",
-        name,
-        logged.iter().map(|(name, _)| (*name, *name)),
-    );
-    let filter = Html::from(filter);
-    let group_link = Html::link(&Url::new(["log-groups", group]), group);
-    let lines = log::stored(context, group, prefix).await;
-    let scope = Html::text(format!("All streams that start with '{prefix}' in ")).and(group_link);
-    Ok(div("logs tall", [filter, lines.into(), Html::muted(scope)]))
 }

@@ -1,7 +1,7 @@
 //! The page of a task.
 
 mod list;
-mod logs;
+pub(super) mod logs;
 mod timeline;
 
 use axum::extract::Path;
@@ -10,6 +10,7 @@ use barque_proto::types::v1::{ContainerState, Task};
 
 pub(super) use self::list::{Scope, list, table};
 use super::link;
+use super::widget::usage::Usage;
 use super::widget::{self, div, lines, log, placement, two_lines};
 use crate::api::ApiError;
 use crate::context::Context;
@@ -59,6 +60,7 @@ pub(super) async fn show(context: Context, Path((cluster, id)): Path<(String, St
     };
     let is_waiting = task.instance.is_empty() && task.desired_status == "RUNNING";
     let main = if is_waiting { explain(&context, &task).await } else { logs::card(&context, &task).await };
+    let usage = Usage::load(&context, &cluster, &task.service).await;
     let stop = link::action("stop-task", &[("cluster", &cluster), ("task", &task.id)]);
     let main = div("stack", [Card::new("Containers", containers(&context, &task)).into(), main]);
     let page = page
@@ -68,7 +70,7 @@ pub(super) async fn show(context: Context, Path((cluster, id)): Path<(String, St
         .push(Card::new("Timeline", Html::render(&timeline::steps(&task))))
         .push(div(
             "columns main-side",
-            [main, Card::new("Details", facts(&task, &view, context.now_ms)).into()],
+            [main, Card::new("Details", facts(&task, &view, &usage, context.now_ms)).into()],
         ));
     if task.last_status == "STOPPED" || is_waiting { page } else { page.refresh_ms(log::REFRESH_MS) }
 }
@@ -146,18 +148,24 @@ fn containers(context: &Context, task: &Task) -> Table {
         .rows(task.containers.iter().map(row))
 }
 
-fn facts(task: &Task, view: &TaskView, now_ms: u64) -> Facts {
-    let reserved = task.reserved.unwrap_or_default();
+fn facts(task: &Task, view: &TaskView, usage: &Usage, now_ms: u64) -> Facts {
+    let [cpu, memory] = usage.of_task(task);
+    let report = usage.get(task);
+    // A report has 0 for a rate that the instance cannot measure, so only other values are shown.
+    let rates = |rates: Option<[(u64, &str); 2]>| {
+        let measured = rates.into_iter().flatten().filter(|(bytes, _)| *bytes > 0);
+        lines(measured.map(|(bytes, verb)| format!("{}/s {verb}", format::bytes(bytes))))
+    };
     Facts::default()
         .fact("Service", link::service(&task.cluster, &task.service))
         .fact("Definition", link::definition(&task.family, task.revision))
         .fact("Instance", link::instance(&task.cluster, &task.instance, &view.instance_name))
         .fact("Zone", &view.zone)
         .fact("Address", task.interface.as_ref().map(|interface| Html::code(&interface.address)))
-        .fact(
-            "Reserved",
-            format!("{}, {}", format::cpu(reserved.cpu_units), format::memory(reserved.memory_mib)),
-        )
+        .fact("CPU used", cpu)
+        .fact("Memory used", memory)
+        .fact("Network", rates(report.map(|it| [(it.received_bytes, "received"), (it.sent_bytes, "sent")])))
+        .fact("Disk", rates(report.map(|it| [(it.read_bytes, "read"), (it.written_bytes, "written")])))
         .fact("Capacity provider", &task.capacity_provider)
         .fact("Started by", &task.started_by)
         .fact(

@@ -37,21 +37,26 @@ fn start(context: &Context, title: &str) -> Page {
     Page::new(context, title).breadcrumb(&Url::new(["task-definitions"]), "Task definitions")
 }
 
-/// Returns the cells for the images, CPU, memory and registration time.
-fn summary(definition: &TaskDefinition) -> [Html; 4] {
-    let Some(spec) = &definition.spec else { return Default::default() };
+/// Returns the CPU units and the MiB of memory that a task reserves.
+pub(super) fn reserved(spec: &TaskDefinitionSpec) -> (u32, u32) {
     let total = |amount: fn(&ContainerDefinition) -> u32| {
         spec.containers.iter().map(amount).fold(0, u32::saturating_add)
     };
+    let memory = |each: &ContainerDefinition| each.memory_reservation_mib.or(each.memory_mib).unwrap_or(0);
+    (
+        spec.cpu_units.unwrap_or_else(|| total(|each| each.cpu_units)),
+        spec.memory_mib.unwrap_or_else(|| total(memory)),
+    )
+}
+
+/// Returns the cells for the images, CPU, memory and registration time.
+fn summary(definition: &TaskDefinition) -> [Html; 4] {
+    let Some(spec) = &definition.spec else { return Default::default() };
+    let (cpu_units, memory_mib) = reserved(spec);
     [
         lines(spec.containers.iter().map(|each| Html::code(&each.image))),
-        format::cpu(spec.cpu_units.unwrap_or_else(|| total(|each| each.cpu_units))).into(),
-        format::memory(
-            spec.memory_mib.unwrap_or_else(|| {
-                total(|each| each.memory_reservation_mib.or(each.memory_mib).unwrap_or(0))
-            }),
-        )
-        .into(),
+        format::cpu(cpu_units).into(),
+        format::memory(memory_mib).into(),
         Html::time(definition.registered_at_ms),
     ]
 }

@@ -14,6 +14,8 @@ const COLOURS: usize = 12;
 const LEGEND_ENTRIES_MAX: usize = 16;
 /// The width that one character of a label needs, in percent of a zone's width.
 const CHARACTER_PERCENT: f64 = 1.85;
+/// A narrower block is hard to see and to select, so its task also has a tile below the bar.
+const VISIBLE_PERCENT: f64 = 4.0;
 
 /// What the bars of one page have in common.
 pub(super) struct Bars<'a> {
@@ -44,11 +46,12 @@ struct Bar<'a> {
     /// The width of the reservation, which is all that is drawn if the tasks are not known.
     reserved_width: f64,
     blocks: Vec<Block<'a>>,
-    /// The tasks that reserve none of the resource.
+    /// The tasks that reserve little or none of the resource.
     dots: Vec<Block<'a>>,
 }
 
 /// A task. Positions are in percent.
+#[derive(Clone)]
 struct Block<'a> {
     url: Url,
     title: String,
@@ -114,7 +117,10 @@ impl<'a> Bars<'a> {
             offset += self.scale.of(task.reserved);
             block
         });
-        let (blocks, dots) = blocks.partition(|block| block.width > 0.0);
+        let mut blocks: Vec<_> = blocks.collect();
+        let dots = blocks.iter().filter(|block| block.width < VISIBLE_PERCENT).cloned().collect();
+        blocks.retain(|block| block.width > 0.0);
+
         let [reserved, capacity] = [instance.reserved, instance.registered].map(|size| self.scale.of(size));
         Html::render(&Bar {
             instance,
@@ -199,5 +205,17 @@ mod tests {
             memory.contains(r#"class="capacity" width="50%""#) && memory.contains(r#"x="12.5%" width="25%""#)
         );
         assert!(cpu.contains(r#"x="0%" width="6.25%""#) && cpu.contains("class=\"dots\""), "{cpu}");
+    }
+
+    #[test]
+    fn small_tasks_also_have_a_tile() {
+        let size = |memory_mib| Some(Resources { cpu_units: 0, memory_mib });
+        let instance = InstanceSummary { id: "a".into(), registered: size(16_384), ..Default::default() };
+        let task = |reserved| TaskSummary { instance: "a".into(), reserved, ..Default::default() };
+        let tasks = [task(size(64)), task(size(4096))];
+
+        let url = Url::new(["topology"]);
+        let bar = Bars::new(&url, Scale::Memory, &[&instance], &tasks).render(&instance).to_string();
+        assert_eq!([bar.matches("class=\"task ").count(), bar.matches("class=\"swatch ").count()], [2, 1]);
     }
 }

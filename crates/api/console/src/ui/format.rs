@@ -12,6 +12,15 @@ pub(crate) fn plural(number: impl Into<u64>, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
 }
 
+/// Formats `2 of 3`, or `4, 3 desired` if more tasks run than are desired.
+pub(crate) fn running_of(running: u32, desired: u32) -> String {
+    if running > desired {
+        format!("{running}, {desired} desired")
+    } else {
+        format!("{running} of {desired}")
+    }
+}
+
 /// Formats CPU units, of which 1024 are one vCPU.
 pub(crate) fn cpu(units: impl Into<u64>) -> String {
     format!("{} vCPU", decimal(units.into(), 1024))
@@ -34,7 +43,11 @@ fn decimal(value: u64, unit: u64) -> String {
     if quotient >= 100.0 {
         return count(quotient.round() as u64);
     }
-    let digits = if quotient >= 10.0 { 1 } else { 2 };
+    let digits = match quotient {
+        10.0.. => 1,
+        0.1.. => 2,
+        _ => 3,
+    };
     format!("{quotient:.digits$}").trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 

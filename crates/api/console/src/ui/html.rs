@@ -47,6 +47,14 @@ impl Html {
         Self(format!("<a href=\"{}\">{}</a>", Self::text(url), content.into()))
     }
 
+    /// Links to an application by its HTTP or HTTPS URL. Any other URL is shown as text.
+    pub(crate) fn external_link(url: &str) -> Self {
+        if !(url.starts_with("http://") || url.starts_with("https://")) || url.contains('*') {
+            return Self::code(url);
+        }
+        Self(format!("<a href=\"{0}\" target=\"_blank\" rel=\"noreferrer\">{0}</a>", Self::text(url)))
+    }
+
     /// Returns a link that looks like a button. `class` is empty, `primary` or `danger`, optionally with `small`.
     pub(crate) fn button(url: &Url, label: &str, class: &'static str) -> Self {
         Self(format!("<a class=\"button {class}\" href=\"{}\">{}</a>", Self::text(url), Self::text(label)))

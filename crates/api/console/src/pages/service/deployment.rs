@@ -3,7 +3,7 @@
 use barque_proto::control::v1::ListServiceDeploymentsResponse as History;
 use barque_proto::types::v1::{Deployment, DeploymentProgress, ServiceDeployment, ServiceRevision};
 
-use super::Loaded;
+use super::{Failures, Loaded};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::pages::link;
@@ -26,24 +26,34 @@ fn name(revision: &ServiceRevision) -> String {
     format!("{}:{}", revision.family, revision.revision)
 }
 
-/// Returns the card of the deployment in progress, or a notice if the latest one did not succeed.
-pub(super) fn progress(loaded: &Loaded, history: Option<&History>) -> Html {
+/// Returns a notice if the latest deployment is paused or did not succeed.
+pub(super) fn outcome(loaded: &Loaded, history: Option<&History>) -> Html {
     let latest = history.and_then(|history| history.deployments.first());
-    let notice = Html::from(latest.and_then(|latest| notice(loaded, latest)));
+    latest.filter(|_| loaded.service.status == "ACTIVE").and_then(|latest| notice(loaded, latest)).into()
+}
+
+/// Returns the card of the deployment in progress, if there is one.
+pub(super) fn progress(loaded: &Loaded, history: Option<&History>, failures: Option<&Failures>) -> Html {
+    let latest = history.and_then(|history| history.deployments.first());
+    let failures = failures.filter(|failures| failures.is_primary);
     let primary = loaded.primary().filter(|primary| primary.rollout_state == "IN_PROGRESS");
     if primary.is_none() && loaded.service.deployments.len() < 2 {
-        return notice;
+        return Html::default();
     }
     let staged =
         latest.filter(|latest| latest.status == "IN_PROGRESS").and_then(|latest| latest.progress.as_ref());
-    let steps = primary
-        .map(|primary| Html::render(&staged.map_or_else(|| rolling_steps(loaded, primary), staged_steps)));
-    let revisions = loaded.service.deployments.iter().map(|deployment| revision(loaded, deployment));
+    let mut steps =
+        primary.map(|primary| staged.map_or_else(|| rolling_steps(loaded, primary), staged_steps));
+    for (progress, ..) in steps.iter_mut().flat_map(|steps| &mut steps.0) {
+        if failures.is_some() && *progress == Progress::Current {
+            *progress = Progress::Failed;
+        }
+    }
+
+    let steps = Html::from(steps.as_ref().map(Html::render));
+    let revisions = loaded.service.deployments.iter().map(|each| revision(loaded, each, failures));
     let changes = Html::link(&loaded.url().with("tab", "deployments"), "History and changes");
-    notice.and(
-        Card::new("Deployment", Html::from(steps).and(div("revisions", [revisions.collect()])))
-            .aside(changes),
-    )
+    Card::new("Deployment", steps.and(div("revisions", [revisions.collect()]))).aside(changes).into()
 }
 
 fn notice(loaded: &Loaded, latest: &ServiceDeployment) -> Option<Notice> {
@@ -94,7 +104,8 @@ fn staged_steps(progress: &DeploymentProgress) -> Steps {
 fn rolling_steps(loaded: &Loaded, primary: &Deployment) -> Steps {
     let (running, _) = loaded.counts(primary.id);
     let old = loaded.view.running_count.saturating_sub(running);
-    let current = if running < primary.desired_count {
+    // A task that is about to crash also runs for a moment.
+    let current = if running.min(loaded.view.healthy_count) < primary.desired_count {
         0
     } else if old > 0 {
         1
@@ -102,17 +113,18 @@ fn rolling_steps(loaded: &Loaded, primary: &Deployment) -> Steps {
         2
     };
     Steps(vec![
-        (
-            progress_at(0, current),
-            "Start new tasks",
-            format!("{running} of {} running", primary.desired_count).into(),
-        ),
+        (progress_at(0, current), "Start new tasks", tasks_label(running, primary.desired_count).into()),
         (progress_at(1, current), "Stop old tasks", format!("{old} left").into()),
         (progress_at(2, current), "Reach a steady state", Html::default()),
     ])
 }
 
-fn revision(loaded: &Loaded, deployment: &Deployment) -> Html {
+/// An old deployment keeps its tasks for as long as they are needed, although it desires none.
+fn tasks_label(running: u32, desired: u32) -> String {
+    if running > desired { format!("{running} running") } else { format!("{running} of {desired} running") }
+}
+
+fn revision(loaded: &Loaded, deployment: &Deployment, failures: Option<&Failures>) -> Html {
     let (running, pending) = loaded.counts(deployment.id);
     let role = match (&deployment.task_set, deployment.status.as_str()) {
         (Some(_), status) => humanize(status),
@@ -120,9 +132,9 @@ fn revision(loaded: &Loaded, deployment: &Deployment) -> Html {
         (None, _) => "Old".to_owned(),
     };
     let failed = loaded.url().with("tab", "tasks").with("status", "stopped");
-    let failed = (deployment.failed_tasks > 0)
-        .then(|| Html::link(&failed, Badge::new(Tone::Bad, format!("{} failed", deployment.failed_tasks))));
-    let label = format!("{running} of {} running, {pending} pending", deployment.desired_count);
+    let failures = failures.filter(|_| deployment.status == "PRIMARY");
+    let failed = failures.map(|failures| Html::link(&failed, Badge::new(Tone::Bad, failures.summary())));
+    let label = format!("{}, {pending} pending", tasks_label(running, deployment.desired_count));
     div(
         "revision",
         [
@@ -163,7 +175,7 @@ pub(super) async fn history(context: &Context, loaded: &Loaded) -> Result<Html, 
     };
     let table = Table::new(
         &context.url,
-        &["Definition", "Status", "~Started", "#~Duration", "#~Failed tasks", "#Action"],
+        &["Definition", "Status", "~Started", "#~Duration", "#~Failed starts", "#Action"],
     )
     .page_rows(10)
     .empty("No deployments", "A service with an external deployment controller has task sets instead.")

@@ -1,23 +1,36 @@
 //! The first tab of a service.
 
-use barque_proto::types::v1::Service;
+use barque_proto::control::v1::ListServiceDeploymentsResponse as History;
+use barque_proto::types::v1::{Service, TaskDefinitionSpec};
 
-use super::{Loaded, deployment, events, scaling, traffic};
+use super::{Failures, Loaded, deployment, events, scaling, traffic};
 use crate::context::Context;
-use crate::pages::link;
 use crate::pages::widget::chart::{self, Chart, Series};
+use crate::pages::widget::usage::Usage;
 use crate::pages::widget::{self, chips, div, humanize, lines};
+use crate::pages::{link, task_definition};
 use crate::ui::{Card, Facts, Html, Meter, Stat, format};
 
 const RECENT_EVENTS: usize = 6;
 
-pub(super) async fn body(context: &Context, loaded: &Loaded) -> Html {
+pub(super) async fn body(
+    context: &Context,
+    loaded: &Loaded,
+    history: Option<&History>,
+    failures: Option<&Failures>,
+) -> Html {
     let service = &loaded.service;
-    let (history, requests) =
-        tokio::join!(loaded.history(context), traffic::request_series(context, service));
+    let name = format!("{}:{}", service.family, service.revision);
+    let (definition, requests, usage) = tokio::join!(
+        task_definition::get(context, &name),
+        traffic::request_series(context, service),
+        Usage::load(context, &service.cluster, &service.name),
+    );
+    let spec = definition.ok().and_then(|definition| definition.spec);
+
     let (traffic, charts, range, activities, placement) = tokio::join!(
-        traffic::card(context, loaded, history.as_ref().map_or(&[][..], |history| &history.revisions)),
-        chart::draw(context, charts(service, requests), 0),
+        traffic::card(context, loaded, history.map_or(&[][..], |history| &history.revisions)),
+        chart::draw(context, charts(service, spec.as_ref(), requests), 0),
         scaling::range(context, loaded),
         scaling::recent(context, loaded),
         async {
@@ -31,9 +44,9 @@ pub(super) async fn body(context: &Context, loaded: &Loaded) -> Html {
         Card::new("Scaling activities", activities).aside(all("scaling")),
         Card::new("Configuration", facts(loaded)),
     ];
-    let progress = deployment::progress(loaded, history.as_ref().ok());
+    let progress = deployment::progress(loaded, history, failures);
     // The slots keep the position of the other blocks while a live update adds or removes these.
-    stats(loaded, range)
+    stats(loaded, range, &usage)
         .and(div("slot", [placement]))
         .and(div("slot", [progress]))
         .and(traffic)
@@ -51,7 +64,7 @@ fn is_short_of_capacity(loaded: &Loaded) -> bool {
         && loaded.primary().is_some_and(|primary| loaded.counts(primary.id).0 < primary.desired_count)
 }
 
-fn stats(loaded: &Loaded, range: Html) -> Html {
+fn stats(loaded: &Loaded, range: Html, usage: &Usage) -> Html {
     let Loaded { service, view } = loaded;
     let configuration = service.deployment_configuration.clone().unwrap_or_default();
     let strategy =
@@ -66,6 +79,7 @@ fn stats(loaded: &Loaded, range: Html) -> Html {
         .label(format!("{} pending", format::count(view.pending_count)));
     let deployed =
         loaded.primary().map(|primary| Html::text("Deployed ").and(Html::time(primary.created_at_ms)));
+    let [cpu, memory] = usage.stats(view.running_count, |_| true);
     let stats = [
         Stat::new(
             "Running tasks",
@@ -73,6 +87,8 @@ fn stats(loaded: &Loaded, range: Html) -> Html {
             pending,
         ),
         Stat::new("Desired tasks", service.desired_count, range),
+        cpu,
+        memory,
         Stat::new(
             "Task definition",
             Html::element("span", "name", link::definition(&service.family, service.revision)),
@@ -87,21 +103,28 @@ fn stats(loaded: &Loaded, range: Html) -> Html {
     div("stats", stats.map(Html::from))
 }
 
-fn charts(service: &Service, requests: Vec<Series>) -> Vec<Chart> {
+fn charts(service: &Service, spec: Option<&TaskDefinitionSpec>, requests: Vec<Series>) -> Vec<Chart> {
     let dimensions = [("ClusterName", service.cluster.as_str()), ("ServiceName", service.name.as_str())];
     let series = |label, name, statistic| Series::new(label, ("AWS/ECS", name), &dimensions, statistic);
-    let utilization = |title, name| {
-        Chart::new(title, "%", vec![series("Average", name, "Average"), series("Maximum", name, "Maximum")])
+    let chart = |title, unit, name| {
+        Chart::new(title, unit, vec![series("Average", name, "Average"), series("Maximum", name, "Maximum")])
+    };
+
+    // Utilization is relative to a reservation, so a service without one has only absolute figures.
+    let reserved = spec.map(task_definition::reserved);
+    let cpu = match reserved {
+        Some((0, _)) => chart("CPU per task", " vCPU", "CpuUtilized").in_vcpus(),
+        Some(_) | None => chart("CPU utilization", "%", "CPUUtilization"),
+    };
+    let memory = match reserved {
+        Some((_, 0)) => chart("Memory per task", " MiB", "MemoryUtilized"),
+        Some(_) | None => chart("Memory utilization", "%", "MemoryUtilization"),
     };
     let third = match requests.is_empty() {
         true => Chart::new("Tasks", "", vec![series("Live", "LiveTaskCount", "Average")]),
         false => Chart::per_minute("Requests per minute", requests),
     };
-    vec![
-        utilization("CPU utilization", "CPUUtilization"),
-        utilization("Memory utilization", "MemoryUtilization"),
-        third,
-    ]
+    vec![cpu, memory, third]
 }
 
 fn facts(loaded: &Loaded) -> Facts {

@@ -14,16 +14,16 @@ use crate::pages::widget::div;
 use crate::pages::widget::targets::{TargetGroup, Weights};
 use crate::ui::{Card, Html};
 
-fn balancers(service: &Service) -> &[LoadBalancer] {
+pub(super) fn balancers(service: &Service) -> &[LoadBalancer] {
     service.routing.as_ref().map_or(&[], |routing| &routing.load_balancers)
 }
 
-fn kind(balancer: &LoadBalancer) -> Option<&Kind> {
+pub(super) fn kind(balancer: &LoadBalancer) -> Option<&Kind> {
     balancer.group.as_ref()?.kind.as_ref()
 }
 
 /// Returns the ARNs of the primary and the alternate target group, as far as they exist.
-fn groups(balancer: &LoadBalancer) -> Vec<&str> {
+pub(super) fn groups(balancer: &LoadBalancer) -> Vec<&str> {
     let Some(Kind::Arn(primary)) = kind(balancer) else { return Vec::new() };
     let alternate = balancer.advanced.iter().map(|advanced| advanced.alternate_target_group_arn.as_str());
     [primary.as_str()].into_iter().chain(alternate).filter(|arn| !arn.is_empty()).collect()

@@ -8,7 +8,8 @@ use crate::api::ApiError;
 use crate::context::Context;
 use crate::pages::link;
 use crate::pages::widget::two_lines;
-use crate::ui::{Card, Html, Page, Table, format};
+use crate::pages::widget::usage::Usage;
+use crate::ui::{Card, Html, Page, Table};
 
 const PAGE_ROWS: usize = 100;
 
@@ -121,7 +122,17 @@ pub(crate) async fn table(context: &Context, scope: &Scope<'_>, clusters: &[Stri
     let last_column = if status == "stopped" { "~Stopped" } else { "~Created" };
     let table = Table::new(
         &context.url,
-        &["Task", "Status", "~Service", "Definition", "~Instance", "~Zone", "#~CPU", "#~Memory", last_column],
+        &[
+            "Task",
+            "Status",
+            "~Service",
+            "Definition",
+            "~Instance",
+            "~Zone",
+            "#~CPU used",
+            "#~Memory used",
+            last_column,
+        ],
     );
     let table = table.page_rows(PAGE_ROWS).empty("No tasks", "No task has this status.");
     let table = match is_complete {
@@ -155,12 +166,14 @@ pub(crate) async fn table(context: &Context, scope: &Scope<'_>, clusters: &[Stri
     if is_complete && status != "stopped" {
         tasks.sort_by_key(|view| view.task.as_ref().map(|task| std::cmp::Reverse(task.created_at_ms)));
     }
-    table.rows(tasks.iter().filter_map(|view| row(view, status == "stopped"))).into()
+
+    let usage = Usage::load(context, scope.cluster, scope.service).await;
+    table.rows(tasks.iter().filter_map(|view| row(view, &usage, status == "stopped"))).into()
 }
 
-fn row(view: &TaskView, is_stopped: bool) -> Option<[Html; 9]> {
+fn row(view: &TaskView, usage: &Usage, is_stopped: bool) -> Option<[Html; 9]> {
     let task = view.task.as_ref()?;
-    let reserved = task.reserved.unwrap_or_default();
+    let [cpu, memory] = usage.of_task(task);
     Some([
         // The hidden text lets the filter find a task by its full ID.
         link::task(&task.cluster, &task.id).and(Html::element("span", "search-only", &task.id)),
@@ -172,8 +185,8 @@ fn row(view: &TaskView, is_stopped: bool) -> Option<[Html; 9]> {
         link::definition(&task.family, task.revision),
         link::instance(&task.cluster, &task.instance, &view.instance_name),
         Html::element("span", "nowrap", &view.zone),
-        format::cpu(reserved.cpu_units).into(),
-        format::memory(reserved.memory_mib).into(),
+        cpu,
+        memory,
         Html::time(if is_stopped { task.stopped_at_ms } else { task.created_at_ms }),
     ])
 }

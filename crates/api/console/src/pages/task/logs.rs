@@ -12,11 +12,13 @@ use crate::pages::task_definition;
 use crate::pages::widget::log::{self, Line};
 use crate::pages::widget::{Search, div};
 use crate::ui::{Card, Html, format};
+use crate::url::Parameters;
 
 /// The number of lines per container that a search covers, and the most that the page shows.
 const SEARCHED_LINES: usize = 5000;
 /// Limits what one request holds in memory, because a line can have 16 KiB.
 const KEPT_BYTES_MAX: usize = 4 << 20;
+const EXCERPT_LINES: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn card(context: &Context, task: &Task) -> Html {
@@ -43,9 +45,28 @@ pub(super) async fn card(context: &Context, task: &Task) -> Html {
     Card::new("Logs", div("logs", [filter.into(), body])).into()
 }
 
+/// Returns the last lines of a container's log, for the explanation of a failure.
+pub(crate) async fn excerpt(context: &Context, task: &Task, container: &str) -> Html {
+    let filter = Parameters(vec![("container".to_owned(), container.to_owned())]);
+    let (lines, _) = match read(context, task, &filter, EXCERPT_LINES).await {
+        Ok(found) => found,
+        // A task that never ran has no log.
+        Err(_) if task.started_at_ms == 0 => return Html::default(),
+        Err(error) => return div("muted", [format!("The log is not available: {error}").into()]),
+    };
+    if lines.is_empty() {
+        return (task.started_at_ms > 0).then(|| div("muted", ["The task wrote no log.".into()])).into();
+    }
+
+    let line = |line: &Line| {
+        let source = (!line.source.is_empty()).then(|| Html::element("span", "source", &line.source));
+        div("", [source.into(), Html::element("span", "text", &line.text)])
+    };
+    div("log excerpt", [lines.iter().map(line).collect()])
+}
+
 async fn from_any_source(context: &Context, task: &Task) -> Html {
-    let timed_out = |_| Err(Status::deadline_exceeded("The instance did not return the log in time.").into());
-    match tokio::time::timeout(TIMEOUT, from_instance(context, task)).await.unwrap_or_else(timed_out) {
+    match from_instance(context, task).await {
         Ok(lines) => lines,
         Err(error)
             if task.started_at_ms == 0
@@ -58,16 +79,35 @@ async fn from_any_source(context: &Context, task: &Task) -> Html {
     }
 }
 
-async fn from_instance(context: &Context, task: &Task) -> Result<Html, ApiError> {
-    let search = Search::new(context.query("q"));
-    let stream = context.query("stream");
-    let count = context.query("lines").parse().unwrap_or(log::PAGE_LINES).clamp(1, SEARCHED_LINES);
-    let is_filtered = !search.is_empty() || !stream.is_empty();
+fn is_filtered(filter: &Parameters) -> bool {
+    !filter.get("q").trim().is_empty() || !filter.get("stream").is_empty()
+}
+
+/// Reads the last `count` lines that match the parameters `q`, `stream` and `container` from the task's instance.
+/// Also returns the number of all matches.
+pub(crate) async fn read(
+    context: &Context,
+    task: &Task,
+    filter: &Parameters,
+    count: usize,
+) -> Result<(Vec<Line>, usize), ApiError> {
+    let timed_out = |_| Err(Status::deadline_exceeded("The instance did not return the log in time.").into());
+    tokio::time::timeout(TIMEOUT, receive(context, task, filter, count)).await.unwrap_or_else(timed_out)
+}
+
+async fn receive(
+    context: &Context,
+    task: &Task,
+    filter: &Parameters,
+    count: usize,
+) -> Result<(Vec<Line>, usize), ApiError> {
+    let search = Search::new(filter.get("q"));
+    let stream = filter.get("stream");
     let request = LogsRequest {
         cluster: task.cluster.clone(),
         task: task.id.clone(),
-        container: context.query("container").into(),
-        tail: if is_filtered { SEARCHED_LINES } else { count } as u32,
+        container: filter.get("container").into(),
+        tail: if is_filtered(filter) { SEARCHED_LINES } else { count } as u32,
         ..Default::default()
     };
     let mut responses = context.api.tasks().logs(request).await?.into_inner();
@@ -88,8 +128,14 @@ async fn from_instance(context: &Context, task: &Task) -> Result<Html, ApiError>
             kept_bytes -= kept.pop_first().map_or(kept_bytes, |(_, line)| line.text.len());
         }
     }
-    let lines: Vec<Line> = kept.into_values().collect();
-    let note = match is_filtered {
+    Ok((kept.into_values().collect(), total))
+}
+
+async fn from_instance(context: &Context, task: &Task) -> Result<Html, ApiError> {
+    let count = context.query("lines").parse().unwrap_or(log::PAGE_LINES).clamp(1, SEARCHED_LINES);
+    let (lines, total) = read(context, task, &context.url.query, count).await?;
+
+    let note = match is_filtered(&context.url.query) {
         true => format!(
             "{} among the last {} of each container.",
             format::plural(total as u64, "matching line"),

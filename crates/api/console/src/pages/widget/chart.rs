@@ -68,6 +68,7 @@ enum Scale {
     /// Converts sums to rates, so that they do not depend on the range.
     PerMinute,
     SecondsToMilliseconds,
+    CpuUnitsToVcpus,
 }
 
 impl Chart {
@@ -82,6 +83,11 @@ impl Chart {
     /// Returns a chart of metrics whose unit is seconds.
     pub(crate) fn milliseconds(title: &str, series: Vec<Series>) -> Self {
         Self { scale: Scale::SecondsToMilliseconds, ..Self::new(title, " ms", series) }
+    }
+
+    /// Declares that the unit of the metrics is CPU units.
+    pub(crate) fn in_vcpus(self) -> Self {
+        Self { scale: Scale::CpuUnitsToVcpus, ..self }
     }
 
     pub(crate) fn threshold(self, threshold: Option<f64>) -> Self {
@@ -122,6 +128,7 @@ pub(crate) async fn draw(context: &Context, charts: Vec<Chart>, period_s: u64) -
             Scale::Unchanged => 1.0,
             Scale::PerMinute => 60.0 / range.period_s as f64,
             Scale::SecondsToMilliseconds => 1000.0,
+            Scale::CpuUnitsToVcpus => 1.0 / 1024.0,
         };
         let data: Vec<Points> =
             results.by_ref().take(chart.series.len()).map(|result| points(result, scale)).collect();
