@@ -10,6 +10,9 @@ const FETCH_TIMEOUT_MS = 20000;
 /** How long the master must be lost before the page moves to another. */
 const FAILOVER_MS = 2000;
 
+/** The master's limit for an encoded form, less the size of a button's value. */
+const FORM_BYTES_MAX = 16000;
+
 const root = document.documentElement;
 const $ = (selector, parent = document) => parent.querySelector(selector);
 const $$ = (selector, parent = document) => [...parent.querySelectorAll(selector)];
@@ -192,6 +195,13 @@ function preview({ name, value }) {
   live.isRequested = true;
 }
 
+/** Holds back a form that the master would discard, and with it what the user has typed. */
+function checkSize(input) {
+  const isTooLarge = new URLSearchParams(new FormData(input.form)).toString().length > FORM_BYTES_MAX;
+  for (const element of input.form.elements) element.setCustomValidity("");
+  if (isTooLarge) input.setCustomValidity("The form is limited to 16 KB. Use the CLI for larger settings.");
+}
+
 function toggleTheme() {
   const isDark = (root.dataset.theme ?? (matchMedia("(prefers-color-scheme: dark)").matches && "dark")) === "dark";
   root.dataset.theme = isDark ? "light" : "dark";
@@ -258,9 +268,11 @@ addEventListener("DOMContentLoaded", () => {
   addEventListener("keydown", onKey);
   addEventListener("input", ({ target }) => target.form?.matches(".filter") && applyFilter(target.form));
   addEventListener("input", ({ target }) => target.matches("[data-preview]") && preview(target));
+  addEventListener("input", ({ target }) => target.form?.matches(".editor") && checkSize(target));
   addEventListener("pagehide", () => live.disconnect());
   scrollToEnd($$("[data-follow]"));
   $("[data-preview]")?.select();
+  $("[aria-invalid=true]")?.focus();
   live.updatedAt = now();
   setInterval(() => live.tick(), 100);
 });

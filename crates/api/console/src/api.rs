@@ -39,6 +39,7 @@ impl ApiError {
         match self.code {
             Code::NotFound => StatusCode::NOT_FOUND,
             Code::PermissionDenied | Code::Unauthenticated => StatusCode::FORBIDDEN,
+            Code::Aborted => StatusCode::CONFLICT,
             Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
             Code::Unavailable | Code::DeadlineExceeded => StatusCode::SERVICE_UNAVAILABLE,
             Code::Internal | Code::Unknown | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,

@@ -6,6 +6,7 @@
 mod action;
 mod audit;
 mod cluster;
+mod editor;
 mod instance;
 mod link;
 mod listing;
@@ -25,6 +26,8 @@ pub(crate) fn routes() -> Router {
         .route("/ui/clusters", get(cluster::list))
         .route("/ui/services", get(service::list))
         .route("/ui/services/{cluster}/{name}", get(service::show))
+        .route("/ui/services/create", get(editor::open_new).post(editor::submit_new))
+        .route("/ui/services/{cluster}/{name}/edit", get(editor::open).post(editor::submit))
         .route("/ui/tasks", get(task::list))
         .route("/ui/tasks/{cluster}/{id}", get(task::show))
         .route("/ui/instances", get(instance::list))

@@ -77,6 +77,7 @@ async fn plan(context: &Context, name: &str) -> Result<Plan, ApiError> {
     match name {
         "scale-service" => service::scale(context).await,
         "redeploy" => service::redeploy(context).await,
+        "delete-service" => service::delete(context).await,
         "roll-back" => service::roll_back(context).await,
         "continue-deployment" => service::resume(context).await,
         "scale-group" => capacity::scale_group(context).await,

@@ -155,11 +155,14 @@ pub(super) async fn list(context: Context) -> Page {
             })
             .empty(
                 "No services in this cluster",
-                Html::command("barque service create web --taskdef web --count 3"),
+                Html::command("barque service create web --image nginx --publish 8080:80"),
             )
             .rows(services.iter().map(row))
     });
-    Page::new(&context, "Services").push(Card::new("", table))
+    let create = Url::new(["services", "create"]).with("cluster", &cluster);
+    Page::new(&context, "Services")
+        .action(Html::button(&create, "Create service", "primary"))
+        .push(Card::new("", table))
 }
 
 pub(super) async fn show(context: Context, Path((cluster, name)): Path<(String, String)>) -> Page {
@@ -172,13 +175,16 @@ pub(super) async fn show(context: Context, Path((cluster, name)): Path<(String, 
     let Loaded { service, view } = &loaded;
     if service.status == "ACTIVE" {
         let is_deployable = service.controller != "EXTERNAL";
+        let edit = Url::new(["services", &cluster, &name, "edit"]);
         page = page
+            .action(Html::button(&loaded.action("delete-service"), "Delete", "danger"))
             .action(is_deployable.then(|| Html::button(&loaded.action("roll-back"), "Roll back", "")))
             .action(is_deployable.then(|| Html::button(&loaded.action("redeploy"), "Redeploy", "")))
             .action(
                 (service.scheduling_strategy != "DAEMON")
-                    .then(|| Html::button(&loaded.action("scale-service"), "Scale", "primary")),
-            );
+                    .then(|| Html::button(&loaded.action("scale-service"), "Scale", "")),
+            )
+            .action(is_deployable.then(|| Html::button(&edit, "Edit", "primary")));
     }
 
     let (failures, history, urls) = tokio::join!(

@@ -165,7 +165,7 @@ pub(super) async fn show(context: Context, Path((family, revision)): Path<(Strin
         "diff" => page.push(Card::new("", changes(&context, &definition).await)),
         "json" => page.push(Card::new(
             "",
-            diff::definition_json(&context, &name).await.map(|json| Html::command(&json)),
+            diff::definition(&context, &name).await.map(|json| Html::command(&format!("{json:#}"))),
         )),
         _ => {
             let spec = definition.spec.clone().unwrap_or_default();

@@ -62,6 +62,13 @@ pub(super) fn tabs(context: &Context, base: &Url, tabs: &[(&str, &str)]) -> Html
     Html::render(&Tabs { class: "tabs", label: "Sections", links: links.collect() })
 }
 
+/// Returns links that set the parameter `name` to each of the values. The first is the default.
+pub(super) fn segments(context: &Context, name: &'static str, values: &[&str]) -> Html {
+    let selected = values.iter().find(|value| **value == context.query(name)).or(values.first());
+    let links = values.iter().map(|value| (context.url.with(name, value), *value, Some(value) == selected));
+    Html::render(&Tabs { class: "segments", label: name, links: links.collect() })
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
     Done,

@@ -130,6 +130,7 @@ impl From<ApiError> for Html {
             Code::PermissionDenied | Code::Unauthenticated => (Tone::Neutral, "Access denied."),
             Code::NotFound => (Tone::Warning, "Not found."),
             Code::Unavailable | Code::DeadlineExceeded => (Tone::Warning, "Temporarily unavailable."),
+            Code::Aborted => (Tone::Warning, "Conflict."),
             Code::ResourceExhausted => (Tone::Warning, "Limit exceeded."),
             _ => (Tone::Bad, "The request failed."),
         };

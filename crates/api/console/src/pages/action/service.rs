@@ -76,6 +76,30 @@ pub(super) async fn redeploy(context: &Context) -> Result<Plan, ApiError> {
     })
 }
 
+pub(super) async fn delete(context: &Context) -> Result<Plan, ApiError> {
+    let loaded = load(context).await?;
+    let Loaded { service, view } = &loaded;
+    let call = Call::new("ecs:DeleteService")
+        .with("cluster", service.cluster.as_str())
+        .with("service", service.name.as_str())
+        .with("force", true);
+
+    let effect = format!(
+        "The service {} in the cluster {} is deleted, which stops {} and cannot be undone. Its task definitions, \
+         persistent volumes and log groups are kept.",
+        service.name,
+        service.cluster,
+        format::plural(view.running_count + view.pending_count, "task"),
+    );
+    let is_published = service.routing.as_ref().is_some_and(|routing| !routing.load_balancers.is_empty());
+    let warning = "The load balancer is kept, and has no targets afterwards. Delete it with `barque lb rm`.";
+    Ok(Plan {
+        effect: effect.into(),
+        warning: is_published.then(|| warning.to_owned()),
+        ..plan(&loaded, "Delete", call)
+    })
+}
+
 /// Returns the deployment that is in progress, and its ARN.
 fn in_progress<'a>(loaded: &Loaded, history: &'a History) -> Option<(&'a ServiceDeployment, String)> {
     let deployment = history.deployments.first().filter(|latest| latest.status == "IN_PROGRESS")?;

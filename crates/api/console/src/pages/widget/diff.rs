@@ -1,4 +1,4 @@
-//! The difference between two task definition revisions.
+//! The difference between two task definition revisions, or two texts.
 
 use std::time::Duration;
 
@@ -27,24 +27,28 @@ const CONTEXT_LINES: usize = 3;
 const TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Returns a revision as the JSON that `RegisterTaskDefinition` accepts.
-pub(crate) async fn definition_json(context: &Context, name: &str) -> Result<String, ApiError> {
+pub(crate) async fn definition(context: &Context, name: &str) -> Result<Value, ApiError> {
     let mut output =
         context.api.invoke("ecs:DescribeTaskDefinition", json!({"taskDefinition": name})).await?;
     let mut definition = output.get_mut("taskDefinition").map(Value::take).unwrap_or_default();
     if let Some(members) = definition.as_object_mut() {
         members.retain(|name, _| !DERIVED_MEMBERS.contains(&name.as_str()));
     }
-    Ok(format!("{definition:#}"))
+    Ok(definition)
 }
 
 /// Compares two revisions, each named as `FAMILY:REVISION`.
 pub(crate) async fn definitions(context: &Context, old: &str, new: &str) -> Result<Html, ApiError> {
-    let (old, new) = tokio::try_join!(definition_json(context, old), definition_json(context, new))?;
-    let hunks = hunks(&old, &new);
+    let (old, new) = tokio::try_join!(definition(context, old), definition(context, new))?;
+    Ok(texts(&format!("{old:#}"), &format!("{new:#}")))
+}
+
+pub(crate) fn texts(old: &str, new: &str) -> Html {
+    let hunks = hunks(old, new);
     if hunks.is_empty() {
-        return Ok(Empty::new("No differences", "The two revisions have the same settings.").into());
+        return Empty::new("No differences", "The two revisions have the same settings.").into();
     }
-    Ok(Html::render(&Diff { hunks }))
+    Html::render(&Diff { hunks })
 }
 
 #[derive(Template)]
