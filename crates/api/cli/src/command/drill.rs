@@ -1,6 +1,7 @@
 //! `barque drill`.
 
 mod application;
+mod archive;
 mod experiment;
 mod fault;
 mod junit;
@@ -148,6 +149,11 @@ async fn execute(fault: Fault, options: Options) -> Result<ExitCode, Error> {
         print(&serde_json::to_string_pretty(&report).map_err(std::io::Error::from)?)?;
     } else {
         print(&report.to_text())?;
+    }
+
+    // The verdict stands on its own, also for a caller that may not write logs.
+    if let Err(error) = archive::store(&options.common.target, &report).await {
+        eprintln!("warning: failed to store the report for the console: {error}");
     }
     Ok(if report.passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
