@@ -1,14 +1,20 @@
 //! Tests of the console's resource pages and actions, in Chromium.
 
 use chaos_tests::need::{Need, require};
-use chaos_tests::{Installation, Options, Runtime, python};
+use chaos_tests::{Installation, Options, Runtime, binary, python};
 
 async fn run(scenario: &str, runtime: Runtime) {
+    run_script("console_pages.py", scenario, runtime).await;
+}
+
+async fn run_script(script: &str, scenario: &str, runtime: Runtime) {
     require(&[Need::Browser]);
 
     let installation = Installation::start_alone(Options { masters: 1, ..Options::new(runtime) }).await;
     let port = installation.ports().extra(0).to_string();
-    python::script(&installation.file(), "console_pages.py", &[scenario, &port]);
+    let binary = binary::path().to_string_lossy();
+    let file = installation.file_path();
+    python::script(&installation.file(), script, &[scenario, &port, &binary, &file.to_string_lossy()]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -53,4 +59,24 @@ async fn canary_weights_and_live_logs_of_real_containers() {
     require(&[Need::Root, Need::Programs(&["busybox"])]);
 
     run("real_containers", Runtime::Oci).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs a browser"]
+async fn services_are_created_edited_and_deleted_after_a_review() {
+    run_script("console_workflows.py", "editor", Runtime::Sim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs a browser"]
+async fn crashing_deployment_shows_its_count_cause_and_log() {
+    run_script("console_workflows.py", "failing_deployment", Runtime::Sim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/clients: slow"]
+async fn usage_volumes_certificates_and_drills_of_real_containers() {
+    require(&[Need::Root, Need::Programs(&["busybox", "openssl"])]);
+
+    run_script("console_workflows.py", "real_containers", Runtime::Oci).await;
 }

@@ -85,6 +85,8 @@ impl Api {
         summaries: summary_service_client::SummaryServiceClient,
         task_definitions: task_definition_service_client::TaskDefinitionServiceClient,
         tasks: task_service_client::TaskServiceClient,
+        volume_backups: volume_backup_service_client::VolumeBackupServiceClient,
+        volumes: volume_service_client::VolumeServiceClient,
         watches: watch_service_client::WatchServiceClient,
     }
 

@@ -35,6 +35,12 @@ pub(crate) async fn page(context: Context) -> Page {
             .push(Html::element("div", "stack", notice))
             .push(stats(status));
     }
+
+    let failing_count = deployments.as_ref().map_or(0, |(_, count)| *count);
+    let failing = format!("{} with failed tasks", format::plural(failing_count, "service"));
+    let page = page.badge((failing_count > 0).then(|| Badge::new(Tone::Bad, failing)));
+
+    let deployments = deployments.map(|(table, _)| table);
     let attention = Html::from(Card::new("Deployments", deployments).aside(link("services", "All services")))
         .and(Card::new("Alarms", alarms).aside(link("alarms", "All alarms")));
     page.push(masters(&context))
@@ -146,10 +152,11 @@ fn masters(context: &Context) -> Card {
     Card::new("Masters", Html::render(&masters)).aside(Html::muted(position))
 }
 
+/// Returns the table, and the number of services with failed tasks.
 async fn deployments(
     context: &Context,
     clusters: &Result<Vec<ClusterView>, ApiError>,
-) -> Result<Html, ApiError> {
+) -> Result<(Html, u64), ApiError> {
     let clusters =
         clusters.as_ref().map_err(Clone::clone)?.iter().filter(|view| view.active_service_count > 0);
     let mut clusters = clusters.filter_map(|view| Some(&view.cluster.as_ref()?.name));
@@ -172,6 +179,7 @@ async fn deployments(
 
     // The first page shows the services that fail.
     rows.sort_by_key(|(is_sound, _)| *is_sound);
+    let failing_count = rows.partition_point(|(is_sound, _)| !is_sound) as u64;
 
     let table = Table::new(&context.url, &["Service", "Status", "Running", "~Started"])
         .prefix("deployments-")
@@ -181,7 +189,7 @@ async fn deployments(
         (errors.is_empty() || !rows.is_empty()).then(|| table.rows(rows.into_iter().map(|(_, row)| row)));
     let omitted = format!("Only the first {CLUSTERS_MAX} clusters were searched.");
     let omitted = clusters.next().map(|_| Notice::new(Tone::Neutral, "", omitted));
-    Ok(Html::from(table).and(errors.pop()).and(omitted))
+    Ok((Html::from(table).and(errors.pop()).and(omitted), failing_count))
 }
 
 async fn services(context: &Context, cluster: &str) -> Result<Vec<ServiceSummary>, ApiError> {
@@ -212,12 +220,11 @@ fn deployment_row(cluster: &str, service: &ServiceSummary, failures: Option<&Fai
     };
     let running = service.primary_running_count;
     let desired = service.desired_count;
-    let failures = failures.map(|failures| format!(" · {}", failures.summary()));
-    let detail = format!("{}:{}{}", primary.family, primary.revision, failures.unwrap_or_default());
-    let definition = Html::element("div", "muted small", detail);
+    let failures = failures.map(|failures| Html::element("div", "muted small", failures.summary()));
+    let definition = Html::element("div", "muted small", format!("{}:{}", primary.family, primary.revision));
     Some([
         Html::link(&Url::new(["services", cluster, &service.name]), &service.name).and(definition),
-        badge.into(),
+        Html::from(badge).and(failures),
         Meter::new(running, desired).label(format::running_of(running, desired)).into(),
         Html::time(primary.created_at_ms),
     ])

@@ -6,6 +6,7 @@
 mod action;
 mod audit;
 mod cluster;
+mod drill;
 mod editor;
 mod instance;
 mod link;
@@ -14,6 +15,7 @@ mod resource;
 mod service;
 mod task;
 mod task_definition;
+mod volume;
 mod widget;
 
 use axum::Router;
@@ -35,6 +37,10 @@ pub(crate) fn routes() -> Router {
         .route("/ui/task-definitions", get(task_definition::families))
         .route("/ui/task-definitions/{family}", get(task_definition::revisions))
         .route("/ui/task-definitions/{family}/{revision}", get(task_definition::show))
+        .route("/ui/volumes", get(volume::list))
+        .route("/ui/volumes/{cluster}/{name}", get(volume::show))
+        .route("/ui/drills", get(drill::list))
+        .route("/ui/drills/{ended_at_ms}", get(drill::show))
         .route("/ui/audit", get(audit::list))
         .route("/ui/actions/{name}", get(action::confirm).post(action::run))
         .merge(resource::routes())

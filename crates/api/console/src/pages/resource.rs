@@ -2,7 +2,9 @@
 
 mod alarm;
 mod auto_scaling_group;
+mod certificate;
 mod eks_cluster;
+mod experiment;
 mod load_balancer;
 mod log_group;
 mod repository;
@@ -37,10 +39,12 @@ struct Related {
     input: fn() -> Value,
 }
 
-const KINDS: [&Kind; 9] = [
+const KINDS: [&Kind; 11] = [
     &alarm::KIND,
     &auto_scaling_group::KIND,
+    &certificate::KIND,
     &eks_cluster::KIND,
+    &experiment::KIND,
     &load_balancer::KIND,
     &log_group::KIND,
     &repository::KIND,
@@ -53,7 +57,9 @@ pub(super) fn routes() -> Router {
     let details = Router::new()
         .route("/ui/alarms/{name}", get(alarm::show))
         .route("/ui/auto-scaling-groups/{name}", get(auto_scaling_group::show))
+        .route("/ui/certificates/{id}", get(certificate::show))
         .route("/ui/eks-clusters/{name}", get(eks_cluster::show))
+        .route("/ui/experiments/{id}", get(experiment::show))
         .route("/ui/load-balancers/{name}", get(load_balancer::show))
         .route("/ui/load-balancers/classic/{name}", get(load_balancer::show_classic))
         .route("/ui/log-groups/{name}", get(log_group::show))

@@ -5,6 +5,7 @@ pub(super) mod diff;
 pub(super) mod log;
 pub(super) mod placement;
 pub(super) mod targets;
+pub(super) mod timeline;
 pub(super) mod usage;
 
 use askama::Template;

@@ -46,13 +46,14 @@ impl Badge {
         let words = status.to_ascii_lowercase().replace(['_', '-'], " ");
         let tone = match words.replace(' ', "").as_str() {
             "active" | "running" | "healthy" | "ok" | "completed" | "successful" | "succeeded"
-            | "enabled" | "inservice" | "primary" | "steadystate" => Tone::Good,
+            | "enabled" | "inservice" | "primary" | "steadystate" | "issued" | "passed" => Tone::Good,
             "provisioning" | "pending" | "activating" | "inprogress" | "initial" | "creating"
             | "updating" | "stabilizing" | "deactivating" | "stopping" | "deprovisioning" | "deleting"
-            | "terminating" | "deleteinprogress" => Tone::Busy,
+            | "terminating" | "deleteinprogress" | "pendingvalidation" | "initiating" => Tone::Busy,
             "draining" | "degraded" | "stoprequested" | "rollbackrequested" | "rollbackinprogress"
             | "rollbacksuccessful" | "activeimpaired" | "paused" | "unavailable" => Tone::Warning,
-            "failed" | "unhealthy" | "alarm" | "rollbackfailed" | "disconnected" | "unreachable" => Tone::Bad,
+            "failed" | "unhealthy" | "alarm" | "rollbackfailed" | "disconnected" | "unreachable"
+            | "expired" | "revoked" | "validationtimedout" => Tone::Bad,
             _ => Tone::Neutral,
         };
         let mut characters = words.chars();

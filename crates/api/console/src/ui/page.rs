@@ -22,6 +22,7 @@ const NAVIGATION: &[(&str, &[Entry])] = &[
             ("tasks", "Tasks", "t"),
             ("instances", "Instances", "i"),
             ("task-definitions", "Task definitions", "d"),
+            ("volumes", "Volumes", "v"),
             ("auto-scaling-groups", "Auto Scaling groups", ""),
             ("eks-clusters", "EKS clusters", ""),
         ],
@@ -30,11 +31,20 @@ const NAVIGATION: &[(&str, &[Entry])] = &[
         "Delivery",
         &[
             ("load-balancers", "Load balancers", "b"),
+            ("certificates", "Certificates", ""),
             ("repositories", "Repositories", ""),
             ("schedules", "Schedules", ""),
         ],
     ),
-    ("Monitoring", &[("alarms", "Alarms", "a"), ("log-groups", "Log groups", "l")]),
+    (
+        "Monitoring",
+        &[
+            ("alarms", "Alarms", "a"),
+            ("log-groups", "Log groups", "l"),
+            ("drills", "Drills", ""),
+            ("experiments", "Experiments", ""),
+        ],
+    ),
     ("Security", &[("roles", "Roles", ""), ("secrets", "Secrets", ""), ("audit", "Audit trail", "")]),
 ];
 

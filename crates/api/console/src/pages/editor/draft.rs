@@ -60,7 +60,7 @@ pub(super) const FIELDS: [Field; 7] = [
     Field {
         name: "cpu",
         label: "CPU units",
-        hint: "Optional. 1024 are one vCPU.",
+        hint: "1024 are one vCPU.",
         member: "cpu",
         render: render_scalar,
         parse: parse_amount,

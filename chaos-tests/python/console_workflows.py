@@ -1,0 +1,297 @@
+"""Browser tests of daily work in the console: editing services, diagnosing failures, volumes, certificates and drills.
+
+    console_workflows.py SCENARIO LOAD_BALANCER_PORT BARQUE DEV_JSON
+
+If BARQUE_TEST_SCREENSHOTS names a directory, the scenarios save their pages there.
+"""
+
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import urllib.request
+
+import boto3
+from console_browser import DESKTOP, PHONE, Browser
+from console_client import Session, link, user
+from console_seed import HOSTILE, role
+from ecs_client import ecs, register, service, tasks, until
+from selenium.webdriver.common.keys import Keys
+
+PORT, BARQUE, DEV_FILE = int(sys.argv[2]), sys.argv[3], pathlib.Path(sys.argv[4])
+DEV = json.loads(DEV_FILE.read_text())
+READER = ("barque:GetSigninToken", "ecs:Describe*", "ecs:List*")
+
+
+def barque(command, status=0):
+    environment = {"BARQUE_ENDPOINT": ",".join(DEV["grpc"])}
+    result = subprocess.run([BARQUE, *command.split()], env=environment, capture_output=True, text=True)
+    assert result.returncode == status, result.stdout + result.stderr
+    return result.stdout
+
+
+def helper(name, *arguments):
+    subprocess.run([sys.executable, pathlib.Path(__file__).with_name(name), *arguments], check=True)
+
+
+def check(browser, name, *texts):
+    """Waits until the page has the texts, and checks its layout on a phone."""
+    for text in texts:
+        browser.wait_for(text)
+    if directory := os.environ.get("BARQUE_TEST_SCREENSHOTS"):
+        browser.screenshot(f"{directory}/{name}.png")
+    browser.resize(*PHONE)
+    assert not browser.overflows(), name
+    browser.resize(*DESKTOP)
+
+
+def visit(browser, path, name, *texts):
+    browser.open(path)
+    check(browser, name, *texts)
+    assert "The request failed" not in browser.text(), browser.text()
+
+
+def submit(browser, button, **fields):
+    """Types into fields, presses a button and waits for the response."""
+    for name, text in fields.items():
+        browser.find(f"#field-{name}").send_keys(Keys.CONTROL, "a", Keys.NULL, text or Keys.DELETE)
+    browser.run("window.isSubmitted = true")
+    browser.find(button).click()
+    browser.until("the response is shown", lambda: browser.run("return !window.isSubmitted && document.readyState === 'complete'"))
+
+
+def value(browser, name):
+    return browser.find(f"#field-{name}").get_attribute("value")
+
+
+def marked(browser):
+    return browser.run("return [...document.querySelectorAll('[aria-invalid=true]')].map(e => e.name)")
+
+
+def container(name):
+    definition = ecs.describe_task_definition(taskDefinition=service(name)["taskDefinition"])
+    return definition["taskDefinition"]["containerDefinitions"][0]
+
+
+def is_steady(name):
+    return [each["rolloutState"] for each in service(name)["deployments"]] == ["COMPLETED"]
+
+
+def create_service(browser):
+    browser.open("services")
+    browser.click("Create service")
+    browser.wait_for("Create a service", "h1")
+
+    submit(browser, "#review", name="my web", image="story", command="serve", environment=f"A=1\n{HOSTILE[:8]}", ports="80:")
+    assert marked(browser) == ["name", "environment", "ports"] and value(browser, "environment") == f"A=1\n{HOSTILE[:8]}"
+    check(browser, "create-rejected", "Line 2 does not have the form")
+
+    # Only the API knows that a container needs memory.
+    submit(browser, "#review", name="web", environment=f"NOTE={HOSTILE}", ports="8080", memory="")
+    submit(browser, "#confirm")
+    assert marked(browser) == ["memory"] and value(browser, "command") == "serve", browser.text()
+
+    submit(browser, "#review", memory="32")
+    check(browser, "create-review", '"image": "story"')
+    assert not ecs.list_services()["serviceArns"] and browser.count("main :is(img, script)") == 0
+    submit(browser, "#confirm")
+    assert browser.text("h1") == "web" and container("web")["environment"] == [{"name": "NOTE", "value": HOSTILE}]
+
+
+def edit_service(browser):
+    # A change of the service's status is no conflict, and a field that changes after the review needs another.
+    browser.click("Edit")
+    browser.wait_for("Edit web", "h1")
+    submit(browser, "#review", command="serve v2")
+    ecs.update_service(service="web", forceNewDeployment=True)
+    submit(browser, "#confirm", count="2")
+    check(browser, "edit-review", '"v2"', '"desiredCount": 2')
+    assert container("web")["command"] == ["serve"]
+    submit(browser, "#confirm")
+    assert container("web")["command"] == ["serve", "v2"] and service("web")["desiredCount"] == 2
+
+    browser.click("Edit")
+    browser.wait_for("Edit web", "h1")
+    submit(browser, "#review", memory="48")
+    other = register("web", ["serve", "other"], user="nobody")
+    ecs.update_service(service="web", taskDefinition=other)
+    submit(browser, "#confirm")
+    check(browser, "edit-conflict", "nothing was done")
+    assert '"other"' in browser.text(".diff .added") and service("web")["taskDefinition"] == other
+    assert (value(browser, "command"), value(browser, "memory")) == ("serve other", "48")
+
+    submit(browser, "#review")
+    submit(browser, "#confirm")
+    assert [container("web")[member] for member in ("command", "memory", "user")] == [["serve", "other"], 48, "nobody"]
+
+
+def editor():
+    """A service is created, edited and deleted, each after a review."""
+    with Browser() as browser:
+        create_service(browser)
+        edit_service(browser)
+
+    before = service("web")["taskDefinition"]
+    with Browser(user("reader", *READER)) as browser:
+        browser.open("services/default/web/edit")
+        for fields in ({"count": "3"}, {"image": "other"}):
+            submit(browser, "#review", **fields)
+            submit(browser, "#confirm")
+            assert "Access denied" in browser.text() and value(browser, "count") == "3"
+        browser.open("actions/delete-service?cluster=default&service=web")
+        submit(browser, "#confirm")
+        assert "Access denied" in browser.text()
+    assert [service("web")[member] for member in ("taskDefinition", "desiredCount", "status")] == [before, 2, "ACTIVE"]
+
+    with Browser() as browser:
+        browser.open("services/default/web")
+        browser.click("Delete")
+        check(browser, "delete", "The service web in the cluster default is deleted")
+        assert service("web")["status"] == "ACTIVE"
+        submit(browser, "#confirm")
+        assert service("web")["status"] != "ACTIVE"
+
+
+def failing_deployment():
+    """Tasks that start and then exit are failures, and a service without `awslogs` has a log and a URL."""
+    register("web", ["serve"], portMappings=[{"containerPort": 8080}])
+    barque(f"service create web --taskdef web --count 0 --publish {PORT}:8080")
+    ecs.create_service(serviceName="job", taskDefinition=register("job", ["serve"]), desiredCount=2)
+    until("the service is steady", lambda: is_steady("job"))
+    ecs.update_service(service="job", taskDefinition=register("job", ["echo", HOSTILE]))
+
+    with Browser() as browser:
+        browser.open("services/default/job")
+        browser.until("the failures are counted", lambda: re.search(r"\d+ tasks of job:2 failed", browser.text(".notice.bad")))
+        browser.wait_for(HOSTILE, ".notice.bad .log")
+        assert "exit code 0" in browser.text(".notice.bad") and "failing" in browser.text(".heading")
+        assert " of 0 running" not in browser.text() and browser.count("main :is(img, script)") == 0
+
+        for path in ("", "services"):
+            visit(browser, path, "failing-list", "failing", "tasks failed")
+        visit(browser, "services/default/job?tab=logs", "failing-logs")
+        browser.wait_for(HOSTILE, ".logs .log")
+
+        browser.open("services/default/web")
+        assert re.fullmatch(rf"http://\S+:{PORT}/", browser.text(".urls a")), browser.text()
+        assert not browser.count("main .notice.bad")
+
+    session = Session(link(user("reader", *READER)))
+    page = session.text("services/default/job")
+    assert "of job:2 failed" in page and "pwned" not in page and "Needs barque:GetUsage" in page
+    assert all("Access denied" in session.text(path) for path in ("drills", "experiments", "certificates"))
+    for path in ("drills/1", "drills/x", "volumes/default/none", "certificates/none", "experiments/none"):
+        assert Session(link()).get(path).status in (400, 404), path
+
+
+def register_shell(family, script, volumes=()):
+    """Registers a task definition with neither a `cpu` value nor a log driver."""
+    mounts = [{"sourceVolume": name, "containerPath": "/data"} for name in volumes]
+    main = {"name": "main", "image": "shell:1", "memory": 64, "command": [f"{{ set +x; }} 2>/dev/null; {script}"], "stopTimeout": 1}
+    ecs.register_task_definition(
+        family=family,
+        containerDefinitions=[{**main, "portMappings": [{"containerPort": 8080}], "mountPoints": mounts}],
+        volumes=[{"name": name, "dockerVolumeConfiguration": {"scope": "shared"}} for name in volumes],
+    )
+
+
+def volumes(browser):
+    visit(browser, "volumes", "volumes-without-backup", "db-data", "No backup")
+
+    (backup,) = re.findall(r'"id": "(.+)"', barque("volume backup db-data -o json"))
+    barque("volume schedule db-data --every 6h")
+    visit(browser, "volumes", "volumes", "Every 6 h, keeping 7")
+    visit(browser, "volumes/default/db-data", "volume", backup, "agent-1")
+
+
+def certificates(browser):
+    helper("planted_certificate.py", "shop.example.com", "30")
+    visit(browser, "certificates", "certificates", "Issued", "in 29 days")
+    browser.click("shop.example.com")
+    check(browser, "certificate", "Manual (imported)", "RSA")
+
+
+def drills(browser, url):
+    visit(browser, "drills", "drills-empty", "No drills")
+    barque(f"drill stop-task db --duration 2 --yes --probe {url}?token=secret")
+    barque(f"drill stop-task web --all --duration 2 --yes --probe {url} --max-failed-requests 0", status=1)
+
+    visit(browser, "drills", "drills", "Passed", "Failed")
+    failed, passed = browser.run("return [...document.querySelectorAll('main tbody a')].map(e => e.pathname.slice(4))")
+    visit(browser, passed, "drill-passed", "stop-task began", url)
+    assert "secret" not in browser.text() and not browser.count(".timeline .bad")
+    visit(browser, failed, "drill-failed", "The drill failed")
+    assert browser.count(".timeline .bad") > 0
+
+
+def experiments(browser):
+    fis, arn = boto3.client("fis"), role("chaos", "fis", "Runs experiments", "ecs:*")
+    for name, status in (("db", "Completed"), ("absent", "Failed")):
+        target = {"resourceType": "aws:ecs:task", "parameters": {"cluster": "default", "service": name}, "selectionMode": "ALL"}
+        actions = {
+            "settle": {"actionId": "aws:fis:wait", "parameters": {"duration": "PT2S"}},
+            "stop": {"actionId": "aws:ecs:stop-task", "targets": {"Tasks": "all"}, "startAfter": ["settle"]},
+        }
+        template = fis.create_experiment_template(
+            description=name, roleArn=arn, stopConditions=[{"source": "none"}], targets={"all": target}, actions=actions
+        )
+        experiment = fis.start_experiment(experimentTemplateId=template["experimentTemplate"]["id"])["experiment"]["id"]
+        browser.open(f"experiments/{experiment}")
+        browser.wait_for(status, ".heading")
+        check(browser, f"experiment-{status.lower()}", "aws:ecs:stop-task")
+        assert browser.count(".timeline rect") == (2 if status == "Completed" else 0)
+    visit(browser, "experiments", "experiments", "Completed", "Failed")
+
+
+def real_containers():
+    """Default workloads have logs, usage and charts, and the pages of volumes, certificates and drills have data."""
+    archive = DEV_FILE.with_name("shell.tar")
+    helper("shell_image.py", archive, "shell:1")
+    barque(f"image load {archive}")
+    barque("volume create agent-1 db-data --persistent")
+    busy = "while sleep 1; do head -c 300000 /dev/urandom | md5sum; done"
+    register_shell("web", f"mkdir -p /www; echo shop >/www/index.html; httpd -p 8080 -h /www; echo listening; {busy}")
+    register_shell("db", "echo rows >>/data/table; sleep 100000", ["db-data"])
+    barque("service create db --taskdef db --count 1")
+    barque(f"service create web --taskdef web --count 2 --publish {PORT}:8080 --wait")
+
+    with Browser() as browser:
+        visit(browser, "services/default/web?tab=logs", "service-logs", "listening")
+        url = f"http://127.0.0.1:{PORT}/"
+        assert browser.text(".urls a").endswith(f":{PORT}/")
+        assert urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url).read() == b"shop\n"
+        volumes(browser)
+
+        task = tasks(serviceName="web")[0]
+        visit(browser, "instances/default/agent-1", "instance", "CPU used", "By ")
+        visit(browser, f"tasks/default/{task['taskArn'].split('/')[-1]}", "task", "64 MiB reserved")
+        browser.until("the task's usage is known", lambda: "Unknown" not in browser.text(".facts"))
+        for path, text in (("instances", "Memory used"), ("tasks", "vCPU"), ("topology", "small task"), ("services", "Steady")):
+            visit(browser, path, path, text)
+
+        browser.open("services/default/web")
+        browser.until("the CPU chart has data", lambda: browser.count(".chart:first-child rect"), 240)
+        check(browser, "service", "CPU per task", "By 2 tasks")
+        visit(browser, "", "overview", "Healthy")
+        drills(browser, url)
+        experiments(browser)
+
+        register_shell("web", "echo starting; sleep 1; echo 'FATAL: DATABASE_URL is not set' >&2; exit 3")
+        until("the service is steady", lambda: is_steady("web"))
+        ecs.update_service(service="web", taskDefinition="web")
+        visit(browser, "services/default/web", "service-failing", "tasks of web:2 failed", "exit code 3", "DATABASE_URL is not set")
+        assert " of 0 running" not in browser.text()
+        visit(browser, "services/default/web?tab=logs", "service-logs-failing", "listening")
+        visit(browser, "tasks?status=all", "tasks-failing", "Failed")
+        for path in ("", "services"):
+            visit(browser, path, f"{path or 'overview'}-failing", "Deployment failing")
+
+        browser.open("actions/roll-back?cluster=default&service=web")
+        submit(browser, "#confirm")
+        check(browser, "service-rolled-back", "rolled back")
+        certificates(browser)
+
+
+globals()[sys.argv[1]]()
