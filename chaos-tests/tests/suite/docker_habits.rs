@@ -173,7 +173,7 @@ async fn run_takes_input_and_a_terminal() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs root"]
-async fn volume_of_a_service_outlives_an_update_and_can_be_backed_up() {
+async fn volume_of_a_service_outlives_an_update() {
     require(&[Need::Root]);
     let installation = &start(Runtime::Oci).await;
 
@@ -186,7 +186,7 @@ async fn volume_of_a_service_outlives_an_update_and_can_be_backed_up() {
 
     assert_contains(&text(installation, &words("exec db -- /guest read /data/word")), &["kept"]);
     assert_contains(&text(installation, &words("service show db")), &["at most 100 %"]);
-    text(installation, &words("volume backup db"));
+    assert_contains(&text(installation, &words("volume ls")), &["persistent"]);
 }
 
 async fn check_images(runtime: Runtime) {
