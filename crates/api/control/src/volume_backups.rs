@@ -221,7 +221,7 @@ async fn back_up_once(volume: &Volume, token: Option<ClientToken>) -> Result<Cre
         let results = volume.list_backups().await?.backups.into_iter().filter(is_result);
 
         if let Some(backup) = results.min_by_key(|backup| backup.created_at) {
-            return Ok(CreatedBackup { backup, paused_ms: 0, lacking_masters: Vec::new() });
+            return volume.distribute(&backup.id).await;
         }
     }
     volume.back_up(false).await

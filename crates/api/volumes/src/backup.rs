@@ -45,13 +45,24 @@ impl Volume {
         let archive = self.export(&record, Action::BackUp, observe).await?;
         let id = backups.create(&volume, is_scheduled, &header, archive).await?;
 
+        Ok(CreatedBackup { paused_ms: paused_ms.load(Ordering::Relaxed), ..self.distribute(&id).await? })
+    }
+
+    /// Gives the other masters a copy of the backup `id`, and applies the schedule's retention.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if no master that responds has the backup.
+    pub async fn distribute(&self, id: &str) -> Result<CreatedBackup, OperationError> {
+        let backups = self.backups()?;
+
         self.progress.begin("copying to the other masters");
         let keep = self.schedule().await?.map(|schedule| schedule.keep as usize);
-        let backup = self.select(backups.synchronize(&volume, keep).await, &id)?;
+        let backup = self.select(backups.synchronize(&self.key.to_string(), keep).await, id)?;
 
         let mut lacking_masters = backups.masters();
         lacking_masters.retain(|master| !backup.masters.contains(master));
-        Ok(CreatedBackup { backup, paused_ms: paused_ms.load(Ordering::Relaxed), lacking_masters })
+        Ok(CreatedBackup { backup, paused_ms: 0, lacking_masters })
     }
 
     /// Lists the backups on all masters that respond.

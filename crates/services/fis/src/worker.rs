@@ -30,8 +30,8 @@ use tokio::task::JoinSet;
 
 /// Maximum number of an experiment's jobs in flight.
 const JOBS_MAX: usize = 32;
-/// The pause before a job that has failed temporarily is repeated.
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// The longest pause before a job that has failed temporarily is repeated.
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// Maximum time between two passes of an active experiment.
 const PASS_INTERVAL_MS_MAX: u64 = 1000;
 
@@ -59,7 +59,7 @@ impl Calls {
 /// Returns whether a call may succeed if it is repeated.
 fn is_transient(error: &Error) -> bool {
     [Code::Internal, Code::Throttled, Code::TimedOut, Code::Overloaded].contains(&error.code)
-        || error.code.json_name() == "ServerException"
+        || ["ServerException", "ThrottlingException"].contains(&error.code.json_name())
 }
 
 pub(crate) struct Experiments {
@@ -164,7 +164,8 @@ impl Experiments {
                 tracing::info!(experiment = calls.experiment_id, job.action, job.arn, %error, "a fault was not changed");
             }
             if outcome.as_ref().is_err_and(|error| job.is_ending || is_transient(error)) {
-                tokio::time::sleep(RETRY_BACKOFF).await;
+                // Jitter separates the drains of several experiments, which conflict if they coincide.
+                tokio::time::sleep(RETRY_BACKOFF_MAX.mul_f64(rand::random())).await;
             }
 
             job_ended.notify_one();

@@ -20,7 +20,8 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use std::time::Instant;
 
-const BODY_BYTES_MAX: usize = 64 << 10;
+/// Limits a request to some hundred sources, each of which becomes a rule in the kernel.
+const BODY_BYTES_MAX: usize = 8 << 10;
 
 const BLACKHOLE: &str = "network-blackhole-port";
 const LATENCY: &str = "network-latency";

@@ -238,6 +238,43 @@ async fn instance_stays_drained_until_its_last_drain_ends() {
 }
 
 #[tokio::test]
+async fn concurrent_experiments_drain_the_same_instances() {
+    let fleet = Fleet::start().await;
+    let mut late = drain("PT1H");
+    late["startAfter"] = json!(["wait"]);
+    let actions =
+        json!({"wait": {"actionId": "aws:fis:wait", "parameters": {"duration": "PT3S"}}, "drain": late});
+
+    let ids =
+        futures::future::join_all((0..4).map(|_| fleet.run(template(cluster(), actions.clone())))).await;
+    fleet.until_instances([InstanceStatus::Draining; 2]).await;
+
+    for id in &ids {
+        fleet.until(id, "running").await;
+        fleet.master.ok("fis:StopExperiment", json!({"id": id})).await;
+        fleet.until(id, "stopped").await;
+    }
+    fleet.until_instances([InstanceStatus::Active; 2]).await;
+}
+
+#[tokio::test]
+async fn drain_ends_while_a_disk_is_nearly_full() {
+    let fleet = Fleet::start().await;
+    let id = fleet.run(template(cluster(), json!({"drain": drain("PT5S")}))).await;
+    fleet.until_instances([InstanceStatus::Draining; 2]).await;
+
+    // The master measures its disk every second, so each look repeats the false measurement.
+    let space = barque_storage::Space { free_bytes: 0, total_bytes: 1 << 40 };
+    wait::until_true("the experiment has completed", async || {
+        fleet.master.operations.replica().disks().evaluate(space);
+        let output = fleet.master.ok("fis:GetExperiment", json!({"id": id})).await;
+        output["experiment"]["state"]["status"] == "completed"
+    })
+    .await;
+    fleet.until_instances([InstanceStatus::Active; 2]).await;
+}
+
+#[tokio::test]
 async fn kill_fails_if_its_task_stopped_before_the_action() {
     let fleet = Fleet::start().await;
     let kill = on_tasks("task-kill-process", json!({"processName": "web"}), &["loss"]);

@@ -8,22 +8,22 @@ use super::job::{Job, Outcome};
 use crate::experiment::ACTIVE;
 use crate::stored::{Experiment, FaultState};
 use crate::tags::Named;
-use barque_context::access::{Principal, Requester};
 use barque_context::{Caller, Consistency};
 use barque_model::InstanceStatus;
 use barque_service_kit::code::from_operation;
 use barque_service_kit::{Code, Error, Transaction, View};
+use barque_state::Command;
+use barque_state::command::SetInstanceStatus;
 use serde_json::json;
 
 /// Moves the fault of a drain to its next state.
 pub(super) async fn run(job: &Job, calls: &Calls) -> Outcome {
     let master = &calls.master;
-    let (cluster, instance) = job.resource();
 
-    let (view, status) = master
+    let (view, instance) = master
         .read(Consistency::Linearizable, |state| {
-            let status = instance.parse().ok().and_then(|id| state.instance(id)).map(|it| it.status);
-            Ok((View::new(state, master.replica().now(), master.scope(), None), status))
+            let instance = job.resource().1.parse().ok().and_then(|id| state.instance(id)).cloned();
+            Ok((View::new(state, master.replica().now(), master.scope(), None), instance))
         })
         .await
         .map_err(from_operation)?;
@@ -37,15 +37,13 @@ pub(super) async fn run(job: &Job, calls: &Calls) -> Outcome {
     let state = FaultState::try_from(*stored).unwrap_or(FaultState::Ended);
 
     let holder_count = count_holders(&tx, &job.arn)?;
+    let status = instance.as_ref().map(|instance| instance.status);
     let is_drained = status == Some(InstanceStatus::Draining);
     let is_available = status == Some(InstanceStatus::Active) || (is_drained && holder_count > 0);
 
-    let (next, new_status) = match (state, job.is_ending) {
-        (FaultState::Pending, false) if is_available => (FaultState::Injected, Some("DRAINING")),
-        (FaultState::Injected, true) if is_drained && holder_count == 1 => {
-            (FaultState::Ended, Some("ACTIVE"))
-        }
-        (FaultState::Pending, _) | (FaultState::Injected, true) => (FaultState::Ended, None),
+    let next = match (state, job.is_ending) {
+        (FaultState::Pending, false) if is_available => FaultState::Injected,
+        (FaultState::Pending, _) | (FaultState::Injected, true) => FaultState::Ended,
         (FaultState::Injected, false) | (FaultState::Ended, _) => return Ok(state),
     };
     *stored = next.into();
@@ -53,22 +51,36 @@ pub(super) async fn run(job: &Job, calls: &Calls) -> Outcome {
     let commit =
         tx.into_commit().ok_or_else(|| Error::new(Code::Internal, "The drain cannot be recorded."))?;
 
-    let Some(new_status) = new_status else {
-        let caller = Caller { principal: "barque:fis".to_owned() };
-        return master.commit(&caller, commit).await.map(|()| next).map_err(from_operation);
+    if next == FaultState::Injected {
+        return drain(job, &Calls { master: master.clone().with_commit(commit), ..calls.clone() }).await;
+    }
+
+    // The masters end a drain themselves, because its role may have been deleted, or a disk may be too full for users.
+    let caller = Caller { principal: "barque:fis".to_owned() };
+    let is_last_holder = state == FaultState::Injected && holder_count == 1;
+    let ended = match instance.filter(|_| is_drained && is_last_holder) {
+        Some(instance) => {
+            let cluster = instance.cluster.clone();
+            let activate =
+                SetInstanceStatus { cluster, instance: instance.id, status: InstanceStatus::Active };
+            master
+                .clone()
+                .with_commit(commit)
+                .propose(&caller, Command::SetInstanceStatus(activate))
+                .await
+                .map(drop)
+        }
+        None => master.commit(&caller, commit).await,
     };
+    ended.map(|()| next).map_err(from_operation)
+}
 
-    // The role may have been deleted by the time that the drain ends.
-    let root = Requester { principal: Principal::Root, access_key_id: None, source: None, is_tls: true };
-    let requester = if job.is_ending { root } else { calls.requester()? };
-    let input = json!({"cluster": cluster, "containerInstances": [job.arn], "status": new_status});
+async fn drain(job: &Job, calls: &Calls) -> Outcome {
+    let input = json!({"cluster": job.resource().0, "containerInstances": [job.arn], "status": "DRAINING"});
+    let output = calls.invoke("ecs:UpdateContainerInstancesState", input).await?;
 
-    let committing = master.clone().with_commit(commit);
-    let output =
-        calls.services.invoke(&committing, &requester, "ecs:UpdateContainerInstancesState", input).await?;
-
-    let Some(reason) = output["failures"][0]["reason"].as_str() else { return Ok(next) };
-    Err(Error::invalid(format!("The instance {} cannot be set to {new_status}: {reason}.", job.arn)))
+    let Some(reason) = output["failures"][0]["reason"].as_str() else { return Ok(FaultState::Injected) };
+    Err(Error::invalid(format!("The instance {} cannot be drained: {reason}.", job.arn)))
 }
 
 /// Counts the actions of all experiments that keep an instance drained.
