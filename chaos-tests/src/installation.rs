@@ -217,6 +217,11 @@ impl Installation {
         let Options { masters, agents, runtime, restarts, .. } = self.options;
         let mut command = match self.other_user() {
             None => Command::new(self.executable.as_deref().unwrap_or(binary::path())),
+            Some((_, executable)) if let Some(host) = self.options.rootless_host => {
+                let mut command = host.command(&executable);
+                command.env("HOME", self.dir.path());
+                command
+            }
             Some((user, executable)) => {
                 let mut command = Command::new(executable);
                 command.uid(user).gid(user).env("HOME", self.dir.path());
@@ -259,6 +264,9 @@ impl Installation {
         }
         if self.options.demo {
             command.arg("--demo");
+        } else {
+            // Tests configure their own. The binary of an older release ignores the variable.
+            command.env("BARQUE_DEV_NO_BACKUPS", "true");
         }
         if !restarts {
             command.arg("--no-restart");

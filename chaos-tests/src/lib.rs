@@ -59,4 +59,4 @@ pub mod workload;
 
 pub use barque_test_support::wait;
 pub use installation::Installation;
-pub use options::{CUSTOM_SCOPE, Options, Runtime};
+pub use options::{CUSTOM_SCOPE, Options, RootlessHost, Runtime};

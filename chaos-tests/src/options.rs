@@ -47,6 +47,8 @@ pub struct Options {
     pub restarts: bool,
     /// Whether to run as an unprivileged user even if the test is root.
     pub unprivileged: bool,
+    /// What the host offers to that user. `None` leaves the host as it is.
+    pub rootless_host: Option<RootlessHost>,
     /// Whether connections are encrypted.
     pub tls: bool,
     /// Whether every connection to a master goes through a [`Switch`](crate::switch::Switch).
@@ -81,6 +83,7 @@ impl Options {
             runtime,
             restarts: true,
             unprivileged: false,
+            rootless_host: None,
             tls: false,
             switched: false,
             runs_user_data: false,
@@ -105,6 +108,12 @@ impl Options {
     #[must_use]
     pub fn as_unprivileged_user(self) -> Self {
         Self { unprivileged: true, ..self }
+    }
+
+    /// Runs the installation as an unprivileged user, who sees `host`. The test must be root.
+    #[must_use]
+    pub fn on_rootless_host(self, host: RootlessHost) -> Self {
+        Self { rootless_host: Some(host), ..self.as_unprivileged_user() }
     }
 
     /// Uses [a non-default region and account](CUSTOM_SCOPE) and the runtime that `barque dev` selects.
@@ -135,5 +144,47 @@ impl Options {
     #[must_use]
     pub fn no_restart(self) -> Self {
         Self { restarts: false, ..self }
+    }
+}
+
+/// What a host offers for rootless containers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RootlessHost {
+    /// Subordinate IDs, `/dev/net/tun` and `pasta`.
+    Pasta,
+    /// Subordinate IDs, `/dev/net/tun` and `slirp4netns`.
+    Slirp4netns,
+    /// None of these.
+    Bare,
+    /// None of these, but access to Docker Engine.
+    Docker,
+}
+
+impl RootlessHost {
+    /// Returns a command that runs `program` as the unprivileged user, in a mount namespace that shows this host.
+    #[must_use]
+    pub fn command(self, program: &std::path::Path) -> std::process::Command {
+        let (hidden, range, tun_mode) = match self {
+            Self::Pasta => ("slirp4netns", "500000:65536", "666"),
+            Self::Slirp4netns => ("pasta", "500000:65536", "666"),
+            Self::Bare | Self::Docker => ("pasta slirp4netns", "0:0", "600"),
+        };
+        let groups = if self == Self::Docker {
+            "--groups $(stat -c %g /var/run/docker.sock)"
+        } else {
+            "--clear-groups"
+        };
+
+        let script = format!(
+            r#"mkdir -p /dev/net; mount -t tmpfs devices /dev/net; mknod -m {tun_mode} /dev/net/tun c 10 200
+            echo {UNPRIVILEGED_ID}:{range} > /dev/net/ranges
+            for file in /etc/subuid /etc/subgid; do mount --bind /dev/net/ranges $file; done
+            for name in {hidden}; do mount --bind /dev/null $(command -v $name); done
+            exec setpriv --reuid {UNPRIVILEGED_ID} --regid {UNPRIVILEGED_ID} {groups} "$@""#
+        );
+
+        let mut command = std::process::Command::new("unshare");
+        command.args(["--mount", "sh", "-ec", &script, "sh"]).arg(program);
+        command
     }
 }

@@ -104,7 +104,7 @@ fn mount(target: &Path, storage: &Storage, volume: &TaskVolume) -> io::Result<Pa
             let directory = open_root_directory(File::open(data)?.into(), volume)?;
 
             // An agent without root cannot mount. Its runtime refuses a path that has become a link since.
-            if !rustix::process::geteuid().is_root() {
+            if barque_host::privileges::is_rootless() {
                 return fs::read_link(path_of(&directory));
             }
             bind(&directory, target, volume.read_only)?;

@@ -174,7 +174,7 @@ impl LogRouters {
 
 /// Returns a directory with a short path that both this user and the Docker daemon can reach.
 fn links_directory() -> PathBuf {
-    match rustix::process::geteuid().as_raw() {
+    match barque_host::privileges::host_user() {
         0 => PathBuf::from("/run/barque-firelens"),
         user => PathBuf::from(format!("/tmp/barque-firelens-{user}")),
     }

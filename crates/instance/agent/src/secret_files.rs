@@ -31,7 +31,7 @@ pub(crate) struct SecretFiles {
 impl SecretFiles {
     /// Selects the directory, which is created on first use. Task IDs are unique, so the agents of one user share it.
     pub(crate) fn detect() -> Self {
-        let user = rustix::process::geteuid();
+        let user = barque_host::privileges::host_user();
         let session = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
         let usable = |path: PathBuf| {
             let path = path.canonicalize().ok()?;
@@ -46,7 +46,7 @@ impl SecretFiles {
         let private = ["/run".into(), "/dev".into()].into_iter().chain(session).filter_map(usable);
         // `/dev/shm` is the last resort, because tasks with `ipcMode` `host` mount it.
         let parent = private.min_by_key(is_noexec).or_else(|| usable("/dev/shm".into()));
-        Self { root: parent.map(|parent| parent.join(format!(".barque-secrets-{}", user.as_raw()))) }
+        Self { root: parent.map(|parent| parent.join(format!(".barque-secrets-{user}"))) }
     }
 
     /// Returns the directory that holds the files, if this host can deliver any.

@@ -35,6 +35,11 @@ impl CgroupLayout {
         if crate::privileges::is_rootless() {
             return Ok(Self::Unavailable);
         }
+        Self::mounted()
+    }
+
+    /// Detects the host's cgroup hierarchies, which this process may only be able to read.
+    pub(crate) fn mounted() -> Result<Self, CgroupError> {
         let mounts = fs::read_to_string("/proc/self/mounts").map_err(CgroupError::ReadMounts)?;
         Self::parse(&mounts).ok_or(CgroupError::NotMounted)
     }

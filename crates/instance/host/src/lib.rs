@@ -17,6 +17,7 @@ pub mod host_ports;
 pub mod metadata_listener;
 pub mod netns;
 pub mod network;
+pub mod pid_namespace;
 pub mod port;
 pub mod privileges;
 pub mod process;

@@ -49,7 +49,28 @@ pub const CAPABILITIES: [&str; 41] = [
 
 /// Returns whether this process runs without root, so that its tasks run in user namespaces.
 pub fn is_rootless() -> bool {
-    !rustix::process::geteuid().is_root()
+    host_user() != 0
+}
+
+/// Returns the ID that this process's user has outside the user namespace of a rootless agent.
+pub fn host_user() -> u32 {
+    match (rustix::process::geteuid().as_raw(), id_map("uid_map").first()) {
+        (0, Some([0, user, 1])) => *user,
+        (user, _) => user,
+    }
+}
+
+/// Returns whether this process is root in a user namespace that also has its user's subordinate IDs. It can then give
+/// files and processes to other users.
+pub fn has_subordinate_ids() -> bool {
+    matches!(id_map("uid_map").as_slice(), [[0, _, 1], _, ..])
+}
+
+/// Returns the rows of this process's `uid_map` or `gid_map`: the first ID inside, the first outside, and the count.
+pub fn id_map(file: &str) -> Vec<[u32; 3]> {
+    let text = fs::read_to_string(format!("/proc/self/{file}")).unwrap_or_default();
+    let numbers: Vec<u32> = text.split_whitespace().filter_map(|number| number.parse().ok()).collect();
+    numbers.as_chunks().0.to_vec()
 }
 
 /// Returns whether a process, given as a PID or `self`, has every capability and can therefore start fully

@@ -16,7 +16,7 @@ const UNLIMITED_BYTES: u64 = 1 << 62;
 /// The kernel reports host CPU time in hundredths of a second, regardless of its internal tick rate.
 const NS_PER_TICK: u64 = 10_000_000;
 
-/// Returns the usage of the container whose init process is `pid`, or `None` if it has exited.
+/// Returns the usage of the container whose init process is `pid`, or `None` if it has exited or cannot be measured.
 pub fn for_process(cgroups: &CgroupLayout, pid: u32) -> Option<ContainerStats> {
     for_container(cgroups, pid, None)
 }
@@ -37,7 +37,14 @@ pub fn for_container(cgroups: &CgroupLayout, pid: u32, cgroup: Option<&str>) -> 
         CgroupLayout::V1(_) => {
             ContainerStats { details: details::read_cgroup_v1(&read), ..read_cgroup_v1(&read) }
         }
-        CgroupLayout::Unavailable => ContainerStats::default(),
+        CgroupLayout::Unavailable => match crate::pid_namespace::stats(pid) {
+            Ok(stats) => stats,
+            // Another user's daemon runs the container, in a cgroup that every user can read.
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied && cgroup.is_none() => {
+                return for_process(&CgroupLayout::mounted().ok()?, pid);
+            }
+            Err(_) => return None,
+        },
     };
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     stats.online_cpus = u32::try_from(cpus).unwrap_or(u32::MAX);

@@ -37,6 +37,8 @@ const WRITE_BYTES_MAX: usize = 256 << 10;
 pub(crate) enum Privileges {
     /// All metadata is preserved.
     Root,
+    /// As root of a user namespace: owners are preserved, but devices are not.
+    Subordinate,
     /// Only metadata that an unprivileged user can set is preserved.
     User,
 }
@@ -44,7 +46,11 @@ pub(crate) enum Privileges {
 impl Privileges {
     /// Returns the privileges of this process.
     pub(crate) fn current() -> Self {
-        if rustix::process::geteuid().is_root() { Self::Root } else { Self::User }
+        match (rustix::process::geteuid().is_root(), barque_host::privileges::is_rootless()) {
+            (true, false) => Self::Root,
+            (true, true) => Self::Subordinate,
+            (false, _) => Self::User,
+        }
     }
 }
 
@@ -118,7 +124,7 @@ impl Unpacker {
             let target = confined_components(&entry.target).ok_or_else(escape)?;
             self.hard_link(&parent, name, &target).map_err(failed)?;
             // The file may be read-only already, which prevents an unprivileged user from setting attributes.
-            entry.xattrs.retain(|_| self.privileges == Privileges::Root);
+            entry.xattrs.retain(|_| self.privileges != Privileges::User);
             return self.set_metadata(&parent, name, entry).map_err(failed);
         }
         self.create(&parent, name, entry).map_err(failed)
@@ -149,7 +155,7 @@ impl Unpacker {
             // A character device 0:0 is a whiteout, which any user can create.
             EntryType::Char if entry.device == 0 => node(FileType::CharacterDevice)?,
             // Container mounts are `nodev`, so the device could not be opened anyway.
-            EntryType::Char | EntryType::Block if self.privileges == Privileges::User => return Ok(()),
+            EntryType::Char | EntryType::Block if self.privileges != Privileges::Root => return Ok(()),
             EntryType::Char => node(FileType::CharacterDevice)?,
             EntryType::Block => node(FileType::BlockDevice)?,
             other => return Err(io::Error::other(format!("unknown entry type {other:?}"))),
@@ -158,7 +164,7 @@ impl Unpacker {
     }
 
     fn set_metadata(&self, parent: &OwnedFd, name: &OsStr, entry: &mut Entry<'_>) -> io::Result<()> {
-        let is_root = self.privileges == Privileges::Root;
+        let is_root = self.privileges != Privileges::User;
         entry.xattrs.retain(|(name, _)| is_root || name.starts_with(b"user."));
         let metadata = Metadata {
             owner: is_root.then_some((entry.uid, entry.gid)),
@@ -166,7 +172,17 @@ impl Unpacker {
             times: entry.times.clone(),
             xattrs: std::mem::take(&mut entry.xattrs),
         };
-        metadata.apply(&open_path(parent, name)?)
+
+        metadata.apply(&open_path(parent, name)?).map_err(|error| {
+            if self.privileges != Privileges::Subordinate || error.kind() != io::ErrorKind::InvalidInput {
+                return error;
+            }
+            io::Error::other(format!(
+                "its owner {}:{} exceeds the user's ranges in /etc/subuid and /etc/subgid; enlarge them",
+                entry.uid.as_raw(),
+                entry.gid.as_raw()
+            ))
+        })
     }
 
     /// Opens an entry's parent directory beneath the root, creating missing directories.
@@ -191,7 +207,7 @@ impl Unpacker {
 
     /// Gives a directory without an entry the metadata that Docker gives it, regardless of this process's umask.
     fn set_implicit_metadata(&self, parent: &OwnedFd, name: &OsStr) -> io::Result<()> {
-        if self.privileges == Privileges::Root {
+        if self.privileges != Privileges::User {
             rfs::chownat(parent, name, Some(Uid::ROOT), Some(Gid::ROOT), AtFlags::SYMLINK_NOFOLLOW)?;
         }
         let inherited = Mode::from_raw_mode(rfs::fstat(parent)?.st_mode) & Mode::SGID;
@@ -244,7 +260,7 @@ fn whiteout(parent: &OwnedFd, name: &OsStr, privileges: Privileges) -> io::Resul
     if name.as_bytes() == OPAQUE {
         let attribute = match privileges {
             Privileges::Root => "trusted.overlay.opaque",
-            Privileges::User => "user.overlay.opaque",
+            Privileges::Subordinate | Privileges::User => "user.overlay.opaque",
         };
         return Ok(rfs::fsetxattr(parent, attribute, b"y", XattrFlags::empty())?);
     }

@@ -30,6 +30,9 @@ pub(crate) fn write_etc(
     fs::write(dir.etc("hostname"), format!("{hostname}\n"))?;
     let resolv = match network {
         Network::Host => read("/etc/resolv.conf"),
+        Network::Bridge if barque_host::privileges::is_rootless() => {
+            format!("nameserver {}\n{}", crate::shim::RESOLVER, resolv_conf::for_containers())
+        }
         Network::Bridge | Network::Task | Network::None => resolv_conf::for_containers(),
     };
     fs::write(dir.etc("resolv.conf"), resolv)

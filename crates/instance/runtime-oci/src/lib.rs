@@ -21,39 +21,39 @@
 //! - Every interface, mount, address and layer has an owning directory on disk. After a crash, resources
 //!   whose directory no longer exists are released at the next start or allocation.
 //! - If the agent is root, tasks run with root privileges. Otherwise each task runs in its own user
-//!   namespace. No setuid helper is used.
+//!   namespace. The only setuid helpers are `newuidmap` and `newgidmap`.
 //!
 //! # Rootless mode
 //!
 //! ```text
 //! agent ──unix socket── shim: root in the task's user namespace, in the host's network namespace
 //!                         ├─ init processes: namespaces nested in the shim's
+//!                         ├─ pasta or slirp4netns: translates the task's packets to host sockets
 //!                         └─ port proxies: hold host sockets, but run in the task's network namespace
 //! ```
 //!
-//! - **Users**: the namespace maps only the agent's user and group, which own all files of an image. A
-//!   container configured to run as `web` (1000) appears as 1000 and has the same files; supplementary groups
-//!   are omitted. Switching to another user inside the container fails, as does `chown`.
+//! - **Users**: after [`acquire_subordinate_ids`], containers have the user's subordinate IDs. Otherwise the agent's
+//!   user owns all files of an image, and switching users inside a container fails, as does `chown`.
 //! - **Limits** on CPU and memory are not enforced, because cgroups require root. The process limit applies
 //!   to all containers of a task together (`RLIMIT_NPROC` of the namespace), and OOM kills are not detected.
-//! - **Network**: published ports from 1024 up work, as do the modes `host` and `none`. A container on the
-//!   bridge cannot connect to the internet, the host or another task.
+//! - **Network**: published ports from 1024 up work, as do the modes `host` and `none`. Each task has its own
+//!   bridge, and reaches other tasks only through the ports that they publish on the host.
 //! - **Privileged** containers are rejected, and the capability is not advertised.
 //! - The kernel must allow unprivileged user namespaces, with overlayfs, `/proc` and `/sys` mounts in them
 //!   (Linux 5.14). [`probe`] checks this.
 //!
 //! **Not here**: user namespaces for an agent that is root (root in a container is the host's root, without
-//! most of its capabilities), cgroups delegated by systemd, subordinate ID ranges (`newuidmap`), and outbound
-//! networking in rootless mode. `deploy/docs/concepts/isolation.md` describes how containers are confined.
+//! most of its capabilities), and cgroups delegated by systemd.
+//! `deploy/docs/concepts/isolation.md` describes how containers are confined.
 //!
 //! **Modules**
 //! - Entry points: [`OciConfig`], [`OciRuntime`], [`probe`].
 //! - State: `host` in memory, `layout` and `logfile` on disk, `images` for image garbage collection.
 //! - Container setup: `prepare`, `volumes`, `names`, `etc_files`, and `cdi` for GPUs.
 //! - Shims: `shim` is the process, `zygote` forks it, and `client` calls it using `protocol`.
-//! - Running containers: `exec`, and `access` for files and ports.
+//! - Running containers: `exec`, `pause`, and `access` for files and ports.
 //! - Recovery: `recovery` for containers without a shim, `orphans` for shims without a directory.
-//! - System interfaces: `process`, `signal`, `descriptor`.
+//! - System interfaces: `process`, `signal`, `descriptor`, `subordinate`.
 
 mod cdi;
 
@@ -74,6 +74,7 @@ mod logfile;
 mod names;
 
 mod orphans;
+mod pause;
 mod prepare;
 mod probe;
 mod process;
@@ -83,6 +84,7 @@ mod runtime;
 mod shared_volumes;
 mod shim;
 mod signal;
+mod subordinate;
 mod volumes;
 mod zygote;
 
@@ -96,3 +98,4 @@ pub use runtime::OciRuntime;
 pub use shared_volumes::shared_volume_names;
 
 pub use shim::shim_main;
+pub use subordinate::{SubordinateIdError, acquire_subordinate_ids};

@@ -49,6 +49,22 @@ pub(super) fn remove(root: &Path, cgroups: &CgroupLayout, cgroup_parent: &str) {
     }
 }
 
+/// Returns the PIDs of the shims of `root` and their forked helpers, whether or not they are orphaned.
+pub(super) fn shims(root: &Path) -> impl Iterator<Item = u32> {
+    let tasks = root.join("tasks");
+    let pids = process::all().map(|stat| stat.pid.cast_unsigned());
+    pids.filter(move |pid| task_of(*pid, &tasks).is_some() && is_own(*pid))
+}
+
+/// Returns whether a process has this user and PID namespace. Any process can imitate a shim's command line.
+fn is_own(pid: u32) -> bool {
+    let pid_namespace = |process: &str| fs::read_link(format!("/proc/{process}/ns/pid")).ok();
+    let user = process::open(pid).and_then(|process| process.status().ok()).map(|status| status.ruid);
+
+    user == Some(rustix::process::getuid().as_raw())
+        && pid_namespace(&pid.to_string()) == pid_namespace("self")
+}
+
 /// Returns the orphaned tasks, each with the PIDs of its shim and the shim's forked helpers.
 fn find(root: &Path) -> BTreeMap<String, BTreeSet<u32>> {
     let tasks = root.join("tasks");
@@ -89,17 +105,11 @@ fn task_of_log(pid: u32) -> Option<OsString> {
 fn is_orphan(pid: u32, task: &TaskDir) -> bool {
     let is_gone =
         |path: &Path| fs::metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
-    // Any process can imitate a shim's command line, and an agent in a container may use the same path for
-    // another directory.
-    let pid_namespace = |process: &str| fs::read_link(format!("/proc/{process}/ns/pid")).ok();
+    // An agent in a container may use the same path for another directory.
     let record = task.record();
     let as_seen_by_shim =
         Path::new(&format!("/proc/{pid}/root")).join(record.strip_prefix("/").unwrap_or(&record));
-    is_gone(&record)
-        && process::open(pid).and_then(|process| process.status().ok()).map(|status| status.ruid)
-            == Some(rustix::process::getuid().as_raw())
-        && pid_namespace(&pid.to_string()) == pid_namespace("self")
-        && is_gone(&as_seen_by_shim)
+    is_gone(&record) && is_own(pid) && is_gone(&as_seen_by_shim)
 }
 
 /// Adds all descendants of the given processes. Rootless mode has no cgroups, so containers are found through

@@ -7,12 +7,12 @@ use std::{fs, io};
 use barque_host::CgroupError;
 use barque_host::cgroup::CgroupLayout;
 use barque_host::network::probe_masquerade;
-use barque_host::privileges::is_rootless;
+use barque_host::privileges::{has_subordinate_ids, is_rootless};
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use super::shim::PROBE;
+use super::shim::{PROBE, PROBE_IDS, PROBE_UPLINK};
 
 /// The result of a successful probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub struct Support {
     pub summary: String,
     /// Human-readable descriptions of features that do not work on this host.
     pub warnings: Vec<String>,
+    /// Whether ordinary images work. If not, a warning names what to install or allow.
+    pub is_complete: bool,
 }
 
 /// The reason that the `oci` runtime, or one of its features, cannot work on this host.
@@ -102,7 +104,7 @@ pub fn probe() -> Result<Support, ProbeError> {
         CgroupLayout::V2 => "version 2",
         CgroupLayout::Unavailable => "not used",
     };
-    Ok(Support { summary: format!("root, overlayfs, cgroups {version}"), warnings })
+    Ok(Support { summary: format!("root, overlayfs, cgroups {version}"), warnings, is_complete: true })
 }
 
 /// Set for the probe subprocess, to prevent it from probing recursively.
@@ -112,22 +114,43 @@ fn probe_rootless() -> Result<Support, ProbeError> {
     if std::env::var_os(PROBE_ENV).is_some() {
         return Err(ProbeError::NoShimCommand);
     }
-    let output = Command::new("/proc/self/exe").args(["oci-shim", PROBE]).env(PROBE_ENV, "1").output();
-    let output = output.map_err(ProbeError::Run)?;
-    if !output.status.success() {
-        let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        return Err(ProbeError::Rootless { stderr: reason });
-    }
-    let warnings = [
-        "limits on CPU and memory are not enforced: cgroups require root",
-        "process limits apply to all containers of a task together",
-        "containers cannot reach this host or any other, and are reachable only through published ports",
-        "a container has a single user that owns all its files: switching users fails",
+    run_shim(PROBE)?;
+
+    let ids = if has_subordinate_ids() { Ok(()) } else { run_shim(PROBE_IDS) };
+    let features = [
+        (ids, "images that switch users, such as databases, fail"),
+        (run_shim(PROBE_UPLINK), "containers have no outbound network"),
     ];
+
+    let mut warnings = Vec::new();
+    for (outcome, consequence) in features {
+        match outcome {
+            Ok(()) => {}
+            Err(ProbeError::Rootless { stderr }) => warnings.push(format!("{consequence}: {stderr}")),
+            Err(error) => return Err(error),
+        }
+    }
+    let is_complete = warnings.is_empty();
+
+    warnings.push("limits on CPU and memory, task roles and the network mode awsvpc need root".to_owned());
     Ok(Support {
         summary: "rootless in a user namespace, overlayfs, no cgroups".to_owned(),
-        warnings: warnings.map(str::to_owned).into(),
+        warnings,
+        is_complete,
     })
+}
+
+/// Checks that rootless containers work, and that this user has subordinate IDs for them.
+pub(crate) fn try_subordinate_ids() -> Result<(), ProbeError> {
+    run_shim(PROBE_IDS).and_then(|()| run_shim(PROBE))
+}
+
+fn run_shim(flag: &str) -> Result<(), ProbeError> {
+    let output = Command::new("/proc/self/exe").args(["oci-shim", flag]).env(PROBE_ENV, "1").output();
+    let output = output.map_err(ProbeError::Run)?;
+
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    if output.status.success() { Ok(()) } else { Err(ProbeError::Rootless { stderr }) }
 }
 
 fn try_namespaces() -> Result<(), ProbeError> {

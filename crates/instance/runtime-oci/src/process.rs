@@ -1,11 +1,15 @@
 //! Process identities that are safe against PID reuse.
 
 use std::fs;
+use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use procfs::process::{Process, Stat};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
+
+/// The directories that are searched for the host's programs. A shim has no environment.
+pub(crate) const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/run/wrappers/bin";
 
 /// The kernel's boot ID. It changes on every boot, so it is part of every process identity.
 static BOOT_ID: LazyLock<String> = LazyLock::new(|| {
@@ -51,6 +55,11 @@ impl ProcessIdentity {
             let _ = rustix::process::kill_process(pid, Signal::KILL);
         }
     }
+}
+
+/// Returns the path of one of the host's programs.
+pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
+    std::env::split_paths(SYSTEM_PATH).map(|directory| directory.join(name)).find(|path| path.is_file())
 }
 
 /// Returns the children of this process, including zombies.

@@ -12,7 +12,7 @@ use barque_files::{Archive, FileStat, FilesError};
 use barque_host::cgroup::{self, CgroupLayout, Limits};
 use barque_host::metadata_listener::MetadataListeners;
 use barque_host::network::{Attachment, Bridge, TaskNetworks};
-use barque_host::privileges::is_rootless;
+use barque_host::privileges::{has_subordinate_ids, is_rootless};
 use barque_host::stats;
 use barque_image::{ImageError, ImageStore};
 use barque_runtime::{
@@ -87,8 +87,11 @@ impl OciRuntime {
             let attached = attachments(&tasks).map_err(unavailable)?;
             Some(TaskNetworks::open(config.root.clone(), config.bridge.clone(), attached).await)
         };
+        // Layers that were unpacked without subordinate IDs lack the owners of their files.
+        let images =
+            if has_subordinate_ids() { config.images.join("subordinate") } else { config.images.clone() };
         let host = Arc::new(Host {
-            images: ImageStore::open(&config.images)?,
+            images: ImageStore::open(images)?,
             bridge: Bridge::new(config.bridge.clone()),
             task_networks,
             supports_disks: disk::is_supported(&tasks).await,
@@ -417,23 +420,11 @@ impl Runtime for OciRuntime {
     }
 
     async fn pause_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
-        let record = self.host.container_record(id).ok_or_else(|| not_found(id))?;
-        let cgroups = self.host.cgroups.clone();
-        if !cgroups.dir("freezer", &record.cgroup).is_some_and(|dir| dir.exists()) {
-            return Err(unavailable(
-                "the container has no freezer cgroup, which needs an agent that runs as root",
-            ));
-        }
-
-        let frozen = tokio::task::spawn_blocking(move || cgroup::Frozen::new(&cgroups, &record.cgroup)).await;
-        frozen.map_err(unavailable)?.map(cgroup::Frozen::persist).map_err(unavailable)
+        super::pause::pause(&self.host, id).await
     }
 
     async fn resume_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {
-        if let Some(record) = self.host.container_record(id) {
-            cgroup::Frozen::thaw(&self.host.cgroups, &record.cgroup);
-        }
-        Ok(())
+        super::pause::resume(&self.host, id).await
     }
 
     async fn remove_container(&self, id: &ContainerId) -> Result<(), RuntimeError> {

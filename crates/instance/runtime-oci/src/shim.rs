@@ -39,6 +39,7 @@ mod server;
 mod shared;
 mod sysctl;
 mod terminal;
+mod uplink;
 mod user;
 mod userns;
 mod volume;
@@ -46,7 +47,8 @@ mod zygote;
 
 pub(crate) use device_filter::is_supported as supports_device_filter;
 pub(crate) use dial::{DIAL, EXIT_REFUSED};
-pub(crate) use probe::PROBE;
+pub(crate) use probe::{PROBE, PROBE_IDS, PROBE_UPLINK};
+pub(crate) use uplink::RESOLVER;
 pub(crate) use zygote::ZYGOTE;
 
 use std::collections::BTreeSet;
@@ -60,7 +62,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use barque_host::cgroup::CgroupLayout;
-use barque_host::privileges::is_rootless;
+use barque_host::privileges::{has_subordinate_ids, is_rootless};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
@@ -77,7 +79,7 @@ pub(crate) const TASK_DIR: &str = "--task-dir";
 const READY: &[u8] = b"ready";
 
 /// Runs the shim command. `args` follow the subcommand's name: `--task-dir DIR` runs one shim, `--zygote
-/// TASKS_DIR` forks shims on request, `--probe` checks rootless support, and `--dial` connects to a port.
+/// TASKS_DIR` forks shims on request, `--probe` and its variants check rootless support, and `--dial` connects to a port.
 ///
 /// The binary must accept the same subcommand when it is re-executed, which happens in rootless mode. Call
 /// this before the process starts any other thread.
@@ -99,9 +101,14 @@ pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
         [flag, _tasks] if flag == ZYGOTE => Box::new(|| zygote::daemonize().map_err(ShimError::Startup)),
         [flag] if flag == PROBE => Box::new(probe::run),
+        [flag] if flag == PROBE_UPLINK => Box::new(probe::try_uplink),
+        [flag] if flag == PROBE_IDS => return report(crate::subordinate::enter()),
         _ => return usage(),
     };
-    let result = if is_rootless() && !in_userns { userns::enter().map(|_never| ()) } else { work() };
+    report(if is_rootless() && !in_userns { userns::enter().map(|_never| ()) } else { work() })
+}
+
+fn report(result: Result<(), impl std::fmt::Display>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(err) => {
@@ -209,7 +216,8 @@ fn set_up(task: &TaskDir, in_userns: bool) -> io::Result<server::Server> {
 
 fn rootless(record: &TaskRecord) -> Result<Rootless, ShimError> {
     let network = (record.network == Network::Bridge).then(userns::new_network).transpose()?;
-    Ok(Rootless { network })
+    let has_netfilter = network.is_some() && barque_host::network::probe_masquerade().is_ok();
+    Ok(Rootless { network, has_netfilter, has_single_user: !has_subordinate_ids() })
 }
 
 /// Replaces the standard streams inherited from the parent.

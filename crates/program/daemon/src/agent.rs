@@ -105,6 +105,12 @@ pub fn run(options: AgentOptions) -> Result<(), Error> {
     let variable = |name: &str| std::env::var(name).ok();
     let loaded = settings::read(options.config.as_deref(), &options.ecs_config, variable, &options.settings)?;
     let config = loaded.file;
+
+    // Only a process with a single thread can change its user namespace.
+    if matches!(config.runtime, RuntimeChoice::Oci | RuntimeChoice::Auto) {
+        barque_runtime_oci::acquire_subordinate_ids(&config.data_dir.join("oci"))?;
+    }
+
     let own_log = config.awslogs.agent_log.then(barque_agent::OwnLog::default);
     match own_log.clone() {
         Some(copy) => logging::start_with_copy(config.log_level.unwrap_or_default(), copy),

@@ -3,7 +3,7 @@
 mod acme;
 mod administrator;
 mod background;
-mod backup;
+pub mod backup;
 mod binary;
 pub mod blobs;
 mod cloudwatch_export;

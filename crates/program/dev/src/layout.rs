@@ -3,14 +3,16 @@
 use super::options::{DevOptions, RuntimeName};
 use super::tls::Tls;
 use barque_agent::{AwsLogs, OperatorPolicy, RoleCredentials, Secrets, TaskPolicy};
-use barque_daemon::agent::AgentFile;
+use barque_daemon::agent::{AgentFile, RuntimeChoice};
 use barque_daemon::config;
 use barque_daemon::error::Error;
+use barque_daemon::server::backup::BackupConfig;
 use barque_daemon::server::blobs::BlobsConfig;
 use barque_daemon::server::encryption::EncryptionConfig;
 use barque_daemon::server::{MachinesConfig, MasterConfig, OperatorsConfig, ServerConfig, TimingName};
 use barque_model::attribute;
 use rand::Rng;
+use rand::distr::{Alphanumeric, SampleString};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
@@ -77,10 +79,7 @@ pub(super) struct Agent {
 impl Layout {
     /// Computes the layout and creates its directories.
     pub(super) fn prepare(options: &DevOptions, runtime: RuntimeName) -> Result<Self, Error> {
-        let data_dir = match &options.data_dir {
-            Some(dir) => std::path::absolute(dir)?,
-            None => home()?.join(".barque/dev"),
-        };
+        let data_dir = data_dir(options)?;
         let masters: Vec<Master> =
             (0..options.masters).map(|number| master(options, &data_dir, number)).collect();
         for master in &masters {
@@ -185,6 +184,8 @@ impl Layout {
         initial_masters: &[MasterConfig],
         machines: &MachinesConfig,
     ) -> Result<(), Error> {
+        let backup = (!options.no_backups).then(|| backup(&self.data_dir)).transpose()?;
+
         for master in &self.masters {
             let master_config = master.config.clone();
             let config = ServerConfig {
@@ -243,7 +244,7 @@ impl Layout {
                 acme: Default::default(),
                 mail: None,
                 oidc: None,
-                backup: None,
+                backup: backup.clone(),
                 replace_masters_after_s: 300,
                 operators: OperatorsConfig { updates: true },
                 join: Vec::new(),
@@ -410,6 +411,32 @@ fn access_key(file: &Path) -> Result<AccessKey, Error> {
     };
     write_secret(file, &serde_json::to_string_pretty(&key)?)?;
     Ok(key)
+}
+
+/// Returns the absolute path of the data directory.
+pub(super) fn data_dir(options: &DevOptions) -> Result<PathBuf, Error> {
+    match &options.data_dir {
+        Some(dir) => Ok(std::path::absolute(dir)?),
+        None => Ok(home()?.join(".barque/dev")),
+    }
+}
+
+/// Returns the runtime of the last run with the same data.
+pub(super) fn previous_runtime(options: &DevOptions) -> Option<RuntimeChoice> {
+    let first = agent(options, &data_dir(options).ok()?, 0);
+    Some(config::read::<AgentFile>(&first.file).ok()?.runtime)
+}
+
+/// Returns the settings for backups on request, whose key is generated once.
+fn backup(data_dir: &Path) -> Result<BackupConfig, Error> {
+    let key_file = data_dir.join("backup.key");
+    if !key_file.exists() {
+        write_secret(&key_file, &Alphanumeric.sample_string(&mut rand::rng(), 43))?;
+    }
+
+    let to = data_dir.join("backups");
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(&to)?;
+    Ok(serde_json::from_value(serde_json::json!({"to": to, "key_file": key_file, "every_s": 0}))?)
 }
 
 pub(super) fn write_secret(file: &Path, text: &str) -> Result<(), Error> {

@@ -7,6 +7,7 @@
 //! **Not here**: the roles themselves (`barque-daemon`), and systemd services (`barque-install`).
 
 mod announce;
+mod delete;
 mod demo;
 mod demo_image;
 mod layout;
@@ -44,6 +45,10 @@ impl From<RuntimeName> for RuntimeChoice {
 
 /// Runs the installation until Ctrl-C.
 pub fn run(options: DevOptions) -> Result<(), Error> {
+    if options.delete {
+        return delete::run(&options);
+    }
+
     logging::start_quiet();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     runtime.block_on(supervise(options))
@@ -51,7 +56,7 @@ pub fn run(options: DevOptions) -> Result<(), Error> {
 
 async fn supervise(options: DevOptions) -> Result<(), Error> {
     let stop = shutdown::on_signals()?;
-    let (runtime, reason) = runtime::choose(options.runtime).await?;
+    let (runtime, reason) = runtime::choose(options.runtime, layout::previous_runtime(&options)).await?;
     let layout = Layout::prepare(&options, runtime)?;
     let _lock = lock::acquire(&layout.data_dir)?;
     // Must follow the lock: another running `barque dev` reads these files when it restarts a process.

@@ -57,6 +57,15 @@ pub struct DevOptions {
     /// The image in which Lambda functions from zip files run, such as `python3.13=IMAGE`; may be repeated
     #[arg(long = "function-runtime", value_name = "RUNTIME=IMAGE", value_parser = function_runtime)]
     pub(super) function_runtimes: Vec<(String, String)>,
+    /// Do not configure backups, which are otherwise stored in the data directory on request
+    #[arg(long, env = "BARQUE_DEV_NO_BACKUPS")]
+    pub(super) no_backups: bool,
+    /// Delete the data directory and exit; without root, `rm` cannot delete the files of a container's users
+    #[arg(long)]
+    pub(super) delete: bool,
+    /// Do not ask before deleting
+    #[arg(long, short, requires = "delete")]
+    pub(super) yes: bool,
     /// Do not restart processes that exit (for fault injection)
     #[arg(long)]
     pub(super) no_restart: bool,

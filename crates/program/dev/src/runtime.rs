@@ -1,12 +1,16 @@
 //! Detects which container runtime is available on this host.
 
 use super::options::RuntimeName;
+use barque_daemon::agent::RuntimeChoice;
 use barque_daemon::error::Error;
 use barque_runtime_docker::{DockerConfig, DockerRuntime};
 use barque_runtime_oci::Support;
 
-/// Selects a runtime and returns it with a human-readable reason.
-pub(super) async fn choose(requested: RuntimeName) -> Result<(RuntimeName, String), Error> {
+/// Selects a runtime and returns it with a human-readable reason. `previous` is that of the last run with the same data.
+pub(super) async fn choose(
+    requested: RuntimeName,
+    previous: Option<RuntimeChoice>,
+) -> Result<(RuntimeName, String), Error> {
     match requested {
         RuntimeName::Sim => Ok((RuntimeName::Sim, "as requested: containers are simulated".into())),
         RuntimeName::Oci => match barque_runtime_oci::probe() {
@@ -17,12 +21,26 @@ pub(super) async fn choose(requested: RuntimeName) -> Result<(RuntimeName, Strin
             Ok(engine) => Ok((RuntimeName::Docker, format!("as requested: {engine}"))),
             Err(reason) => Err(format!("the docker runtime is unavailable on this host: {reason}").into()),
         },
-        RuntimeName::Auto => Ok(detect().await),
+        RuntimeName::Auto => Ok(detect(previous).await),
     }
 }
 
-async fn detect() -> (RuntimeName, String) {
+async fn detect(previous: Option<RuntimeChoice>) -> (RuntimeName, String) {
+    // Each runtime has its own images and volumes, so a change would hide them.
+    if matches!(previous, Some(RuntimeChoice::Docker))
+        && let Ok(engine) = engine().await
+    {
+        return (RuntimeName::Docker, format!("as in the last run: {engine}"));
+    }
+
     let oci_error = match barque_runtime_oci::probe() {
+        Ok(support)
+            if !support.is_complete
+                && !matches!(previous, Some(RuntimeChoice::Oci))
+                && let Ok(engine) = engine().await =>
+        {
+            return (RuntimeName::Docker, format!("{engine}; with oci, {}", support.warnings.join(";\n  ")));
+        }
         Ok(support) => return (RuntimeName::Oci, format!("needs no daemon: {}", describe_support(&support))),
         Err(reason) => reason,
     };

@@ -55,8 +55,19 @@ fn render_usage(usage: &GetUsageResponse) -> String {
         "reserved: {} % of the CPU units, {} % of the memory of all instances",
         usage.cpu_reservation_percent, usage.memory_reservation_percent
     );
-    let header =
-        ["task", "service", "instance", "cpu", "memory", "", "received/s", "sent/s", "read/s", "written/s"];
+    let header = [
+        "task",
+        "service",
+        "instance",
+        "cpu",
+        "",
+        "memory",
+        "",
+        "received/s",
+        "sent/s",
+        "read/s",
+        "written/s",
+    ];
     let omitted = match usage.omitted_task_count {
         0 => String::new(),
         count => format!("{count} more tasks use less CPU and are not shown: select a service to see them\n"),
@@ -71,14 +82,20 @@ fn row(task: &TaskUsage) -> Vec<String> {
         short,
         service,
         task.instance_name.clone(),
-        percent(task.cpu_used_thousandths),
-        percent(task.memory_used_thousandths),
+        utilization(task.cpu_used_thousandths),
+        format!("{} units", task.cpu_units),
+        utilization(task.memory_used_thousandths),
         size(task.memory_bytes),
         size(task.received_bytes),
         size(task.sent_bytes),
         size(task.read_bytes),
         size(task.written_bytes),
     ]
+}
+
+/// Formats the share of a reservation that is in use. The API reports 0 for a task that reserves nothing.
+fn utilization(thousandths: u32) -> String {
+    if thousandths == 0 { "-".to_owned() } else { percent(thousandths) }
 }
 
 /// Formats thousandths as a percentage, such as `12.5 %`.

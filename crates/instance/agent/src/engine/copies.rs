@@ -185,7 +185,7 @@ fn write(parent: &OwnedFd, name: &str, content: &[u8], attributes: Attributes) -
 }
 
 fn set_attributes(file: impl AsFd, [user, group, mode]: Attributes) -> io::Result<()> {
-    // An agent without root cannot give a file away, and its containers have only one user.
+    // An agent without root or subordinate IDs cannot give a file away, and its containers have only one user.
     if rustix::process::geteuid().is_root() {
         std::os::unix::fs::fchown(&file, Some(user), Some(group))?;
     }

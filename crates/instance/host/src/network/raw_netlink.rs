@@ -24,7 +24,12 @@ const HEADER_BYTES: usize = 4;
 pub(super) fn send_messages(protocol: SockProtocol, messages: &[u8]) -> io::Result<OwnedFd> {
     let kind = SockType::Raw;
     let socket = socket(AddressFamily::Netlink, kind, SockFlag::SOCK_CLOEXEC, protocol)?;
-    setsockopt(&socket, sockopt::SndBufForce, &(messages.len() + RECEIVE_BYTES))?;
+
+    // Only the host's root may exceed `net.core.wmem_max`.
+    let buffer_bytes = messages.len() + RECEIVE_BYTES;
+    setsockopt(&socket, sockopt::SndBufForce, &buffer_bytes)
+        .or_else(|_| setsockopt(&socket, sockopt::SndBuf, &buffer_bytes))?;
+
     let timeout = TimeVal::seconds(i64::try_from(RECEIVE_TIMEOUT.as_secs()).unwrap_or_default());
     setsockopt(&socket, sockopt::ReceiveTimeout, &timeout)?;
     send(socket.as_raw_fd(), messages, MsgFlags::empty())?;

@@ -209,7 +209,7 @@ fn masked_paths() -> Vec<PathBuf> {
     fixed.into_iter().map(PathBuf::from).chain(thermal).collect()
 }
 
-/// Builds the rootless OCI runtime configuration: no cgroups and a single UID and GID. With host networking,
+/// Builds the rootless OCI runtime configuration, which has no cgroups. With host networking,
 /// `/sys` is bind-mounted from the host, because the user namespace may not mount sysfs for that network.
 ///
 /// # Errors
@@ -220,19 +220,22 @@ pub(super) fn rootless_config(
     spec: &CreateContainer,
     user: &Identity,
     shared: &SharedResources,
+    has_single_user: bool,
 ) -> Result<Value, ShimError> {
     let mut config = config(dir, spec, user, &CgroupLayout::Unavailable, shared)?;
-    config["process"]["user"] = json!({ "uid": 0, "gid": 0 });
+    if has_single_user {
+        config["process"]["user"] = json!({ "uid": 0, "gid": 0 });
+    }
     if let Some(linux) = config["linux"].as_object_mut() {
         linux.remove("resources");
         if let Some(sysctl) = linux.get_mut("sysctl").filter(|sysctl| sysctl.get(PING_GROUPS).is_some()) {
-            // Only one group is mapped.
+            // The kernel compares the host's IDs, in which the mapped groups are not contiguous.
             sysctl[PING_GROUPS] = json!("0 0");
         }
     }
     let Some(mounts) = config["mounts"].as_array_mut() else { return Ok(config) };
     for mount in mounts {
-        if let Some(options) = mount["options"].as_array_mut() {
+        if let Some(options) = mount["options"].as_array_mut().filter(|_| has_single_user) {
             options.retain(|option| option != "gid=5");
         }
         if mount["type"] == "sysfs" && spec.record.network == Network::Host {

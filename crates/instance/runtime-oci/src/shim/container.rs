@@ -90,16 +90,17 @@ impl Container {
             let user = bundle::prepare_root(&dir, &spec).map_err(create_error)?;
             file_system::mount_all(&spec.record.volumes).map_err(create_error)?;
             volume::populate(&spec.record.volumes, &dir.rootfs()).map_err(create_error)?;
+            let has_single_user = rootless.as_ref().is_some_and(|rootless| rootless.has_single_user);
             let config = if rootless.is_some() {
-                bundle::rootless_config(&dir, &spec, &user, shared)
+                bundle::rootless_config(&dir, &spec, &user, shared, has_single_user)
             } else {
                 bundle::config(&dir, &spec, &user, cgroups, shared)
             };
             let mut config = config.map_err(create_error)?;
             let mut program = Program::take(&mut config, &spec, shared.init.clone()).map_err(create_error)?;
             let is_non_root = (user.uid, user.gid) != (0, 0);
-            program.is_rootless = rootless.is_some();
-            program.mapped_user = (rootless.is_some() && is_non_root).then_some((user.uid, user.gid));
+            program.has_single_user = has_single_user;
+            program.mapped_user = (has_single_user && is_non_root).then_some((user.uid, user.gid));
             layout::write_json(&dir.0.join("config.json"), &config)
                 .and_then(|()| fs::create_dir_all(dir.state()))
                 .and_then(|()| layout::write_json(&dir.request(), &spec.without_secrets()))

@@ -30,6 +30,12 @@ pub(super) enum ShimError {
     NamespacesForbidden { source: nix::Error, remedy: String },
     #[error("failed to write /proc/self/{file}: {source}{remedy}")]
     IdMap { file: &'static str, source: io::Error, remedy: String },
+    #[error("neither pasta nor slirp4netns is installed: install the package passt")]
+    NoUplinkHelper,
+    #[error("failed to open /dev/net/tun: {0}; as root, run `modprobe tun; chmod 666 /dev/net/tun`")]
+    NoTunDevice(#[source] io::Error),
+    #[error("{} did not start: give the host a default route, or install the package slirp4netns", .0.display())]
+    UplinkFailed(PathBuf),
     #[error("unable to find user {0}: no matching entries in the image's passwd file")]
     UnknownUser(String),
     #[error("unable to find group {0}: no matching entries in the image's group file")]

@@ -20,12 +20,19 @@ use crate::protocol::CreateContainer;
 /// Returns an error if the namespace cannot be entered or configured.
 pub(super) fn connect(rootless: &Rootless, spec: &CreateContainer, pid: u32) -> Result<(), ShimError> {
     let subnet = spec.subnet.parse().unwrap_or(BridgeConfig::default().subnet);
-    // The agent has already leased the address, so no state is needed. There is no outbound connectivity.
-    let config = BridgeConfig { subnet, state: PathBuf::new(), outbound: false, ..BridgeConfig::default() };
+    // The agent has already leased the address, so no state is needed. The uplink would reach a cloud's metadata service.
+    let config = BridgeConfig {
+        subnet,
+        state: PathBuf::new(),
+        blocks_link_local: rootless.has_netfilter,
+        ..BridgeConfig::default()
+    };
     fork::in_child(|| {
         if let Some(network) = &rootless.network {
             setns(network.as_fd(), CloneFlags::CLONE_NEWNET)
                 .map_err(failed("enter the task's network namespace"))?;
+            // The namespace has only the bridge and the uplink, so all forwarding is wanted.
+            std::fs::write("/proc/sys/net/ipv4/ip_forward", "1").map_err(failed("enable IP forwarding"))?;
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let bridge = Bridge::new(config);

@@ -11,10 +11,14 @@ use nix::sched::{CloneFlags, setns, unshare};
 use rtnetlink::{LinkBridge, LinkVeth, new_connection};
 
 use super::error::{ShimError, failed};
+use super::uplink::Uplink;
 use super::{fork, userns};
 
 /// The flag that makes the shim probe instead of serve.
 pub(crate) const PROBE: &str = "--probe";
+/// The flags that probe the optional features: subordinate IDs and outbound networking.
+pub(crate) const PROBE_IDS: &str = "--probe-ids";
+pub(crate) const PROBE_UPLINK: &str = "--probe-uplink";
 
 /// Runs the probe. Apart from one temporary directory, everything is created in namespaces that disappear
 /// with this process and its children.
@@ -36,6 +40,12 @@ pub(super) fn run() -> Result<(), ShimError> {
     });
     let _ = fs::remove_dir(&base);
     result
+}
+
+/// Connects an empty network namespace to the host's network.
+pub(super) fn try_uplink() -> Result<(), ShimError> {
+    barque_host::network::probe_masquerade()?;
+    Uplink::start(&userns::new_network()?).map(drop)
 }
 
 fn try_overlay(base: &Path) -> io::Result<()> {

@@ -44,9 +44,9 @@ pub(super) struct Program {
     has_null_input: bool,
     /// Whether the container has `SYS_PTRACE`.
     pub(super) can_trace: bool,
-    /// Whether the shim runs in a user namespace.
-    pub(super) is_rootless: bool,
-    /// The UID and GID that the process appears to have, in rootless mode.
+    /// Whether the shim runs in a user namespace without subordinate IDs.
+    pub(super) has_single_user: bool,
+    /// The UID and GID that the process appears to have, if there is a single user.
     pub(super) mapped_user: Option<(u32, u32)>,
     /// The task's process limit, in rootless mode.
     pub(super) processes_max: Option<u64>,
@@ -85,7 +85,7 @@ impl Program {
             has_init: spec.linux.init_process,
             has_null_input: !spec.interactive && !spec.pseudo_terminal,
             can_trace,
-            is_rootless: false,
+            has_single_user: false,
             mapped_user: None,
             processes_max: None,
         })
@@ -101,7 +101,7 @@ impl Program {
             userns::limit_processes(max).map_err(failed("limit the number of processes"))?;
         }
         let user = self.process.user();
-        if !self.is_rootless {
+        if !self.has_single_user {
             // Set the groups even if the list is empty, so that the agent's own groups are not inherited.
             let groups: Vec<Gid> =
                 user.additional_gids().iter().flatten().copied().map(Gid::from_raw).collect();
@@ -134,7 +134,7 @@ impl Program {
         for stream in [io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()] {
             let stat = rustix::fs::fstat(stream).map_err(failed("inspect a standard stream"))?;
             let is_pipe = FileType::from_raw_mode(stat.st_mode) == FileType::Fifo;
-            if stat.st_uid != user && !self.is_rootless && (is_pipe || rustix::termios::isatty(stream)) {
+            if stat.st_uid != user && !self.has_single_user && (is_pipe || rustix::termios::isatty(stream)) {
                 rustix::fs::fchown(stream, Some(Uid::from_raw(user)), None)
                     .map_err(failed("change the owner of a standard stream"))?;
             }

@@ -17,6 +17,7 @@ use super::container::{self, Container};
 use super::exec::{BACKLOG_BYTES_MAX, Session};
 use super::log_line;
 use super::shared::SharedResources;
+use super::uplink::Uplink;
 use super::userns::Rootless;
 use crate::layout::{self, ExitRecord};
 use crate::process;
@@ -41,6 +42,7 @@ enum Source {
     Output(String, LogSource),
     Init(String),
     Proxy(String),
+    Uplink,
     ExecOutput(u64, usize),
     ExecInput(u64),
     ExecExit(u64),
@@ -68,6 +70,7 @@ pub(super) struct Server {
     shared: SharedResources,
     cgroups: CgroupLayout,
     rootless: Option<Rc<Rootless>>,
+    uplink: Option<Uplink>,
     /// The task's shared network namespace, if any. This descriptor keeps it alive.
     network: Option<File>,
     listener: UnixListener,
@@ -91,6 +94,7 @@ impl Server {
             shared,
             cgroups,
             rootless,
+            uplink: None,
             network,
             listener,
             connections: BTreeMap::new(),
@@ -104,6 +108,8 @@ impl Server {
 
     /// Serves until a shutdown request has been acknowledged or the shim is idle.
     pub(super) fn run(mut self) -> io::Result<()> {
+        self.start_uplink();
+
         while !(self.is_idle()
             || self.is_shutting_down
                 && self.connections.values().all(|connection| connection.output.is_empty()))
@@ -120,6 +126,18 @@ impl Server {
         Ok(())
     }
 
+    /// Gives a rootless task outbound networking, in place of a helper that has exited. A task also runs without it.
+    fn start_uplink(&mut self) {
+        self.uplink = None;
+
+        let rootless = self.rootless.as_ref().filter(|rootless| rootless.has_netfilter);
+        match rootless.and_then(|rootless| rootless.network.as_ref()).map(Uplink::start) {
+            Some(Ok(uplink)) => self.uplink = Some(uplink),
+            Some(Err(error)) => log_line(&format!("the task has no outbound network: {error}")),
+            None => {}
+        }
+    }
+
     /// Returns whether all containers have exited and been recorded, and the agent has disconnected. The next
     /// agent can read their state from disk. While an agent is connected the shim stays, because it may be
     /// asked to create another container.
@@ -133,6 +151,7 @@ impl Server {
     fn wait(&self) -> io::Result<Vec<Source>> {
         let mut waiting: Vec<(Source, BorrowedFd<'_>, PollFlags)> =
             vec![(Source::Listener, self.listener.as_fd(), PollFlags::IN)];
+        waiting.extend(self.uplink.as_ref().map(|uplink| (Source::Uplink, uplink.0.fd(), PollFlags::IN)));
         for (id, connection) in &self.connections {
             let mut flags = PollFlags::empty();
             let is_backlogged =
@@ -184,6 +203,7 @@ impl Server {
     fn handle(&mut self, source: &Source) {
         match source {
             Source::Listener => self.accept(),
+            Source::Uplink => self.start_uplink(),
             Source::Connection(id) => self.serve(*id),
             Source::Output(name, source) => {
                 if let Some(container) = self.containers.get_mut(name) {
@@ -345,7 +365,7 @@ impl Server {
         }
     }
 
-    /// Returns the task-wide process limit for rootless mode: this shim, its port proxies, and the task's
+    /// Returns the task-wide process limit for rootless mode: this shim, its helpers, and the task's
     /// limit or else the sum of its containers'. Returns `None` if there is no limit or cgroups are available.
     fn processes_max(&self) -> Option<u64> {
         self.rootless.as_ref()?;
@@ -355,7 +375,7 @@ impl Server {
         let of_task = limit(self.shared.record.limits.pids);
         of_task
             .or_else(|| specs.map(|spec| limit(spec.limits.pids)).sum())
-            .map(|sum| sum + 1 + proxies as u64)
+            .map(|sum| sum + 1 + proxies as u64 + u64::from(self.uplink.is_some()))
     }
 
     /// Kills and reaps processes left by a failed launch or exec. An unreaped child inside a container would
@@ -366,6 +386,7 @@ impl Server {
             .filter_map(|child| child.as_ref().map(|child| child.pid))
             .chain(self.execs.values().filter_map(Session::pid))
             .chain(self.shared.pause_pid)
+            .chain(self.uplink.as_ref().map(|uplink| uplink.0.pid))
             .collect();
         for stray in process::children().into_iter().filter(|pid| !known.contains(pid)) {
             let _ = rustix::process::kill_process(stray, Signal::KILL);

@@ -1,9 +1,8 @@
 //! The user namespace of a rootless task, in which the agent's user is root over its own resources only.
 //!
-//! The namespace maps one user and one group, because mapping more requires setuid helpers. Every image file
-//! therefore belongs to that user, regardless of the image's ownership. A container configured for another
-//! user only *appears as* that user: its first process creates a nested namespace that maps the same user to
-//! the requested ID.
+//! If the agent has [subordinate IDs](crate::subordinate), the namespace has the same. Otherwise it maps one user and
+//! one group, who own every image file. A container configured for another user then only *appears as* that user: its
+//! first process creates a nested namespace that maps the same user to the requested ID.
 //!
 //! The shim stays in the host's network namespace so that it binds host ports. The bridge is in a separate
 //! namespace of the task, which only short-lived children and port proxies enter.
@@ -28,6 +27,10 @@ pub(super) const IN_USERNS: &str = "--in-user-namespace";
 pub(super) struct Rootless {
     /// The network namespace of the task's bridge, if it uses one.
     pub(super) network: Option<File>,
+    /// Whether the kernel lets the task filter and masquerade packets, without which it gets no uplink.
+    pub(super) has_netfilter: bool,
+    /// Whether the namespace lacks subordinate IDs.
+    pub(super) has_single_user: bool,
 }
 
 /// Enters new user, mount and cgroup namespaces and re-executes this binary in them.
@@ -40,13 +43,12 @@ pub(super) struct Rootless {
 ///
 /// Returns only on failure, with a message and a remedy if one is known.
 pub(super) fn enter() -> Result<Infallible, ShimError> {
-    let uid = rustix::process::geteuid().as_raw();
-    let gid = rustix::process::getegid().as_raw();
-    unshare(CloneFlags::CLONE_NEWUSER).map_err(forbidden)?;
-    // An unprivileged process must deny `setgroups` before it may map its group.
-    write_map("setgroups", "deny")?;
-    write_map("uid_map", &format!("0 {uid} 1"))?;
-    write_map("gid_map", &format!("0 {gid} 1"))?;
+    if barque_host::privileges::has_subordinate_ids() {
+        crate::subordinate::nest().map_err(failed("create the task's user namespace"))?;
+    } else {
+        map_single_user()?;
+    }
+
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWCGROUP).map_err(forbidden)?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_SLAVE | MsFlags::MS_REC, None::<&str>)
         .map_err(forbidden)?;
@@ -61,6 +63,17 @@ pub(super) fn enter() -> Result<Infallible, ShimError> {
     let own_name = args.next().unwrap_or_default();
     let err = Command::new("/proc/self/exe").arg0(own_name).args(args).arg(IN_USERNS).exec();
     Err(failed("re-execute the shim in a user namespace")(err))
+}
+
+fn map_single_user() -> Result<(), ShimError> {
+    let uid = rustix::process::geteuid().as_raw();
+    let gid = rustix::process::getegid().as_raw();
+    unshare(CloneFlags::CLONE_NEWUSER).map_err(forbidden)?;
+
+    // An unprivileged process must deny `setgroups` before it may map its group.
+    write_map("setgroups", "deny")?;
+    write_map("uid_map", &format!("0 {uid} 1"))?;
+    write_map("gid_map", &format!("0 {gid} 1"))
 }
 
 fn write_map(file: &'static str, text: &str) -> Result<(), ShimError> {
