@@ -1,7 +1,7 @@
 """Makes an image of the PostgreSQL that is installed on this host, without Docker.
 
 Usage: postgres_image.py DIRECTORY NAME. Writes DIRECTORY/postgres.tar, which behaves like the official image as far as
-the guide needs, and leaves its files, with psql and pgbench, in DIRECTORY/postgres.
+the guides need, and leaves its files, with psql and pgbench, in DIRECTORY/postgres.
 """
 
 import glob
@@ -24,9 +24,13 @@ DATA = "/var/lib/postgresql/data"
 
 START = """#!/bin/sh
 set -e
+if [ "$(id -u)" = 0 ]; then
+    chown -R postgres "$PGDATA"
+    exec setpriv --reuid postgres --regid postgres --clear-groups "$0"
+fi
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
     echo "$POSTGRES_PASSWORD" > /tmp/password
-    initdb --no-sync --username postgres --auth scram-sha-256 --pwfile /tmp/password
+    initdb --no-sync --username postgres --auth-local trust --auth-host scram-sha-256 --pwfile /tmp/password
     echo 'host all all all scram-sha-256' >> "$PGDATA/pg_hba.conf"
 fi
 exec postgres -h '*' -k /tmp
@@ -40,7 +44,8 @@ def inside(path):
 
 
 programs = [POSTGRES / name for name in ("initdb", "postgres", "psql", "pg_isready", "pgbench")]
-programs += [POSTGRES.parent / "lib" / name for name in ("plpgsql.so", "dict_snowball.so")] + ["/bin/sh"]
+programs += [POSTGRES.parent / "lib" / name for name in ("plpgsql.so", "dict_snowball.so")]
+programs += ["/bin/sh", "/bin/chown", "/usr/bin/id", "/usr/bin/setpriv"]
 libraries = subprocess.run(["ldd", *programs], capture_output=True, text=True).stdout
 for path in {*map(str, programs), *re.findall(r"(/\S+) \(0x", libraries)}:
     shutil.copy(path, inside(path))
@@ -57,11 +62,11 @@ inside("/tmp").chmod(0o1777)
 os.chown(inside(DATA), 999, 999)
 
 layer = subprocess.run(["tar", "--create", "--numeric-owner", "--directory", ROOT, "."], stdout=subprocess.PIPE, check=True).stdout
-environment = [f"PATH={POSTGRES}:/usr/bin:/bin", f"PGDATA={DATA}"]
+environment = [f"PATH={POSTGRES}:/usr/bin:/bin", f"PGDATA={DATA}", "PGHOST=/tmp"]
 config = {
     "architecture": "arm64" if platform.machine() == "aarch64" else "amd64",
     "os": "linux",
-    "config": {"User": "postgres", "Env": environment, "Cmd": ["start"], "StopSignal": "SIGINT", "Volumes": {DATA: {}}},
+    "config": {"Env": environment, "Cmd": ["start"], "StopSignal": "SIGINT", "Volumes": {DATA: {}}},
     "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]},
 }
 config = json.dumps(config).encode()

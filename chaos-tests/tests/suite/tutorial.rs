@@ -4,28 +4,24 @@
 //! expected output. The command must succeed and print each of those lines, in any order. `...` stands for
 //! omitted lines.
 
+use barque_test_support::need::UNPRIVILEGED_ID;
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::need::{Need, require};
 use chaos_tests::wait::{self, TIMEOUT};
-use chaos_tests::{Installation, Options, Runtime, binary, command_line, python};
-use std::process::Command;
+use chaos_tests::{Installation, Options, RootlessHost, Runtime, binary, command_line, python};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 const TUTORIAL: &str = include_str!("../../../deploy/docs/tutorial.md");
 const README: &str = include_str!("../../../README.md");
 
-/// The port of the README's load balancer. The test uses one of its own instead.
+/// The port of the pages' load balancers. The test uses ports of its own instead.
 const PUBLISHED_PORT: &str = "8000";
 
 /// Read-only commands. They are repeated until their output matches, whereas all other commands run once.
-const QUERIES: [&str; 7] = [
-    "barque lb ls",
-    "barque status",
-    "leader=$(barque status",
-    "barque task ls",
-    "barque service ls",
-    "barque logs",
-    "curl ",
-];
+const QUERIES: [&str; 4] =
+    ["barque status", "barque exec db -- pg_isready", "barque exec db -- psql -U postgres -Atc", "curl "];
 
 struct Step {
     command: String,
@@ -35,15 +31,9 @@ struct Step {
 fn steps(page: &'static str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for block in page.split("```console\n").skip(1) {
-        let mut lines = block.lines().take_while(|line| *line != "```");
-        while let Some(line) = lines.next() {
+        for line in block.lines().take_while(|line| *line != "```") {
             if let Some(command) = line.strip_prefix("$ ") {
-                let mut command = command.to_owned();
-                if command.ends_with("<<'END'") {
-                    let document: Vec<&str> = lines.by_ref().take_while(|line| *line != "END").collect();
-                    command = format!("{command}\n{}\nEND", document.join("\n"));
-                }
-                steps.push(Step { command, expected: Vec::new() });
+                steps.push(Step { command: command.to_owned(), expected: Vec::new() });
             } else if !["", "..."].contains(&line) {
                 steps.last_mut().unwrap().expected.push(line);
             }
@@ -78,55 +68,92 @@ fn missing_line<'a>(expected: &[&'a str], output: &str) -> Option<&'a str> {
     })
 }
 
-/// Runs one step in a shell that has the environment that `barque dev` prints, and the variables of earlier
-/// steps.
-fn run(installation: &Installation, step: &Step) -> anyhow::Result<()> {
-    let command = step.command.replace("~/.barque/dev", &installation.data_dir().display().to_string());
-    let command = command.replace(PUBLISHED_PORT, &installation.ports().extra(0).to_string());
-    let script = format!(
-        "set -aeuo pipefail\ntouch variables\nsource ./variables\n\
-         aws() {{ '{}' -m awscli \"$@\"; }}\n{command}\nexport -p > variables",
-        python::program()
-    );
-    let file = installation.file();
+/// Runs one step in a shell that has the variables of earlier steps, as the user of the installation. Returns its output.
+fn run(installation: &Installation, user: Option<u32>, port: u16, step: &Step) -> anyhow::Result<String> {
+    let dir = installation.scratch_dir();
+    let command = step.command.replace(PUBLISHED_PORT, &port.to_string());
+    let script =
+        format!("set -aeuo pipefail\ntouch variables\nsource ./variables\n{command}\nexport -p > variables");
+
+    // An unprivileged installation has a copy of the binary in its directory.
+    let path = format!("{}:{}:/usr/bin:/bin", dir.display(), binary::path().parent().unwrap().display());
+    let client = command_line::command(installation);
     let mut shell = Command::new("bash");
-    for client in [command_line::command(installation), python::command(&file, &file.aws)] {
-        shell.envs(client.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell
+        .envs(client.get_envs().filter_map(|(name, value)| Some((name, value?))))
+        .env("PATH", path)
+        .env("HOME", dir);
+    if let Some(user) = user {
+        shell.uid(user).gid(user);
     }
-    shell.env("PATH", format!("{}:{}", binary::path().parent().unwrap().display(), std::env::var("PATH")?));
-    let output = shell.args(["-c", &script]).current_dir(installation.scratch_dir()).output_with_timeout()?;
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+
+    let output = shell.args(["-c", &script]).current_dir(dir).stdin(Stdio::null()).output_with_timeout()?;
+    let text = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     anyhow::ensure!(output.status.success(), "`{command}` failed with {}:\n{text}", output.status);
-    // Like ECS's waiter, `--wait` returns once the tasks run, which can be just before the rollout completes.
-    let text = if command.contains("--wait") { text.replace("IN_PROGRESS", "COMPLETED") } else { text };
-    let text = text.replace(&format!(":{}/", installation.ports().extra(0)), &format!(":{PUBLISHED_PORT}/"));
+
+    let text = text.replace(&format!(":{port}/"), &format!(":{PUBLISHED_PORT}/"));
     match missing_line(&step.expected, &text) {
         Some(line) => anyhow::bail!("`{command}` did not print `{line}`:\n{text}"),
-        None => Ok(()),
+        None => Ok(text),
     }
 }
 
-#[tokio::test]
-#[ignore = "ci: needs root, the AWS clients, bash, curl and jq"]
-async fn documented_commands_print_the_documented_output() {
-    require(&[Need::Root, Need::AwsClients, Need::Programs(&["bash", "curl", "jq"])]);
+/// Loads an image of this host's PostgreSQL under the name that the tutorial downloads. Like that image, it starts as root,
+/// gives its directory to another user, and switches to that user.
+fn load_postgres(installation: &Installation) {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/postgres_image.py");
+    let mut python = Command::new(python::program());
+    let made =
+        python.arg(script).arg(installation.scratch_dir()).arg("postgres:17").output_with_timeout().unwrap();
+    assert!(made.status.success(), "{made:?}");
 
-    let installation = Installation::start(Options { demo: true, ..Options::new(Runtime::Oci) }).await;
-    for page in [TUTORIAL, README] {
+    let archive = installation.scratch_dir().join("postgres.tar");
+    command_line::text(installation, &["image", "load", archive.to_str().unwrap()]);
+}
+
+/// Follows both pages, and prints the transcript.
+async fn follow_pages(options: Options) {
+    let installation = Installation::start(Options { demo: true, ..options }).await;
+    wait::until_true("the demo is running", async || installation.output().contains("`demo` is running"))
+        .await;
+    load_postgres(&installation);
+
+    let user = options.unprivileged.then_some(UNPRIVILEGED_ID);
+    for (page, port) in [(TUTORIAL, installation.ports().extra(0)), (README, installation.ports().extra(1))] {
         assert!(
             page.contains("cargo run -- dev --demo"),
             "the page starts Barque differently than this test"
         );
         let steps = steps(page);
         assert!(steps.iter().any(|step| !step.expected.is_empty()), "the page shows no output");
+
         for step in steps {
-            if QUERIES.iter().any(|query| step.command.starts_with(query)) {
-                wait::until(&step.command, TIMEOUT, async || run(&installation, &step)).await;
+            let run = || run(&installation, user, port, &step);
+            let output = if QUERIES.iter().any(|query| step.command.starts_with(query)) {
+                wait::until(&step.command, TIMEOUT, async || run()).await
             } else {
-                run(&installation, &step).unwrap();
-            }
+                run().unwrap()
+            };
+            print!("$ {}\n{output}", step.command);
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "ci: needs root, bash, curl and PostgreSQL"]
+async fn documented_commands_work_as_root() {
+    require(&[Need::Root, Need::Programs(&["bash", "curl", "pg_ctlcluster"])]);
+
+    follow_pages(Options::new(Runtime::Oci)).await;
+}
+
+#[tokio::test]
+#[ignore = "ci: needs root, bash, curl, PostgreSQL and the helpers of rootless containers"]
+async fn documented_commands_work_as_an_ordinary_user() {
+    let programs = Need::Programs(&["bash", "curl", "pg_ctlcluster", "newuidmap", "pasta", "slirp4netns"]);
+    require(&[Need::Root, Need::UserNamespaces, programs]);
+
+    follow_pages(Options::new(Runtime::Oci).on_rootless_host(RootlessHost::Pasta)).await;
 }
 
 #[test]
