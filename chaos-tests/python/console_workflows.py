@@ -115,7 +115,7 @@ def edit_service(browser):
     browser.click("Edit")
     browser.wait_for("Edit web", "h1")
     submit(browser, "#review", memory="48")
-    other = register("web", ["serve", "other"], user="nobody")
+    other = register("web", ["serve", "other"], user="postgres")
     ecs.update_service(service="web", taskDefinition=other)
     submit(browser, "#confirm")
     check(browser, "edit-conflict", "nothing was done")
@@ -124,7 +124,7 @@ def edit_service(browser):
 
     submit(browser, "#review")
     submit(browser, "#confirm")
-    assert [container("web")[member] for member in ("command", "memory", "user")] == [["serve", "other"], 48, "nobody"]
+    assert [container("web")[member] for member in ("command", "memory", "user")] == [["serve", "other"], 48, "postgres"]
 
 
 def editor():

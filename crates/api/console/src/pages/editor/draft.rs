@@ -11,6 +11,23 @@ const TEXT_BYTES_MAX: usize = 4096;
 /// ECS's limit for the desired count of a service.
 const DESIRED_COUNT_MAX: u32 = 5000;
 
+/// Why the text of a field has no value.
+#[derive(Debug, thiserror::Error)]
+enum InvalidText {
+    #[error("Enter the name of an image, without spaces.")]
+    Image,
+    #[error("The command has an unclosed quotation mark or ends with a backslash.")]
+    Command,
+    #[error("Line {0} does not have the form NAME=VALUE.")]
+    Variable(usize),
+    #[error("'{0}' is not a port such as 80, 8080:80 or 53/udp.")]
+    Port(String),
+    #[error("Enter a whole number that is not negative.")]
+    Amount,
+    #[error("Enter a whole number from 0 to {DESIRED_COUNT_MAX}.")]
+    Count,
+}
+
 /// An input of the form, and the member that it sets.
 pub(super) struct Field {
     pub(super) name: &'static str,
@@ -21,7 +38,7 @@ pub(super) struct Field {
     /// Returns the text of a value, or `None` if text cannot represent it.
     render: fn(&Value) -> Option<String>,
     /// Returns the value of a text, given the previous value. Null removes the member.
-    parse: fn(&str, &Value) -> Result<Value, String>,
+    parse: fn(&str, &Value) -> Result<Value, InvalidText>,
 }
 
 pub(super) const FIELDS: [Field; 7] = [
@@ -146,7 +163,7 @@ impl Draft {
             let members = draft.definition.pointer_mut(&format!("/containerDefinitions/{position}"));
             match ((field.parse)(&text, self.value(container, field)), members.and_then(Value::as_object_mut))
             {
-                (Err(problem), _) => problems.push((field.name, problem)),
+                (Err(problem), _) => problems.push((field.name, problem.to_string())),
                 (Ok(count), _) if field.member.is_empty() => draft.count = count,
                 (Ok(Value::Null), Some(members)) => drop(members.remove(field.member)),
                 (Ok(value), Some(members)) => drop(members.insert(field.member.to_owned(), value)),
@@ -190,35 +207,34 @@ fn render_ports(value: &Value) -> Option<String> {
     Some(value.items("").iter().map(render_port).collect::<Option<Vec<_>>>()?.join(" "))
 }
 
-fn parse_image(text: &str, _: &Value) -> Result<Value, String> {
+fn parse_image(text: &str, _: &Value) -> Result<Value, InvalidText> {
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         [image] => Ok(image.into()),
-        _ => Err("Enter the name of an image, without spaces.".to_owned()),
+        _ => Err(InvalidText::Image),
     }
 }
 
-fn parse_command(text: &str, _: &Value) -> Result<Value, String> {
-    let words =
-        shlex::split(text).ok_or("The command has an unclosed quotation mark or ends with a backslash.")?;
+fn parse_command(text: &str, _: &Value) -> Result<Value, InvalidText> {
+    let words = shlex::split(text).ok_or(InvalidText::Command)?;
     Ok(if words.is_empty() { Value::Null } else { words.into() })
 }
 
-fn parse_environment(text: &str, _: &Value) -> Result<Value, String> {
+fn parse_environment(text: &str, _: &Value) -> Result<Value, InvalidText> {
     let variable = |(index, line): (usize, &str)| match line.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok(json!({"name": name.trim(), "value": value})),
-        Some(_) | None => Err(format!("Line {} does not have the form NAME=VALUE.", index + 1)),
+        Some(_) | None => Err(InvalidText::Variable(index + 1)),
     };
     text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).map(variable).collect()
 }
 
 /// A mapping keeps its other members, such as its name, for as long as its container port and protocol stay.
-fn parse_ports(text: &str, previous: &Value) -> Result<Value, String> {
+fn parse_ports(text: &str, previous: &Value) -> Result<Value, InvalidText> {
     let mapping = |word: &str| {
         let (ports, protocol) = word.split_once('/').unwrap_or((word, "tcp"));
         let (host, port) = ports.split_once(':').unwrap_or(("0", ports));
         let (Ok(host), Ok(port @ 1..), "tcp" | "udp") = (host.parse::<u16>(), port.parse::<u16>(), protocol)
         else {
-            return Err(format!("'{word}' is not a port such as 80, 8080:80 or 53/udp."));
+            return Err(InvalidText::Port(word.to_owned()));
         };
 
         let is_same = |each: &&Value| each["containerPort"] == port && each["protocol"] == protocol;
@@ -230,17 +246,17 @@ fn parse_ports(text: &str, previous: &Value) -> Result<Value, String> {
     text.split_whitespace().map(mapping).collect()
 }
 
-fn parse_amount(text: &str, _: &Value) -> Result<Value, String> {
+fn parse_amount(text: &str, _: &Value) -> Result<Value, InvalidText> {
     match text.trim().parse::<i32>() {
         Ok(amount @ 0..) => Ok(amount.into()),
         Err(_) if text.trim().is_empty() => Ok(Value::Null),
-        Ok(_) | Err(_) => Err("Enter a whole number that is not negative.".to_owned()),
+        Ok(_) | Err(_) => Err(InvalidText::Amount),
     }
 }
 
-fn parse_count(text: &str, _: &Value) -> Result<Value, String> {
+fn parse_count(text: &str, _: &Value) -> Result<Value, InvalidText> {
     let count = text.trim().parse::<u32>().ok().filter(|count| *count <= DESIRED_COUNT_MAX);
-    count.map(Value::from).ok_or_else(|| format!("Enter a whole number from 0 to {DESIRED_COUNT_MAX}."))
+    count.map(Value::from).ok_or(InvalidText::Count)
 }
 
 #[cfg(test)]
@@ -249,7 +265,7 @@ mod tests {
 
     fn existing() -> Draft {
         let container = json!({"name": "app", "image": "web:1", "command": ["sh", "-c", "echo 'a b'"],
-            "environment": [{"name": "KEY", "value": "two\nlines"}], "user": "nobody",
+            "environment": [{"name": "KEY", "value": "two\nlines"}], "user": "postgres",
             "portMappings": [{"name": "http", "containerPort": 80, "hostPort": 0, "protocol": "tcp"}]});
         Draft { count: 2.into(), definition: json!({"family": "web", "containerDefinitions": [container]}) }
     }
