@@ -5,12 +5,16 @@
 If BARQUE_TEST_SCREENSHOTS names a directory, the scenarios save their pages there.
 """
 
+import hashlib
+import html
+import io
 import json
 import os
 import pathlib
 import re
 import subprocess
 import sys
+import tarfile
 import urllib.request
 
 import boto3
@@ -127,6 +131,109 @@ def edit_service(browser):
     assert [container("web")[member] for member in ("command", "memory", "user")] == [["serve", "other"], 48, "postgres"]
 
 
+class Form:
+    """The service editor without a browser. It posts only the given fields, so the others count as unchanged."""
+
+    def __init__(self, path, credentials=None):
+        self.session, self.path = Session(link(credentials)), path
+        self.page = self.session.text(path)
+
+    def value(self, name):
+        found = re.search(rf'name="{name}" (?:value="([^"]*)|rows[^>]*>\n([^<]*))', self.page)
+        assert found, (name, self.status, self.page[-2000:])
+        return html.unescape(found[1] or found[2] or "")
+
+    def post(self, **fields):
+        response = self.session.post(self.path, {"csrf": self.value("csrf"), "version": self.value("version"), **fields})
+        self.status, self.page = response.status, response.read().decode()
+
+    def confirm(self, **fields):
+        self.post(confirmed=self.value("confirmed"), **fields)
+        assert self.status == 303, (self.status, re.findall(r'class="problem">([^<]*)', self.page) or self.page[-2000:])
+
+    def apply(self, **fields):
+        self.post(**fields)
+        self.confirm(**fields)
+
+
+def push_empty_image(name):
+    layer = bytes(1024)
+    rootfs = {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]}
+    config = json.dumps({"architecture": "amd64", "os": "linux", "config": {}, "rootfs": rootfs}).encode()
+    config_path = hashlib.sha256(config).hexdigest() + ".json"
+    manifest = json.dumps([{"Config": config_path, "RepoTags": [name], "Layers": ["layer.tar"]}]).encode()
+
+    path = DEV_FILE.with_name("empty.tar")
+    with tarfile.open(path, "w") as archive:
+        for member, data in ((config_path, config), ("layer.tar", layer), ("manifest.json", manifest)):
+            entry = tarfile.TarInfo(member)
+            entry.size = len(data)
+            archive.addfile(entry, io.BytesIO(data))
+    return barque(f"image push {name} --archive {path}").strip()
+
+
+def image_and_role(name):
+    definition = ecs.describe_task_definition(taskDefinition=service(name)["taskDefinition"])["taskDefinition"]
+    return container(name)["image"], definition.get("executionRoleArn", "").split("/")[-1]
+
+
+def pushed_image():
+    """A pushed image gets its full name and an execution role, within the user's permissions."""
+    image, iam, path = push_empty_image("mine:1"), boto3.client("iam"), "services/create"
+    fields = {"name": "short", "image": "mine:1", "count": "0"}
+
+    form = Form(path)
+    form.post(**fields)
+    assert image in form.page and "creates the role barque-execution" in form.page, "the review lacks the image or role"
+    assert "barque-execution" not in [each["RoleName"] for each in iam.list_roles()["Roles"]]
+
+    denied = Form(path, user("no-create-role", *READER, "ecs:*", "ecr:*", "iam:GetRole"))
+    denied.post(**fields)
+    denied.post(confirmed=denied.value("confirmed"), **fields)
+    assert denied.status == 403 and "iam:CreateRole" in denied.page and denied.value("image") == "mine:1"
+
+    form.confirm(**fields)
+    assert image_and_role("short") == (image, "barque-execution")
+    assert iam.list_attached_role_policies(RoleName="barque-execution")["AttachedPolicies"]
+
+    Form(path, user("no-registry", *READER, "ecs:*")).apply(**{**fields, "name": "hub"})
+    assert image_and_role("hub") == ("mine:1", "")
+    Form("services/default/hub/edit").apply(image=image)
+    assert image_and_role("hub") == (image, "barque-execution")
+
+    Form(path, user("no-iam", *READER, "ecs:*", "ecr:*")).apply(**{**fields, "name": "profile"})
+    assert image_and_role("profile") == (image, "")
+
+
+def form_for_cli_service(name):
+    barque(f"service create {name} --image story --count 0")
+    return Form(f"services/default/{name}/edit")
+
+
+def concurrent_variables():
+    form = form_for_cli_service("shared")
+    barque("service update shared -e Q=1")
+    form.post(environment="Z=1")
+    assert (form.status, form.value("environment")) == (409, "Q=1\nZ=1"), form.value("environment")
+
+
+def large_form():
+    form = form_for_cli_service("large")
+    form.post(environment="A=" + "x" * 70_000)
+    assert len(form.value("environment")) == 70_002 and "Shorten it" in form.page
+
+    form.apply(environment="A=" + "/" * 20_000)
+    form = Form(form.path)
+    assert len(form.value("environment")) == 20_002
+    form.post(environment="x" * (1 << 20))
+    assert form.status == 413
+
+
+def small_memory_limit():
+    form_for_cli_service("small").apply(memory="64")
+    assert [container("small")[member] for member in ("memory", "memoryReservation")] == [64, 64]
+
+
 def editor():
     """A service is created, edited and deleted, each after a review."""
     with Browser() as browser:
@@ -152,6 +259,11 @@ def editor():
         assert service("web")["status"] == "ACTIVE"
         submit(browser, "#confirm")
         assert service("web")["status"] != "ACTIVE"
+
+    pushed_image()
+    concurrent_variables()
+    large_form()
+    small_memory_limit()
 
 
 def failing_deployment():

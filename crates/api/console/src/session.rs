@@ -28,7 +28,8 @@ pub(crate) const CSRF_FIELD: &str = "csrf";
 /// The header with which the script marks a live update.
 const REFRESH_HEADER: &str = "barque-refresh";
 
-const FORM_BYTES_MAX: usize = 16 << 10;
+/// Fits a task definition of ECS's maximum size, 64 KiB, even if every byte is percent-encoded.
+const FORM_BYTES_MAX: usize = 256 << 10;
 /// How much of an oversized form is read and discarded. Closing the connection instead would make a client that is
 /// still writing fail without the response.
 const DISCARDED_BYTES_MAX: usize = 8 << 20;
@@ -141,27 +142,37 @@ fn peers(status: &GetStatusResponse, request_host: &str) -> Vec<(String, String)
         .collect()
 }
 
-pub(crate) async fn read_form(body: Body) -> Option<Parameters> {
-    let bytes = tokio::time::timeout(FORM_TIMEOUT, read_body(body)).await.ok()??;
-    Some(Parameters::parse(std::str::from_utf8(&bytes).ok()?))
+/// Why a request has no form.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FormError {
+    #[error("The form is larger than {} KiB, so nothing was done. Go back and shorten it.", .0 >> 10)]
+    TooLarge(usize),
+    #[error("The form is incomplete or is not UTF-8.")]
+    Unreadable,
 }
 
-/// Returns `None` if the body is incomplete or too large for a form.
-async fn read_body(body: Body) -> Option<Vec<u8>> {
+/// Reads a form whose encoding has at most `bytes_max` bytes.
+pub(crate) async fn read_form(body: Body, bytes_max: usize) -> Result<Parameters, FormError> {
+    let read = tokio::time::timeout(FORM_TIMEOUT, read_body(body, bytes_max));
+    let bytes = read.await.map_err(|_| FormError::Unreadable)??;
+    std::str::from_utf8(&bytes).map(Parameters::parse).map_err(|_| FormError::Unreadable)
+}
+
+async fn read_body(body: Body, bytes_max: usize) -> Result<Vec<u8>, FormError> {
     let mut chunks = body.into_data_stream();
     let mut bytes = Vec::new();
     let mut size_bytes = 0;
 
     while size_bytes <= DISCARDED_BYTES_MAX
-        && let Some(chunk) = chunks.try_next().await.ok()?
+        && let Some(chunk) = chunks.try_next().await.map_err(|_| FormError::Unreadable)?
     {
         size_bytes += chunk.len();
-        if size_bytes <= FORM_BYTES_MAX {
+        if size_bytes <= bytes_max {
             bytes.extend_from_slice(&chunk);
         }
     }
 
-    (size_bytes <= FORM_BYTES_MAX).then_some(bytes)
+    (size_bytes <= bytes_max).then_some(bytes).ok_or(FormError::TooLarge(bytes_max))
 }
 
 /// The middleware of all pages.
@@ -181,7 +192,14 @@ pub(crate) async fn require(State(console): State<Console>, request: Request, ne
     };
     let mut form = Parameters::default();
     if !parts.method.is_safe() {
-        form = permit.run(read_form(body)).await.flatten().unwrap_or_default();
+        form = match permit.run(read_form(body, FORM_BYTES_MAX)).await {
+            Some(Ok(form)) => form,
+            Some(Err(error @ FormError::TooLarge(_))) => {
+                return (StatusCode::PAYLOAD_TOO_LARGE, format!("{error}\n")).into_response();
+            }
+            Some(Err(FormError::Unreadable)) | None => Parameters::default(),
+        };
+
         // The time that a comparison of digests takes reveals nothing about the token.
         if Sha256::digest(form.get(CSRF_FIELD)) != Sha256::digest(digest(CSRF_FIELD, &session.secret)) {
             let message =

@@ -16,6 +16,9 @@ use crate::api::{Api, ApiError};
 use crate::ui::Html;
 use crate::{Console, security, session};
 
+/// Lower than the limit of other forms, because anyone can post this one.
+const FORM_BYTES_MAX: usize = 16 << 10;
+
 const KEY_COMMAND: &str = r#"curl -X POST "$AWS_ENDPOINT_URL/ui/link" \
   --aws-sigv4 "aws:amz:$AWS_REGION:signin" \
   --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY""#;
@@ -54,7 +57,8 @@ pub(crate) async fn sign_in(
         Ok(permit) => permit,
         Err(error) => return page(&console, StatusCode::TOO_MANY_REQUESTS, &error.message),
     };
-    let form = permit.run(session::read_form(body)).await.flatten().unwrap_or_default();
+    let form = permit.run(session::read_form(body, FORM_BYTES_MAX)).await;
+    let form = form.and_then(Result::ok).unwrap_or_default();
     start_session(&console, form.get("link"), security::is_tls(origin, &headers)).await
 }
 

@@ -5,6 +5,8 @@ use std::fmt;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+/// Further parameters are ignored, because an empty one takes far more memory than its encoding.
+const PARAMETERS_MAX: usize = 1024;
 
 /// The parameters of a query string or a form.
 #[derive(Debug, Clone, Default)]
@@ -14,7 +16,7 @@ impl Parameters {
     pub(crate) fn parse(text: &str) -> Self {
         let decode =
             |text: &str| percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
-        let pairs = text.split('&').filter_map(|pair| pair.split_once('='));
+        let pairs = text.split('&').filter_map(|pair| pair.split_once('=')).take(PARAMETERS_MAX);
         Self(pairs.map(|(name, value)| (decode(name), decode(value))).collect())
     }
 

@@ -5,6 +5,7 @@
 
 mod apply;
 mod draft;
+mod image;
 
 use askama::Template;
 use axum::extract::Path;
@@ -14,6 +15,7 @@ use tonic::{Code, Status};
 
 use self::apply::Version;
 use self::draft::{Draft, FIELDS, Problem};
+use self::image::Pull;
 use super::service::Loaded;
 use super::widget::{self, diff, div};
 use crate::api::ApiError;
@@ -62,7 +64,7 @@ struct Form<'a> {
 }
 
 impl<'a> Form<'a> {
-    /// Starts a form for `base`, with the typed text in the fields that differ from `origin`.
+    /// Starts a form for `base`, with the changes that were typed into a form for `origin`.
     fn new(
         context: &'a Context,
         cluster: &'a str,
@@ -78,8 +80,7 @@ impl<'a> Form<'a> {
             text: Some(context.form("name").to_owned()),
         });
         let fields = FIELDS.iter().map(|field| {
-            let typed = origin.unwrap_or(&base).edited(container, field, &context.form);
-            let text = base.text(container, field).map(|text| typed.unwrap_or(text));
+            let text = base.rebased(origin.unwrap_or(&base), container, field, &context.form);
             Input { name: field.name, label: field.label, hint: field.hint, text }
         });
 
@@ -134,12 +135,17 @@ impl<'a> Form<'a> {
     /// Shows the differences, or applies them if they are the ones that the user has confirmed.
     async fn submit(mut self) -> Response {
         let context = self.context;
-        let (draft, problems) = self.base.apply(context.query("container"), &context.form);
+        let (mut draft, problems) = self.base.apply(context.query("container"), &context.form);
         self.problems.extend(problems);
         if !self.problems.is_empty() {
             self.error = Some(ApiError::invalid("Correct the marked fields. Nothing was changed."));
             return self.page().into_response();
         }
+
+        let pull = match self.resolve_image(&mut draft).await {
+            Ok(pull) => pull,
+            Err(error) => return Self { error: Some(error), ..self }.page().into_response(),
+        };
         if draft == self.base {
             self.error = Some(ApiError::invalid("The form has no changes."));
             return self.page().into_response();
@@ -150,8 +156,18 @@ impl<'a> Form<'a> {
         if context.form("confirmed") != digest {
             let old = self.service.map(|_| self.base.document()).unwrap_or_default();
             let effect = Html::element("p", "", self.effect(&draft));
+            let effect = pull
+                .note()
+                .into_iter()
+                .fold(effect, |all, note| all.and(Html::element("p", "", note.as_str())));
             self.review = Some((effect.and(div("comparison", [diff::texts(&old, &document)])), digest));
             return self.page().into_response();
+        }
+
+        if pull == Pull::RoleMissing
+            && let Err(error) = image::create_role(&context.api).await
+        {
+            return Self { error: Some(error), ..self }.page().into_response();
         }
 
         let result = match self.service {
@@ -169,6 +185,15 @@ impl<'a> Form<'a> {
         self.problems.extend(subject.map(|(_, field)| (*field, error.message.clone())));
         self.error = Some(error);
         self.page().into_response()
+    }
+
+    /// Resolves the image if it was edited, so that pushing an image never changes an unrelated edit.
+    async fn resolve_image(&self, draft: &mut Draft) -> Result<Pull, ApiError> {
+        let pointer = draft.image_pointer(self.context.query("container"));
+        if draft.definition.pointer(&pointer) == self.base.definition.pointer(&pointer) {
+            return Ok(Pull::Ready);
+        }
+        image::resolve(&self.context.api, &mut draft.definition, &pointer).await
     }
 
     fn effect(&self, draft: &Draft) -> &'static str {

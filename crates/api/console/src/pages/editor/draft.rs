@@ -1,13 +1,15 @@
 //! The settings that the service editor changes, and their text in the fields of its form. Pure.
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 use crate::pages::action::shell_words;
 use crate::pages::listing::Document as _;
 use crate::url::Parameters;
 
-/// A longer value is not editable, because the form would exceed its size limit.
-const TEXT_BYTES_MAX: usize = 4096;
+/// A longer text is rejected, and a longer value is not editable, so that the form stays within its size limit.
+const TEXT_BYTES_MAX: usize = 32 << 10;
 /// ECS's limit for the desired count of a service.
 const DESIRED_COUNT_MAX: u32 = 5000;
 
@@ -26,6 +28,8 @@ enum InvalidText {
     Amount,
     #[error("Enter a whole number from 0 to {DESIRED_COUNT_MAX}.")]
     Count,
+    #[error("The text has {0} bytes. Shorten it to at most {TEXT_BYTES_MAX}.")]
+    TooLong(usize),
 }
 
 /// An input of the form, and the member that it sets.
@@ -45,7 +49,7 @@ pub(super) const FIELDS: [Field; 7] = [
     Field {
         name: "image",
         label: "Image",
-        hint: "Such as nginx:1.27.",
+        hint: "Such as nginx:1.27, or the name of a pushed image.",
         member: "image",
         render: render_scalar,
         parse: parse_image,
@@ -147,7 +151,32 @@ impl Draft {
         (typed != self.text(container, field)?).then_some(typed)
     }
 
-    /// Applies the edited fields. The other members stay exactly as they are.
+    /// Returns the text of a field, with the changes that were typed into a form for `origin`.
+    pub(super) fn rebased(
+        &self,
+        origin: &Self,
+        container: &str,
+        field: &Field,
+        form: &Parameters,
+    ) -> Option<String> {
+        let current = self.text(container, field)?;
+        let Some(typed) = origin.edited(container, field, form) else { return Some(current) };
+        let original = origin.text(container, field)?;
+        if original == current {
+            return Some(typed);
+        }
+
+        let texts = [original.as_str(), &typed, &current];
+        Some(match field.member {
+            "environment" => merge(texts.map(|text| text.lines().collect()), variable_name).join("\n"),
+            "portMappings" => {
+                merge(texts.map(|text| text.split_whitespace().collect()), container_port).join(" ")
+            }
+            _ => typed,
+        })
+    }
+
+    /// Applies the edited fields. The other members stay as they are, except for a reservation above the memory limit.
     pub(super) fn apply(&self, container: &str, form: &Parameters) -> (Self, Vec<Problem>) {
         let mut draft = self.clone();
         let mut problems = Vec::new();
@@ -160,6 +189,11 @@ impl Draft {
                 continue;
             };
 
+            if text.len() > TEXT_BYTES_MAX {
+                problems.push((field.name, InvalidText::TooLong(text.len()).to_string()));
+                continue;
+            }
+
             let members = draft.definition.pointer_mut(&format!("/containerDefinitions/{position}"));
             match ((field.parse)(&text, self.value(container, field)), members.and_then(Value::as_object_mut))
             {
@@ -170,13 +204,49 @@ impl Draft {
                 (Ok(_), None) => {}
             }
         }
+
+        if let Some(members) = draft.definition.pointer_mut(&format!("/containerDefinitions/{position}")) {
+            lower_reservation(members);
+        }
         (draft, problems)
+    }
+
+    /// Returns the JSON pointer to a container's image in the definition.
+    pub(super) fn image_pointer(&self, container: &str) -> String {
+        format!("/containerDefinitions/{}/image", self.position(container))
     }
 
     /// Returns the text that differences are computed from.
     pub(super) fn document(&self) -> String {
         format!("{:#}\n", json!({"desiredCount": self.count, "taskDefinition": self.definition}))
     }
+}
+
+/// ECS rejects a reservation above the limit, and the form has no field for the reservation.
+fn lower_reservation(container: &mut Value) {
+    let limit_mib = container.number("/memory");
+    if (1..container.number("/memoryReservation")).contains(&limit_mib) {
+        container["memoryReservation"] = limit_mib.into();
+    }
+}
+
+/// Applies the differences between `original` and `typed` to `current`. If both changed a key, the typed entry wins.
+fn merge<'a>([original, typed, current]: [Vec<&'a str>; 3], key: fn(&str) -> &str) -> Vec<&'a str> {
+    let [in_original, in_typed, in_current] =
+        [&original, &typed, &current].map(|entries| entries.iter().copied().collect::<HashSet<_>>());
+    let changed: HashSet<_> = in_original.symmetric_difference(&in_typed).copied().map(key).collect();
+
+    let kept = current.into_iter().filter(|entry| in_typed.contains(entry) || !changed.contains(key(entry)));
+    let added = typed.into_iter().filter(|entry| !in_original.contains(entry) && !in_current.contains(entry));
+    kept.chain(added).collect()
+}
+
+fn variable_name(line: &str) -> &str {
+    line.split_once('=').map_or(line, |(name, _)| name).trim()
+}
+
+fn container_port(mapping: &str) -> &str {
+    mapping.split_once(':').map_or(mapping, |(_, port)| port).trim_end_matches("/tcp")
 }
 
 fn render_scalar(value: &Value) -> Option<String> {
@@ -281,6 +351,32 @@ mod tests {
         expected.definition["containerDefinitions"][0]["image"] = "web:2".into();
         expected.definition["containerDefinitions"][0]["portMappings"][0]["hostPort"] = 8080.into();
         assert_eq!(draft, expected, "a value with a line break makes the environment read-only");
+    }
+
+    fn edit(base: &Draft, form: &str) -> Draft {
+        base.apply("", &Parameters::parse(form)).0
+    }
+
+    #[test]
+    fn concurrent_changes_are_merged_by_variable_and_port() {
+        let origin = edit(&Draft::new("web"), "image=web&environment=A=1\nB=1\nC=1\nD=1&ports=80 81 82");
+        let current = edit(&origin, "environment=A=2\nB=2\nC=1\nQ=1&ports=8080:80 81 82 53/udp");
+        let form = Parameters::parse("environment=A=1\nB=3\nD=1\nZ=1&ports=80 9090:81 53");
+        let text = |field| current.rebased(&origin, "", field, &form).unwrap();
+
+        assert_eq!(text(&FIELDS[2]), "A=2\nQ=1\nB=3\nZ=1");
+        assert_eq!(text(&FIELDS[3]), "8080:80 53/udp 9090:81 53");
+    }
+
+    #[test]
+    fn reservation_stays_within_the_memory_limit() {
+        let mut base = existing();
+        base.definition["containerDefinitions"][0]["memoryReservation"] = 128.into();
+
+        for (form, reservation_mib) in [("memory=64", 64), ("memory=256", 128), ("count=3", 128)] {
+            let definition = edit(&base, form).definition;
+            assert_eq!(definition.number("/containerDefinitions/0/memoryReservation"), reservation_mib);
+        }
     }
 
     #[test]
