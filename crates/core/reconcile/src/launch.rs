@@ -230,6 +230,15 @@ impl<'a> Launch<'_, 'a> {
         else {
             return 0;
         };
+
+        // The state does not show yet that a task of this round takes an exclusive volume.
+        let takes_volume = |(start, _): &(Start, bool)| {
+            start.count() > 0 && start.request.volumes.as_ref().is_some_and(|volumes| volumes.is_exclusive)
+        };
+        if request.volumes.is_some() && round.starts.iter().any(takes_volume) {
+            return 0;
+        }
+
         let throttle = Throttle::new(state, service, fallback, now);
         if !throttle.admits(round.plan, round.messages) {
             return 0;
@@ -302,7 +311,7 @@ impl<'a> Launch<'_, 'a> {
                 by_instance.entry(instance).or_default().push(task);
             }
         }
-        let &PlanContext { state, service, .. } = self.subject;
+        let &PlanContext { state, service, primary, .. } = self.subject;
         let (hosts, request) = view::scope(state, &service.key.cluster, service.launch_type, request.clone());
 
         // The old tasks may have another launch type.
@@ -310,6 +319,14 @@ impl<'a> Launch<'_, 'a> {
             state.instance(*id).is_some_and(|instance| host_sets(instance).any(|name| *name == hosts))
         });
         by_instance.into_iter().filter_map(move |(id, tasks)| {
+            let mut request = request.clone();
+            if let Some(volumes) = &mut request.volumes {
+                let spec = &state.task_definition(&primary.definition)?.spec;
+                volumes
+                    .obstacle
+                    .take_if(|_| state.volumes_are_free_without(&service.key.cluster, spec, id, &tasks));
+            }
+
             barque_placement::check(&request, &view::candidate_without(state, id, &tasks)?)
                 .is_ok()
                 .then_some(id)

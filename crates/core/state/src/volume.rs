@@ -131,6 +131,27 @@ impl State {
         constraints.reduce(combine)
     }
 
+    /// Returns whether all persistent volumes of a task definition are on `home`, and are neither held nor in use once
+    /// `tasks` have stopped.
+    #[must_use]
+    pub fn volumes_are_free_without(
+        &self,
+        cluster: &ClusterName,
+        spec: &TaskDefinitionSpec,
+        home: InstanceId,
+        tasks: &[&Task],
+    ) -> bool {
+        let is_leaving = |user: &Arc<Task>| {
+            user.desired_status == DesiredStatus::Stopped || tasks.iter().any(|task| task.id == user.id)
+        };
+        let is_free = |volume: &Arc<PersistentVolume>| {
+            volume.home == home
+                && volume.hold_at(self.now()).is_none()
+                && self.tasks_using(volume).all(is_leaving)
+        };
+        self.persistent_volumes(cluster, spec).all(|(key, _)| self.volume(&key).is_some_and(is_free))
+    }
+
     fn constraint_of(&self, key: &VolumeKey, declared: &Volume) -> VolumeConstraint {
         let docker = docker_of(declared);
         let record = self.bound_volume(key);

@@ -186,6 +186,19 @@ fn exclusive_volume_admits_one_task() {
 }
 
 #[test]
+fn service_with_an_exclusive_volume_is_updated_if_it_may_stop_its_task() {
+    for (minimum_percent, maximum_percent, is_updated) in [(0, 100, true), (0, 200, true), (100, 200, false)]
+    {
+        let mut world = serving("exclusive", 1);
+        let next = definition(&mut world, &["db"], "exclusive");
+
+        world.configure(minimum_percent, maximum_percent).deploy(&next).run_for_ms(120_000);
+        let running = Vec::from_iter(world.running().iter().map(|task| task.definition == next));
+        assert_eq!(running, [is_updated], "{minimum_percent}: {}", world.events(5));
+    }
+}
+
+#[test]
 fn service_waits_for_a_lost_or_drained_home_and_says_why() {
     let mut world = serving("true", 1);
     let home = record(&world).home;
