@@ -136,6 +136,7 @@ def role_decides_the_permissions():
 
     assert_refused(Attempt("eve", {"email": "bob@example.com", "email_verified": False}).finish(), 403, "gives you a role")
     assert_refused(Attempt("eve", {"groups": ["opsx"]}).finish(), 403, "gives you a role")
+    assert_refused(Attempt("eve", {"Groups": ["ops"]}).finish(), 403, "gives you a role")
     assert_refused(Attempt("eve", {"groups": ["other"]}).finish(), 403, "trust policy")
 
 

@@ -12,8 +12,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use reqwest::{Method, Response};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -226,7 +227,16 @@ fn verify(
     }
 
     // `condition_values` keeps the token's audiences as `oaud`.
-    let values = claims.condition_values(&config.client_id);
+    let mut values = claims.condition_values(&config.client_id);
+
+    // It also ignores the case of names, which would let a claim that people control stand in for that of a rule.
+    let names: BTreeMap<String, IgnoredAny> = serde_json::from_slice(token.payload()).unwrap_or_default();
+    for rule in &config.roles {
+        if !names.keys().filter(|name| name.eq_ignore_ascii_case(&rule.claim)).eq([&rule.claim]) {
+            values.remove(&rule.claim.to_ascii_lowercase());
+        }
+    }
+
     let is_client = |party: &String| *party == config.client_id;
     if !claim(&values, "oaud").iter().any(is_client) || !claim(&values, "azp").iter().all(is_client) {
         return Err(TokenError::Claim("aud"));
