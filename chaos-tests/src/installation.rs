@@ -265,8 +265,8 @@ impl Installation {
         if self.options.demo {
             command.arg("--demo");
         } else {
-            // Tests configure their own. The binary of an older release ignores the variable.
-            command.env("BARQUE_DEV_NO_BACKUPS", "true");
+            // Only the demo keeps the defaults that users get. The binary of an older release ignores the variables.
+            command.env("BARQUE_DEV_NO_BACKUPS", "true").env("BARQUE_DEV_HEALTHY_AFTER", "0");
         }
         if !restarts {
             command.arg("--no-restart");

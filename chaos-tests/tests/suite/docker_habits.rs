@@ -82,9 +82,10 @@ async fn shown_json_can_be_passed_back() {
     shown["service"]["service"]["revision"] = 2.into();
     save(installation, &shown);
     assert_contains(&text(installation, &["service", "update", "web", "--file", &file]), &["web:2"]);
+    text(installation, &words("service update web --taskdef web:1"));
     assert_contains(
         &failure(installation, &["service", "update", "web", "--file", &file]),
-        &["now at version"],
+        &["now at version", "revision: 2 in the file, 1 now"],
     );
 
     save(
@@ -207,6 +208,15 @@ async fn check_images(runtime: Runtime) {
     assert_contains(&text(installation, &words("image ls")), &[&loaded, pushed.trim(), "registry, agent-1"]);
     assert_contains(&failure(installation, &words("image rm web:1")), &["service:web", "--force"]);
     text(installation, &words("service rm web --force --wait"));
+
+    // A service in another cluster needs the image too, although it has no task.
+    text(installation, &words("cluster create other"));
+    text(installation, &words("service create idle --image web:1 --count 0 --cluster other"));
+    assert_contains(
+        &failure(installation, &words("image rm web:1")),
+        &["the service idle in the cluster other"],
+    );
+    text(installation, &words("service rm idle --cluster other --wait"));
 
     text(installation, &["image", "rm", &loaded]);
     assert!(!text(installation, &words("image ls")).contains(&loaded));

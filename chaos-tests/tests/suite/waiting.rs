@@ -78,6 +78,20 @@ async fn tasks_that_start_and_crash_are_reported_without_a_circuit_breaker() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs root"]
+async fn new_service_that_crashes_is_no_success_with_the_defaults_of_dev() {
+    require(&[Need::Root]);
+
+    let options = Options { masters: 1, agents: 1, demo: true, ..Options::new(Runtime::Oci) };
+    let installation = &Installation::start(options).await;
+    workload::load_image(installation);
+
+    register(installation, &["sleep", "1", ",", "exit", "3"]);
+    let output = failure(installation, &words("service create web --taskdef web --wait"));
+    assert!(output.contains("exit code 3"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "ci: needs root"]
 async fn running_task_that_fails_its_health_check_is_no_success() {
     let installation = &start().await;
     register(installation, &["serve", "81"]);

@@ -52,7 +52,7 @@ pub(crate) fn print(text: &str) -> Result<(), Error> {
     }
 }
 
-fn json<M: Message + prost::Name>(message: &M) -> Result<String, Error> {
+pub(crate) fn json<M: Message + prost::Name>(message: &M) -> Result<String, Error> {
     let format_error = |error: &dyn std::fmt::Display| {
         Error::Input(format!("failed to format the response as JSON: {error}"))
     };

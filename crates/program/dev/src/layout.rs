@@ -213,8 +213,7 @@ impl Layout {
                 timing: TimingName::default(),
                 lease_reads: options.lease_reads,
                 lost_after_ms: options.lost_after_ms,
-                // No delay, for fast feedback during development.
-                healthy_after_s: 0,
+                healthy_after_s: options.healthy_after_s,
                 // Same limits as AWS, so that throttling shows up during development.
                 api_rate_users: 1,
                 api_rate_administrators: 1000,

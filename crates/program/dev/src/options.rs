@@ -40,6 +40,9 @@ pub struct DevOptions {
     /// Heartbeat timeout, after which an agent is considered lost and its tasks are rescheduled
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 8000, value_parser = clap::value_parser!(u64).range(2000..))]
     pub(super) lost_after_ms: u64,
+    /// How long a task without a health check must run to count as healthy (the masters' `healthy_after_s`)
+    #[arg(long, value_name = "SECONDS", default_value_t = 3, env = "BARQUE_DEV_HEALTHY_AFTER", value_parser = clap::value_parser!(u32).range(..=3600))]
+    pub(super) healthy_after_s: u32,
     /// Confirm reads with the leader's lease, which relies on the clock (the masters' `lease_reads`)
     #[arg(long)]
     pub(super) lease_reads: bool,

@@ -2,6 +2,7 @@
 
 use super::push::destination;
 use super::registry::Registry;
+use crate::command::definition;
 use crate::command::lb::items;
 use crate::connection::Target;
 use crate::error::Error;
@@ -14,13 +15,15 @@ use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action;
 use barque_proto::control::v1::machine_service_client::MachineServiceClient;
 use barque_proto::control::v1::run_command_response::Message;
-use barque_proto::control::v1::{InstanceView, ListTasksRequest, RunCommandRequest};
+use barque_proto::control::v1::{
+    InstanceView, ListClustersRequest, ListServicesRequest, ListTasksRequest, RunCommandRequest,
+};
 use clap::Args;
 use futures::{StreamExt, stream};
 use indicatif::HumanBytes;
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of instances whose images are listed concurrently.
 const PARALLEL_LISTINGS: usize = 32;
@@ -45,7 +48,7 @@ pub struct Remove {
     /// Image names, such as web:1.0
     #[arg(required = true, value_name = "IMAGE")]
     images: Vec<String>,
-    /// Delete an image even if a running task uses it
+    /// Delete an image even if a task or a service uses it
     #[arg(long, short = 'f')]
     force: bool,
     /// Cluster name
@@ -63,6 +66,9 @@ struct Copies {
     instances: Vec<String>,
     #[serde(skip)]
     instance_ids: Vec<String>,
+    /// The digest of the image in the registry.
+    #[serde(skip)]
+    digest: Option<String>,
 }
 
 /// Images by their full reference.
@@ -130,22 +136,55 @@ impl Remove {
     }
 
     async fn check_unused(&self, channel: &Channel, images: &Inventory) -> Result<(), Error> {
-        let request = ListTasksRequest { cluster: self.cluster.clone(), ..ListTasksRequest::default() };
+        // All clusters share the registry.
+        let mut clusters = BTreeSet::from([self.cluster.clone()]);
+        if images.values().any(|copies| copies.in_registry) {
+            let views = channel.list(ListClustersRequest::default()).await?.clusters;
+            clusters.extend(views.into_iter().filter_map(|view| Some(view.cluster?.name)));
+        }
 
-        for task in channel.list(request).await?.tasks.into_iter().filter_map(|view| view.task) {
-            if let Some(container) =
-                task.containers.iter().find(|it| images.contains_key(&full_name(&it.image)))
+        let is_selected = |name: &str| {
+            let digest = name.split_once('@').map(|(_, digest)| digest);
+            let has_digest = |copies: &Copies| digest.is_some() && copies.digest.as_deref() == digest;
+            images.contains_key(&full_name(name)) || images.values().any(has_digest)
+        };
+
+        for cluster in clusters {
+            if let Some((image, user)) =
+                used_images(channel, &cluster).await?.into_iter().find(|(image, _)| is_selected(image))
             {
                 return Err(Error::Input(format!(
-                    "the task {} of {} uses {} and could not be replaced without it; stop it first, or pass --force",
-                    short(&task.id),
-                    task.group,
-                    container.image
+                    "{user} in the cluster {cluster} uses {image} and could not be replaced without it; delete it first, or pass --force"
                 )));
             }
         }
         Ok(())
     }
+}
+
+/// Returns the images of a cluster's running tasks and active deployments, each with one of its users.
+async fn used_images(channel: &Channel, cluster: &str) -> Result<BTreeMap<String, String>, Error> {
+    let mut used = BTreeMap::new();
+
+    let request = ListTasksRequest { cluster: cluster.to_owned(), ..ListTasksRequest::default() };
+    for task in channel.list(request).await?.tasks.into_iter().filter_map(|view| view.task) {
+        let user = format!("the task {} of {}", short(&task.id), task.group);
+        used.extend(task.containers.into_iter().map(|container| (container.image, user.clone())));
+    }
+
+    // A service has no task while it waits to replace one that has crashed.
+    let request = ListServicesRequest { cluster: cluster.to_owned(), ..ListServicesRequest::default() };
+    let services = channel.list(request).await?.services.into_iter().filter_map(|view| view.service);
+    for service in services.filter(|service| service.status == "ACTIVE") {
+        for deployment in &service.deployments {
+            let spec =
+                definition::fetch(channel, format!("{}:{}", deployment.family, deployment.revision)).await?;
+            for container in spec.containers {
+                used.entry(container.image).or_insert_with(|| format!("the service {}", service.name));
+            }
+        }
+    }
+    Ok(used)
 }
 
 async fn delete_tag(invoker: &Invoker, reference: &str) -> Result<(), Error> {
@@ -170,7 +209,9 @@ async fn inventory(channel: &Channel, cluster: &str) -> Result<Inventory, Error>
             let size_bytes = image["imageSizeInBytes"].as_u64().unwrap_or_default();
             for tag in items(&image["imageTags"]) {
                 let reference = full_name(&format!("{}:{}", text(&repository["repositoryUri"]), text(tag)));
-                images.insert(reference, Copies { size_bytes, in_registry: true, ..Copies::default() });
+                let digest = image["imageDigest"].as_str().map(str::to_owned);
+                images
+                    .insert(reference, Copies { size_bytes, in_registry: true, digest, ..Copies::default() });
             }
         }
     }

@@ -14,6 +14,7 @@ use barque_proto::control::v1::{
 };
 use barque_proto::types::v1::Service;
 use clap::Args;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Options of `barque service update`.
@@ -128,6 +129,31 @@ fn task_definition(service: &Service) -> String {
     format!("{}:{}", service.family, service.revision)
 }
 
+/// The fields that a file can change.
+const EDITABLE: [&str; 8] = [
+    "family",
+    "revision",
+    "desired_count",
+    "deployment_configuration",
+    "placement_constraints",
+    "placement_strategy",
+    "settings",
+    "network",
+];
+
+/// Returns a line for each editable field in which the services differ.
+fn differences(edited: &Service, current: &Service) -> Result<String, Error> {
+    let document = |service| {
+        Ok::<Value, Error>(serde_json::from_str(&crate::output::json(service)?).unwrap_or_default())
+    };
+    let edited = document(edited)?;
+    let current = document(current)?;
+
+    let differing = EDITABLE.into_iter().filter(|field| edited[field] != current[field]);
+    let line = |field| format!("\n  {field}: {} in the file, {} now", edited[field], current[field]);
+    Ok(Vec::from_iter(differing.map(line)).concat())
+}
+
 /// Returns the request that turns `current` into the service in `file`.
 fn edits(file: &Path, current: &Service) -> Result<UpdateServiceRequest, Error> {
     let invalid = |cause: &str| Error::Input(format!("{}: {cause}", file.display()));
@@ -137,8 +163,11 @@ fn edits(file: &Path, current: &Service) -> Result<UpdateServiceRequest, Error> 
 
     if edited.version != current.version {
         return Err(invalid(&format!(
-            "the file has version {} of the service, which is now at version {}; edit the output of `barque service show {} -o json` again",
-            edited.version, current.version, current.name
+            "the file has version {} of the service, which is now at version {}; edit the output of `barque service show {} -o json` again{}",
+            edited.version,
+            current.version,
+            current.name,
+            differences(&edited, current)?
         )));
     }
 
@@ -154,10 +183,7 @@ fn edits(file: &Path, current: &Service) -> Result<UpdateServiceRequest, Error> 
         ..current.clone()
     };
     if updated != edited {
-        return Err(invalid(
-            "only family, revision, desired_count, deployment_configuration, placement_constraints, \
-             placement_strategy, settings and network can be changed",
-        ));
+        return Err(invalid(&format!("only these fields can be changed: {}", EDITABLE.join(", "))));
     }
 
     Ok(UpdateServiceRequest {
