@@ -80,7 +80,7 @@ fn runs_service_and_survives_recreation() {
         });
     };
     start();
-    run(&mut cli(&format!("run --image {} --port 80 --wait", project.task_image)));
+    run(&mut cli(&format!("run -d --image {} --port 80 --wait", project.task_image)));
     let container = project.task_containers();
     let ports = run(&mut docker(&format!("port {container} 80")));
     let port = ports.lines().next().unwrap().rsplit(':').next().unwrap();

@@ -198,8 +198,7 @@ async fn serve(
     let blobs = BlobStores::open(&config, &replica, &security, key).await?;
     revocations::apply(&replica, &security);
     replica.consensus().serve(ports.raft)?;
-    let is_new =
-        !config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?;
+    let is_new = initialize(&config, &replica).await?;
     let dispatcher = start_dispatcher(&config, &cluster_id, &security, last_update, &replica);
     let operations = Operations::new(replica.clone(), scope(&config), Arc::new(dispatcher.clone()));
     let operations = operations.with_binary(Arc::new(binary));
@@ -257,6 +256,11 @@ async fn serve(
     dispatcher.shutdown().await;
     drain(aws, grpc).await?;
     exit.map_err(|reason| format!("the master halted: {reason}").into())
+}
+
+/// Founds the Raft cluster if the configuration names its members. Returns whether the cluster is new.
+async fn initialize(config: &ServerConfig, replica: &Replica) -> Result<bool, Error> {
+    Ok(!config.masters.is_empty() && replica.consensus().initialize(config.initial_members()).await?)
 }
 
 /// Returns the key of the data directory and the configured cluster ID. Both can involve a long wait.

@@ -231,7 +231,7 @@ fn lower_reservation(container: &mut Value) {
 }
 
 /// Applies the differences between `original` and `typed` to `current`. If both changed a key, the typed entry wins.
-fn merge<'a>([original, typed, current]: [Vec<&'a str>; 3], key: fn(&str) -> &str) -> Vec<&'a str> {
+fn merge([original, typed, current]: [Vec<&str>; 3], key: fn(&str) -> &str) -> Vec<&str> {
     let [in_original, in_typed, in_current] =
         [&original, &typed, &current].map(|entries| entries.iter().copied().collect::<HashSet<_>>());
     let changed: HashSet<_> = in_original.symmetric_difference(&in_typed).copied().map(key).collect();
