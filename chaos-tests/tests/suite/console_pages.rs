@@ -62,13 +62,13 @@ async fn canary_weights_and_live_logs_of_real_containers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs a browser"]
+#[ignore = "full/clients: slow"]
 async fn services_are_created_edited_and_deleted_after_a_review() {
     run_script("console_workflows.py", "editor", Runtime::Sim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs a browser"]
+#[ignore = "full/clients: slow"]
 async fn crashing_deployment_shows_its_count_cause_and_log() {
     run_script("console_workflows.py", "failing_deployment", Runtime::Sim).await;
 }
