@@ -3,10 +3,11 @@
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, print};
-use barque_client::Channel;
+use barque_client::{Channel, Invoke};
 use barque_proto::control::v1::resource_service_client::ResourceServiceClient;
-use barque_proto::control::v1::{GetResourceRequest, InvokeRequest};
+use barque_proto::control::v1::{GetResourceRequest, InvokeRequest, InvokeResponse};
 use serde_json::Value;
+use tonic::{Response, Status};
 
 /// A client whose inputs and outputs are the JSON documents of the AWS API.
 #[derive(Debug, Clone)]
@@ -23,10 +24,7 @@ impl Invoker {
 
     /// Runs an action, such as `iam:GetRole`.
     pub(crate) async fn call(&self, action: &str, input: Value) -> Result<Value, Error> {
-        let request = InvokeRequest { action: action.to_owned(), input_json: input.to_string() };
-        let response = self.0.clone().invoke(request).await?.into_inner();
-        serde_json::from_str(&response.output_json)
-            .map_err(|_| Error::CheckFailed(format!("the response to {action} is not JSON")))
+        Ok(self.invoke(action, input).await?)
     }
 
     /// Returns the fields of a stored resource, as `barque get` shows them.
@@ -36,23 +34,20 @@ impl Invoker {
         Ok(resource.and_then(|resource| serde_json::from_str(&resource.json).ok()).unwrap_or_default())
     }
 
-    /// Returns the items in the output member `items` of all pages. `token` is the member of both input and
-    /// output that holds the pagination token, such as `NextToken` or `Marker`.
+    /// Returns the items of all pages; see [`Invoke::invoke_list`].
     pub(crate) async fn list(
         &self,
         action: &str,
-        mut input: Value,
-        (items, token): (&str, &str),
+        input: Value,
+        members: (&str, &str),
     ) -> Result<Vec<Value>, Error> {
-        let mut all = Vec::new();
-        loop {
-            let page = self.call(action, input.clone()).await?;
-            all.extend(page[items].as_array().into_iter().flatten().cloned());
-            match page.get(token) {
-                Some(next) => input[token] = next.clone(),
-                None => return Ok(all),
-            }
-        }
+        Ok(self.invoke_list(action, input, members).await?)
+    }
+}
+
+impl Invoke for Invoker {
+    async fn send(&self, request: InvokeRequest) -> Result<Response<InvokeResponse>, Status> {
+        self.0.clone().invoke(request).await
     }
 }
 
@@ -60,6 +55,14 @@ impl Invoker {
 pub(crate) fn error_code(error: &Error) -> Option<&str> {
     let Error::Rpc { status } = error else { return None };
     status.metadata().get("barque-error")?.to_str().ok()
+}
+
+/// Returns `None` for an error with the given code.
+pub(crate) fn optional(result: Result<Value, Error>, code: &str) -> Result<Option<Value>, Error> {
+    match result {
+        Err(error) if error_code(&error).is_some_and(|actual| actual.starts_with(code)) => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Returns a string member, or an empty string if it is absent.

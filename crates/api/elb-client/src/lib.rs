@@ -1,14 +1,21 @@
 //! Typed steps that assemble a load balancer through the Elastic Load Balancing API, version 2015-12-01.
 //!
-//! Each step passes the name of an operation and its JSON input to the caller's `invoke`.
+//! Each step passes the name of an operation and its JSON input to the caller's `invoke`. [`publish`] and
+//! [`unpublish`] combine the steps into the load balancer of one ECS service.
 //!
 //! **Invariants**
 //! - A step calls `invoke` once, and fails only with its error.
 //! - A step is idempotent, because ELB returns an existing resource that has the same settings.
 //! - In a dry run, `invoke` may return null. The step then returns `None` in place of the resource.
 //!
-//! **Not here**: the order of the steps, ownership tags and deletion, which differ between the callers.
+//! **Not here**: HTTPS sites and the load balancers of Compose projects (`barque-cli`), and those of EKS.
 #![warn(missing_docs)]
+
+mod document;
+pub mod publish;
+pub mod unpublish;
+
+pub use document::{elb, items};
 
 use serde_json::{Value, json};
 
@@ -95,7 +102,7 @@ pub struct HealthCheck<'a> {
     pub unhealthy_threshold_count: u32,
 }
 
-impl HealthCheck<'_> {
+impl<'a> HealthCheck<'a> {
     /// A check that connects to the traffic port.
     pub const TCP: Self = Self {
         protocol: Protocol::Tcp,
@@ -104,6 +111,17 @@ impl HealthCheck<'_> {
         http_code: None,
         unhealthy_threshold_count: 3,
     };
+
+    /// Returns the check of an HTTP target. Without a path, any response that is not a server error is healthy.
+    #[must_use]
+    pub fn http(path: Option<&'a str>) -> Self {
+        Self {
+            protocol: Protocol::Http,
+            path: Some(path.unwrap_or("/")),
+            http_code: Some(if path.is_some() { "200-399" } else { "200-499" }),
+            ..Self::TCP
+        }
+    }
 }
 
 impl TargetGroupSpec<'_> {

@@ -4,15 +4,16 @@ pub(super) mod balancer;
 pub(crate) mod publish;
 mod show;
 pub(super) mod site;
-pub(super) mod unpublish;
 
 use super::scope::CommonArgs;
 use crate::error::Error;
 use crate::invoke::{Invoker, print_document};
 use crate::output::{age, table};
 use balancer::Balancer;
+use barque_elb_client::unpublish;
+pub(super) use barque_elb_client::{elb, items};
 use clap::Subcommand;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Manage load balancers.
 #[derive(Debug, Subcommand)]
@@ -76,19 +77,9 @@ impl Lb {
     }
 }
 
-/// Returns the name of an operation of ELBv2, which shares its signing name with the Classic API.
-pub(super) fn elb(operation: &str) -> String {
-    format!("elasticloadbalancing@2015-12-01:{operation}")
-}
-
 /// Returns the name of an operation of the Classic API.
 fn classic(operation: &str) -> String {
     format!("elasticloadbalancing@2012-06-01:{operation}")
-}
-
-/// Returns the items of a list member, which may be absent.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 fn render_table(balancers: &[Balancer]) -> String {

@@ -9,12 +9,12 @@ mod show;
 mod update;
 mod waiting;
 
-use super::lb::unpublish;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::invoke::Invoker;
 use crate::output::Output;
 use barque_client::Channel;
+use barque_elb_client::unpublish;
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::{DeleteServiceRequest, RollBackServiceRequest, ServiceView};
 use barque_proto::types::v1::{DeploymentConfiguration, ServiceSettings, Tag};

@@ -7,10 +7,9 @@ use super::session::{Session, error_at};
 use crate::command::certificate;
 use crate::command::lb::balancer::{Balancer, describe_addresses, pages};
 use crate::command::lb::site::{self, Route, Sites};
-use crate::command::lb::unpublish::optional;
 use crate::command::lb::{elb, items};
 use crate::error::Error;
-use crate::invoke::text;
+use crate::invoke::{optional, text};
 use crate::wait::{self, Progress};
 use barque_compose::{NetworkMode, Port, Project, Reference, Resolved};
 use barque_elb_client::{
@@ -251,7 +250,7 @@ async fn put_target_group(
             vpc_id: vpc,
             has_ip_targets: mode == NetworkMode::Awsvpc,
             health_check: match &port.site {
-                Some(site) => site::health_check(site.health_path.as_deref()),
+                Some(site) => HealthCheck::http(site.health_path.as_deref()),
                 None => HealthCheck { port: port.health_port, ..HealthCheck::TCP },
             },
             tags: Some(session.tags()),

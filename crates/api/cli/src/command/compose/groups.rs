@@ -3,9 +3,8 @@
 use super::secrets::resolve;
 use super::session::{Session, tag};
 use crate::command::lb::items;
-use crate::command::lb::unpublish::optional;
 use crate::error::Error;
-use crate::invoke::text;
+use crate::invoke::{optional, text};
 use crate::wait::{self, Progress};
 use barque_compose::{PROJECT_TAG, Project, Reference, Resolved};
 use serde_json::{Value, json};

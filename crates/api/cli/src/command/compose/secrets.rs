@@ -1,9 +1,8 @@
 //! The secrets that hold a project's files, and the execution role that reads them.
 
 use super::session::{Session, error_at};
-use crate::command::lb::unpublish::optional;
 use crate::error::Error;
-use crate::invoke::text;
+use crate::invoke::{optional, text};
 use barque_compose::{Project, Reference, Resolved};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

@@ -1,10 +1,9 @@
 //! A load balancer of either API, with its listeners, nodes and URLs.
 
 use super::site::Sites;
-use super::unpublish::optional;
 use super::{classic, elb, items};
 use crate::error::Error;
-use crate::invoke::{Invoker, text, timestamp_ms};
+use crate::invoke::{Invoker, optional, text, timestamp_ms};
 use barque_client::Channel;
 use barque_proto::control::v1::ListResourcesRequest;
 use barque_proto::control::v1::resource_service_client::ResourceServiceClient;

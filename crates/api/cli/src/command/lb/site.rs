@@ -8,7 +8,6 @@ use super::{elb, items};
 use crate::command::certificate::{self, SiteCertificates};
 use crate::error::Error;
 use crate::invoke::{Invoker, text};
-use barque_elb_client::{HealthCheck, Protocol};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,16 +35,6 @@ impl Route {
 
     fn names(&self) -> String {
         Vec::from_iter(self.domains.iter().cloned()).join(", ")
-    }
-}
-
-/// Returns the check of an HTTP target. Without a path, any response that is not a server error is healthy.
-pub(crate) fn health_check(path: Option<&str>) -> HealthCheck<'_> {
-    HealthCheck {
-        protocol: Protocol::Http,
-        path: Some(path.unwrap_or("/")),
-        http_code: Some(if path.is_some() { "200-399" } else { "200-499" }),
-        ..HealthCheck::TCP
     }
 }
 

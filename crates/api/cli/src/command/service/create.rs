@@ -4,12 +4,12 @@ use super::placement::PlacementArgs;
 use super::{Rollout, ServiceArgs, finish};
 use crate::command::definition::{self, ContainerArgs, DefinitionArgs};
 use crate::command::lb::publish::{self, PublishArgs};
-use crate::command::lb::unpublish;
 use crate::command::network::NetworkArgs;
 use crate::error::Error;
 use crate::invoke::Invoker;
 use crate::output::print;
 use barque_client::Channel;
+use barque_elb_client::unpublish;
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::{CreateServiceRequest, GetServiceRequest};
 use barque_proto::types::v1::PortMapping;
@@ -157,7 +157,7 @@ impl Create {
         if created.as_ref().is_err_and(is_rejected)
             && let Err(error) = unpublish::delete(&Invoker::new(channel.clone()), cluster, name).await
         {
-            eprintln!("barque: failed to delete the service's load balancer: {error}");
+            eprintln!("barque: failed to delete the service's load balancer: {}", error.message());
         }
         finish(&channel, one, created?.into_inner().service, waiting).await?;
         let is_json = one.scope.output.is_json();
