@@ -34,6 +34,7 @@ mod channel;
 mod config;
 mod credentials;
 mod failure;
+pub mod image;
 mod invoke;
 mod masters;
 mod method;

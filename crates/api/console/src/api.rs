@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use barque_client::Invoke;
 use barque_control::{ERROR_KEY, InProcess};
 use barque_operations::access::Requester;
 use barque_proto::control::v1 as control;
@@ -92,11 +93,16 @@ impl Api {
 
     /// Calls an AWS operation such as `ssm:GetParameter`. Input and output are in awsJson form.
     pub(crate) async fn invoke(&self, action: &str, input: Value) -> Result<Value, ApiError> {
-        let request = control::InvokeRequest { action: action.to_owned(), input_json: input.to_string() };
-        let output = self.resources().invoke(request).await?.into_inner().output_json;
-        serde_json::from_str(&output).map_err(|error| {
-            Status::internal(format!("failed to parse the output of {action}: {error}")).into()
-        })
+        Ok(Invoke::invoke(self, action, input).await?)
+    }
+}
+
+impl Invoke for Api {
+    async fn send(
+        &self,
+        request: control::InvokeRequest,
+    ) -> Result<tonic::Response<control::InvokeResponse>, Status> {
+        self.resources().invoke(request).await
     }
 }
 

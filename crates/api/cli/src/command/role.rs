@@ -7,14 +7,12 @@ use crate::error::Error;
 use crate::invoke::{Invoker, error_code, print_document, text, timestamp_ms};
 use crate::output::{age, key_values, table, time};
 use barque_client::Channel;
+use barque_client::image::{EXECUTION_ROLE, create_execution_role};
 use clap::{Subcommand, ValueEnum};
 use grant::{Grant, GrantArgs};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-
-/// The execution role of the task definitions that `barque run` and `barque service` register.
-const DEFAULT_EXECUTION_ROLE: &str = "barque-execution";
 
 /// Manage IAM roles.
 #[derive(Debug, Subcommand)]
@@ -164,20 +162,12 @@ impl Role {
 /// The result is empty if the caller may not do that, because an instance profile can also pull images.
 pub(super) async fn default_execution_role(channel: &Channel) -> Result<String, Error> {
     let client = Invoker::new(channel.clone());
-    let mut role = client.call("iam:GetRole", json!({"RoleName": DEFAULT_EXECUTION_ROLE})).await;
+    let mut role = client.call("iam:GetRole", json!({"RoleName": EXECUTION_ROLE})).await;
 
     if role.as_ref().is_err_and(|error| error_code(error) == Some("NoSuchEntity")) {
-        let statement = json!({"Effect": "Allow", "Action": "logs:CreateLogGroup", "Resource": "arn:aws:logs:*:*:log-group:/ecs/*"});
-        let document = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
-        let mut grants = Vec::from_iter(Purpose::Execution.grant());
-        grants.push(Grant::Inline { name: "create-log-groups".into(), document });
-
-        role =
-            create(&client, DEFAULT_EXECUTION_ROLE, &Purpose::Execution.trust_policy(), &grants, false).await;
+        role = create_execution_role(&client).await.map_err(Error::from);
         if role.is_ok() {
-            eprintln!(
-                "Created the role {DEFAULT_EXECUTION_ROLE}, with which tasks pull images and write logs."
-            );
+            eprintln!("Created the role {EXECUTION_ROLE}, with which tasks pull images and write logs.");
         }
     }
 

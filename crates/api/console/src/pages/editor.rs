@@ -10,6 +10,7 @@ mod image;
 use askama::Template;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Redirect, Response};
+use barque_client::image::create_execution_role;
 use barque_proto::types::v1::Service;
 use tonic::{Code, Status};
 
@@ -165,9 +166,9 @@ impl<'a> Form<'a> {
         }
 
         if pull == Pull::RoleMissing
-            && let Err(error) = image::create_role(&context.api).await
+            && let Err(status) = create_execution_role(&context.api).await
         {
-            return Self { error: Some(error), ..self }.page().into_response();
+            return Self { error: Some(status.into()), ..self }.page().into_response();
         }
 
         let result = match self.service {

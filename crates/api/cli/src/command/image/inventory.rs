@@ -1,15 +1,15 @@
 //! `barque image ls` and `barque image rm`, and the lookup of short image names.
 
 use super::push::destination;
-use super::registry::Registry;
 use crate::command::definition;
 use crate::command::lb::items;
 use crate::connection::Target;
 use crate::error::Error;
-use crate::invoke::{Invoker, error_code, print_document, text};
+use crate::invoke::{Invoker, print_document, text};
 use crate::output::{Output, print, short, table};
 use crate::selection;
 use barque_client::Channel;
+use barque_client::image::builtin_name;
 use barque_image::reference::normalize;
 use barque_proto::agent::v1::MachineCommand;
 use barque_proto::agent::v1::machine_command::Action;
@@ -110,8 +110,10 @@ impl Remove {
         // Nothing is deleted until every name has been checked.
         let mut selected = Inventory::new();
         for name in &self.images {
-            let references =
-                [full_name(name), full_name(&builtin_name(&channel, name).await?.unwrap_or_default())];
+            let references = [
+                full_name(name),
+                full_name(&builtin_name(&Invoker::new(channel.clone()), name).await?.unwrap_or_default()),
+            ];
             selected.extend(references.iter().filter_map(|reference| images.remove_entry(reference)));
             if !references.iter().any(|reference| selected.contains_key(reference)) {
                 return Err(Error::Input(format!(
@@ -267,36 +269,14 @@ async fn run_action(
 
 /// Returns the name of an image for a task definition, and whether the image is in the installation's registry.
 pub(crate) async fn resolve(channel: &Channel, name: &str) -> Result<(String, bool), Error> {
-    let Some(builtin) = builtin_name(channel, name).await? else { return Ok((name.to_owned(), false)) };
+    let Some(builtin) = builtin_name(&Invoker::new(channel.clone()), name).await? else {
+        return Ok((name.to_owned(), false));
+    };
 
     if builtin != name {
         eprintln!("Using {builtin}.");
     }
     Ok((builtin, true))
-}
-
-/// Returns the full name of an image in the installation's registry. As in Docker, a pushed `web:1` hides Docker Hub's.
-async fn builtin_name(channel: &Channel, name: &str) -> Result<Option<String>, Error> {
-    // A caller without access to the registry can still name the images of others.
-    let is_absent =
-        |code: &str| ["NotFound", "AccessDenied", "InvalidParameter"].iter().any(|part| code.contains(part));
-
-    let found = async {
-        let host = name.split_once('/').map(|(host, _)| host);
-        if let Some(host) = host.filter(|host| host.contains(['.', ':']) || *host == "localhost") {
-            return Ok((host == Registry::log_in(channel.clone()).await?.address).then(|| name.to_owned()));
-        }
-
-        let Ok((repository, tag)) = destination(name) else { return Ok(None) };
-        let input = json!({"repositoryName": repository, "imageIds": [{"imageTag": tag}]});
-        Invoker::new(channel.clone()).call("ecr:DescribeImages", input).await?;
-        Ok(Some(format!("{}/{repository}:{tag}", Registry::log_in(channel.clone()).await?.address)))
-    };
-
-    match found.await {
-        Err(error) if error_code(&error).is_some_and(is_absent) => Ok(None),
-        found => found,
-    }
 }
 
 fn full_name(name: &str) -> String {
