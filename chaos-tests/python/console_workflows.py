@@ -12,6 +12,7 @@ import json
 import os
 import pathlib
 import re
+import socket
 import subprocess
 import sys
 import tarfile
@@ -27,6 +28,14 @@ from selenium.webdriver.common.keys import Keys
 PORT, BARQUE, DEV_FILE = int(sys.argv[2]), sys.argv[3], pathlib.Path(sys.argv[4])
 DEV = json.loads(DEV_FILE.read_text())
 READER = ("barque:GetSigninToken", "ecs:Describe*", "ecs:List*")
+# The permissions that the console's guide lists for a published service.
+PUBLISHER = (
+    *(f"ecs:{name}" for name in ("RegisterTaskDefinition", "CreateService", "DeleteService")),
+    *(f"elasticloadbalancing:{name}" for name in ("Describe*", "CreateLoadBalancer", "CreateTargetGroup", "CreateListener", "AddTags")),
+    *(f"elasticloadbalancing:{name}" for name in ("ModifyTargetGroupAttributes", "DeleteLoadBalancer", "DeleteTargetGroup")),
+    *(f"ec2:{name}" for name in ("DescribeSubnets", "DescribeSecurityGroups", "CreateSecurityGroup", "CreateTags")),
+    *(f"ec2:{name}" for name in ("AuthorizeSecurityGroupIngress", "RevokeSecurityGroupIngress", "DeleteSecurityGroup")),
+)
 
 
 def barque(command, status=0):
@@ -205,6 +214,55 @@ def pushed_image():
     assert image_and_role("profile") == (image, "")
 
 
+def balancer_resources():
+    elb, ec2 = boto3.client("elbv2"), boto3.client("ec2")
+    names = [each["LoadBalancerName"] for each in elb.describe_load_balancers()["LoadBalancers"]]
+    names += [each["TargetGroupName"] for each in elb.describe_target_groups()["TargetGroups"]]
+    return names + [each["GroupName"] for each in ec2.describe_security_groups()["SecurityGroups"] if each["GroupName"] != "default"]
+
+
+def rejected_publication(fields):
+    """A creation that lacks a permission leaves nothing behind, wherever it stops."""
+    for index, missing in enumerate(("ecs:CreateService", "elasticloadbalancing:CreateListener", "elasticloadbalancing:Describe*")):
+        form = Form("services/create", user(f"publisher-{index}", *READER, *(each for each in PUBLISHER if each != missing)))
+        form.post(**fields)
+        form.post(confirmed=form.value("confirmed"), **fields)
+        assert form.status == 403 and missing.rstrip("*") in form.page and form.value("listener") == str(PORT), missing
+        assert not balancer_resources(), (missing, balancer_resources())
+
+
+def published_service():
+    """A listener port creates a load balancer, which is deleted with its service."""
+    fields = {"name": "shop", "image": "story", "command": "serve", "ports": "53/udp 8080", "listener": str(PORT)}
+    rejected_publication(fields)
+
+    with Browser(user("publisher", *READER, *PUBLISHER)) as browser:
+        browser.open("services/create")
+        submit(browser, "#review", **{**fields, "listener": "http"})
+        assert marked(browser) == ["listener"] and value(browser, "listener") == "http"
+        submit(browser, "#review", listener=str(PORT), ports="")
+        assert marked(browser) == ["ports"]
+
+        submit(browser, "#review", **fields)
+        check(browser, "publish-review", "creates the load balancer shop", f'"listenerPort": {PORT}')
+        assert not balancer_resources()
+        submit(browser, "#confirm")
+        assert re.fullmatch(rf"http://shop\S+:{PORT}/", browser.text(".urls a")), browser.text()
+        assert balancer_resources() == ["shop", "shop", "barque-lb-shop"]
+        assert service("shop")["loadBalancers"][0]["containerPort"] == 8080
+
+        browser.click("Delete")
+        check(browser, "delete-published", "The load balancer shop is also deleted", "barque service rm")
+        submit(browser, "#confirm")
+        assert service("shop")["status"] != "ACTIVE" and not balancer_resources(), browser.text()
+
+    # The CLI and the console recognize each other's load balancers.
+    Form("services/create").apply(**{**fields, "name": "db", "count": "0", "listener": f"{PORT}:8080/tcp"})
+    assert "network" in barque("lb ls")
+    barque("service rm db --force")
+    assert not balancer_resources()
+
+
 def form_for_cli_service(name):
     barque(f"service create {name} --image story --count 0")
     return Form(f"services/default/{name}/edit")
@@ -260,10 +318,26 @@ def editor():
         submit(browser, "#confirm")
         assert service("web")["status"] != "ACTIVE"
 
+    published_service()
     pushed_image()
     concurrent_variables()
     large_form()
     small_memory_limit()
+
+
+def occupied_ports(browser):
+    """Another load balancer's port is refused, and that of another program is reported."""
+    before = balancer_resources()
+    browser.open("services/create")
+    submit(browser, "#review", name="second", image="story", ports="80", count="0", listener=f"{PORT}/tcp")
+    submit(browser, "#confirm")
+    assert marked(browser) == ["listener"] and balancer_resources() == before, browser.text()
+    check(browser, "publish-rejected")
+
+    with socket.create_server(("127.0.0.1", PORT + 1)):
+        submit(browser, "#review", listener=f"{PORT + 1}/tcp")
+        submit(browser, "#confirm")
+        check(browser, "port-in-use", "The load balancer is not active", "in use")
 
 
 def failing_deployment():
@@ -289,6 +363,8 @@ def failing_deployment():
         browser.open("services/default/web")
         assert re.fullmatch(rf"http://\S+:{PORT}/", browser.text(".urls a")), browser.text()
         assert not browser.count("main .notice.bad")
+
+        occupied_ports(browser)
 
     session = Session(link(user("reader", *READER)))
     page = session.text("services/default/job")
@@ -357,6 +433,19 @@ def experiments(browser):
     visit(browser, "experiments", "experiments", "Completed", "Failed")
 
 
+def published_site(browser):
+    before = balancer_resources()
+    command = "'mkdir -p /www; echo site >/www/index.html; httpd -f -p 8080 -h /www'"
+    Form("services/create").apply(name="site", image="shell:1", command=command, ports="8080", listener=str(PORT + 1))
+    visit(browser, "services/default/site", "service-published", "1 of 1 healthy")
+    assert urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{PORT + 1}/").read() == b"site\n"
+
+    browser.click("Delete")
+    browser.wait_for("Delete site", "h1")
+    submit(browser, "#confirm")
+    assert balancer_resources() == before, browser.text()
+
+
 def real_containers():
     """Default workloads have logs, usage and charts, and the pages of volumes, certificates and drills have data."""
     archive = DEV_FILE.with_name("shell.tar")
@@ -404,6 +493,7 @@ def real_containers():
         submit(browser, "#confirm")
         check(browser, "service-rolled-back", "rolled back")
         certificates(browser)
+        published_site(browser)
 
 
 globals()[sys.argv[1]]()

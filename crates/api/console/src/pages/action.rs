@@ -1,17 +1,20 @@
 //! Actions. A GET request shows what an action would do, and a POST request to the same URL runs it.
 //!
 //! An action is one [`Call`] of the AWS API, from which the page also derives the `aws` command. The command that is
-//! shown and the call that is made therefore cannot differ.
+//! shown and the call that is made therefore cannot differ. Only the deletion of a published service takes further
+//! calls, and shows the `barque` command that makes them.
 
 mod call;
 mod capacity;
 mod service;
+mod unpublish;
 
 use askama::Template;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Redirect, Response};
 
 pub(super) use self::call::{Call, shell_words};
+use self::unpublish::Unpublish;
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::ui::{Card, Facts, Html, Notice, Page, Tone};
@@ -27,6 +30,8 @@ struct Plan {
     warning: Option<String>,
     field: Option<Field>,
     call: Call,
+    /// The load balancer to delete after the call.
+    unpublish: Option<Unpublish>,
     button: &'static str,
     is_destructive: bool,
     /// The state that the user has confirmed. The action does not run if it has changed since.
@@ -52,9 +57,22 @@ impl Plan {
             warning: None,
             field: None,
             call,
+            unpublish: None,
             button,
             is_destructive: true,
             precondition: String::new(),
+        }
+    }
+
+    fn command(&self) -> String {
+        self.unpublish.as_ref().map_or_else(|| self.call.command(), Unpublish::command)
+    }
+
+    async fn run(&self, context: &Context) -> Result<(), ApiError> {
+        self.call.run(context).await?;
+        match &self.unpublish {
+            Some(unpublish) => unpublish.run(context).await,
+            None => Ok(()),
         }
     }
 }
@@ -110,7 +128,7 @@ fn form(context: &Context, plan: &Plan, error: Option<ApiError>) -> Page {
         plan,
         facts: Html::render(&plan.facts),
         warning,
-        command: Html::command(&plan.call.command()),
+        command: Html::command(&plan.command()),
     };
     let form = Html::element("div", "confirmation", Card::new("", Html::render(&form)));
     error.into_iter().fold(page, Page::error).push(form)
@@ -129,7 +147,7 @@ pub(super) async fn run(context: Context, Path(name): Path<String>) -> Response 
         Err(error) => return unavailable(&context, error).into_response(),
     };
     let result = match context.form("precondition") == plan.precondition {
-        true => plan.call.run(&context).await,
+        true => plan.run(&context).await,
         false => Err(ApiError::invalid(
             "The resource changed after this form was loaded, so nothing was done. Review the action again.",
         )),

@@ -6,6 +6,7 @@
 mod apply;
 mod draft;
 mod image;
+mod publication;
 
 use askama::Template;
 use axum::extract::Path;
@@ -17,6 +18,7 @@ use tonic::{Code, Status};
 use self::apply::Version;
 use self::draft::{Draft, FIELDS, Problem};
 use self::image::Pull;
+use self::publication::Publication;
 use super::service::Loaded;
 use super::widget::{self, diff, div};
 use crate::api::ApiError;
@@ -26,7 +28,9 @@ use crate::ui::{Html, Notice, Page, Tone};
 use crate::url::Url;
 
 /// The field that a message of the API is about, by a word in it. The first match applies.
-const SUBJECTS: [(&str, &str); 9] = [
+const SUBJECTS: [(&str, &str); 11] = [
+    ("load balancer", publication::FIELD),
+    ("target group", publication::FIELD),
     ("family", "name"),
     ("idempotent", "name"),
     ("draining", "name"),
@@ -85,7 +89,15 @@ impl<'a> Form<'a> {
             Input { name: field.name, label: field.label, hint: field.hint, text }
         });
 
-        let inputs = name.into_iter().chain(fields).collect();
+        let listener = service.is_none().then(|| Input {
+            name: publication::FIELD,
+            label: "Listener port",
+            hint: "Optional. Gives the service a URL: a load balancer forwards HTTP from this port to the container's \
+                   first port. Add /tcp for another protocol.",
+            text: Some(context.form(publication::FIELD).to_owned()),
+        });
+
+        let inputs = name.into_iter().chain(fields).chain(listener).collect();
         let conflict = Html::default();
         Self {
             context,
@@ -138,6 +150,12 @@ impl<'a> Form<'a> {
         let context = self.context;
         let (mut draft, problems) = self.base.apply(context.query("container"), &context.form);
         self.problems.extend(problems);
+        if self.service.is_none() {
+            match Publication::parse(context.form(publication::FIELD), self.cluster, &draft.definition) {
+                Ok(publication) => draft.publication = publication,
+                Err(problem) => self.problems.push(problem),
+            }
+        }
         if !self.problems.is_empty() {
             self.error = Some(ApiError::invalid("Correct the marked fields. Nothing was changed."));
             return self.page().into_response();
@@ -156,11 +174,9 @@ impl<'a> Form<'a> {
         let digest = session::digest(&self.version(), &document);
         if context.form("confirmed") != digest {
             let old = self.service.map(|_| self.base.document()).unwrap_or_default();
-            let effect = Html::element("p", "", self.effect(&draft));
-            let effect = pull
-                .note()
-                .into_iter()
-                .fold(effect, |all, note| all.and(Html::element("p", "", note.as_str())));
+            let balancer = draft.publication.as_ref().map(Publication::note);
+            let notes = [Some(self.effect(&draft).to_owned()), balancer, pull.note()];
+            let effect: Html = notes.into_iter().flatten().map(|note| Html::element("p", "", note)).collect();
             self.review = Some((effect.and(div("comparison", [diff::texts(&old, &document)])), digest));
             return self.page().into_response();
         }

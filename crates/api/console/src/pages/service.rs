@@ -187,7 +187,7 @@ pub(super) async fn show(context: Context, Path((cluster, name)): Path<(String, 
             .action(is_deployable.then(|| Html::button(&edit, "Edit", "primary")));
     }
 
-    let (failures, history, urls) = tokio::join!(
+    let (failures, history, (urls, inactive)) = tokio::join!(
         Failures::of(&context, service),
         loaded.history(&context),
         endpoint::urls(&context, service),
@@ -206,7 +206,7 @@ pub(super) async fn show(context: Context, Path((cluster, name)): Path<(String, 
             loaded.primary(),
             failures.as_ref(),
         ))
-        .push(div("slot", [notices]))
+        .push(div("slot", [notices, inactive]))
         .push(widget::tabs(&context, &loaded.url(), &TABS));
     match context.query("tab") {
         "tasks" => page.push(Card::new(

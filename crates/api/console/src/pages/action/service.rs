@@ -3,7 +3,7 @@
 use barque_proto::control::v1::ListServiceDeploymentsResponse as History;
 use barque_proto::types::v1::ServiceDeployment;
 
-use super::{Call, Field, Plan, count};
+use super::{Call, Field, Plan, Unpublish, count};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::pages::link;
@@ -91,11 +91,13 @@ pub(super) async fn delete(context: &Context) -> Result<Plan, ApiError> {
         service.cluster,
         format::plural(view.running_count + view.pending_count, "task"),
     );
-    let is_published = service.routing.as_ref().is_some_and(|routing| !routing.load_balancers.is_empty());
-    let warning = "The load balancer is kept, and has no targets afterwards. Delete it with `barque lb rm`.";
+    let unpublish = Unpublish::of(context, service).await?;
+    let has_balancer = service.routing.as_ref().is_some_and(|routing| !routing.load_balancers.is_empty());
+    let kept = "The load balancer is kept, and has no targets afterwards. Delete it with `barque lb rm`.";
     Ok(Plan {
         effect: effect.into(),
-        warning: is_published.then(|| warning.to_owned()),
+        warning: unpublish.as_ref().map(Unpublish::warning).or_else(|| has_balancer.then(|| kept.to_owned())),
+        unpublish,
         ..plan(&loaded, "Delete", call)
     })
 }

@@ -1,6 +1,6 @@
 //! Reads a service as a draft, and applies a draft through the API.
 
-use barque_proto::control::v1::UpdateServiceRequest;
+use barque_proto::control::v1::{CreateServiceRequest, UpdateServiceRequest};
 use barque_proto::types::v1::Service;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
@@ -42,7 +42,8 @@ impl Version {
     }
 
     pub(super) async fn load(&self, context: &Context) -> Result<Draft, ApiError> {
-        Ok(Draft { count: self.count.into(), definition: diff::definition(context, &self.definition).await? })
+        let definition = diff::definition(context, &self.definition).await?;
+        Ok(Draft { count: self.count.into(), definition, publication: None })
     }
 }
 
@@ -69,9 +70,18 @@ pub(super) async fn create(
     name: &str,
     draft: &Draft,
 ) -> Result<(), ApiError> {
-    let create = |arn: String| async move {
-        let input = json!({"cluster": cluster, "serviceName": name, "taskDefinition": arn, "desiredCount": draft.count});
-        context.api.invoke("ecs:CreateService", input).await.map(drop)
+    let create = |task_definition: String| async move {
+        let request = CreateServiceRequest {
+            cluster: cluster.to_owned(),
+            name: name.to_owned(),
+            task_definition,
+            desired_count: draft.count.as_u64().and_then(|count| count.try_into().ok()).unwrap_or_default(),
+            ..Default::default()
+        };
+        match &draft.publication {
+            Some(publication) => publication.create_service(context, &request).await,
+            None => context.api.services().create_service(request).await.map(drop).map_err(Into::into),
+        }
     };
     with_revision(context, draft.definition.clone(), create).await
 }

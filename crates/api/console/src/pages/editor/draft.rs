@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::{Value, json};
 
+use super::publication::Publication;
 use crate::pages::action::shell_words;
 use crate::pages::listing::Document as _;
 use crate::url::Parameters;
@@ -114,12 +115,15 @@ pub(super) struct Draft {
     pub(super) count: Value,
     /// The input of `RegisterTaskDefinition`.
     pub(super) definition: Value,
+    /// The load balancer to create with a new service.
+    pub(super) publication: Option<Publication>,
 }
 
 impl Draft {
     pub(super) fn new(name: &str) -> Self {
         let container = json!({"name": name, "essential": true, "memory": 512});
-        Self { count: 1.into(), definition: json!({"family": name, "containerDefinitions": [container]}) }
+        let definition = json!({"family": name, "containerDefinitions": [container]});
+        Self { count: 1.into(), definition, publication: None }
     }
 
     pub(super) fn containers(&self) -> Vec<&str> {
@@ -218,7 +222,11 @@ impl Draft {
 
     /// Returns the text that differences are computed from.
     pub(super) fn document(&self) -> String {
-        format!("{:#}\n", json!({"desiredCount": self.count, "taskDefinition": self.definition}))
+        let mut document = json!({"desiredCount": self.count, "taskDefinition": self.definition});
+        if let Some(publication) = &self.publication {
+            document["loadBalancer"] = publication.document();
+        }
+        format!("{document:#}\n")
     }
 }
 
@@ -337,7 +345,8 @@ mod tests {
         let container = json!({"name": "app", "image": "web:1", "command": ["sh", "-c", "echo 'a b'"],
             "environment": [{"name": "KEY", "value": "two\nlines"}], "user": "postgres",
             "portMappings": [{"name": "http", "containerPort": 80, "hostPort": 0, "protocol": "tcp"}]});
-        Draft { count: 2.into(), definition: json!({"family": "web", "containerDefinitions": [container]}) }
+        let definition = json!({"family": "web", "containerDefinitions": [container]});
+        Draft { count: 2.into(), definition, publication: None }
     }
 
     #[test]

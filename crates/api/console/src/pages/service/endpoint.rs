@@ -12,21 +12,24 @@ use crate::api::ApiError;
 use crate::context::Context;
 use crate::pages::listing::Document as _;
 use crate::pages::widget::targets::Weights;
-use crate::ui::Html;
+use crate::ui::{Html, Notice, Tone};
 
-/// Returns the links. Those of a load balancer that the caller may not describe are left out.
-pub(super) async fn urls(context: &Context, service: &Service) -> Html {
+/// Returns the links, and why a load balancer does not serve. One that the caller may not describe is left out.
+pub(super) async fn urls(context: &Context, service: &Service) -> (Html, Html) {
     let mut urls = BTreeSet::new();
+    let mut reasons = BTreeSet::new();
     for balancer in traffic::balancers(service) {
         let found = match traffic::kind(balancer) {
             Some(Kind::ClassicName(name)) => of_classic(context, name).await,
-            Some(Kind::Arn(_)) | None => of_groups(context, &traffic::groups(balancer)).await,
+            Some(Kind::Arn(_)) | None => of_groups(context, &traffic::groups(balancer), &mut reasons).await,
         };
         urls.extend(found.unwrap_or_default());
     }
 
     let links: Html = urls.iter().map(|url| Html::external_link(url)).collect();
-    (!links.is_empty()).then(|| Html::element("div", "row urls", links)).into()
+    let links = Html::from((!links.is_empty()).then(|| Html::element("div", "row urls", links)));
+    let notice = |reason| Notice::new(Tone::Warning, "The load balancer is not active.", reason);
+    (links, reasons.into_iter().map(notice).collect())
 }
 
 async fn of_classic(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
@@ -42,13 +45,20 @@ async fn of_classic(context: &Context, name: &str) -> Result<Vec<String>, ApiErr
     Ok(balancer.items("/ListenerDescriptions").iter().map(of_listener).collect())
 }
 
-/// Returns a URL for each listener and rule that forwards to one of the target groups.
-async fn of_groups(context: &Context, groups: &[&str]) -> Result<Vec<String>, ApiError> {
+/// Returns a URL for each listener and rule that forwards to one of the target groups. If their load balancer is not
+/// active, adds the reason to `reasons`.
+async fn of_groups(
+    context: &Context,
+    groups: &[&str],
+    reasons: &mut BTreeSet<String>,
+) -> Result<Vec<String>, ApiError> {
     let described = elb(context, "DescribeTargetGroups", json!({"TargetGroupArns": groups})).await?;
     let mut owners = described.items("/TargetGroups").iter().map(|group| group.text("/LoadBalancerArns/0"));
     let Some(arn) = owners.find(|arn| !arn.is_empty()) else { return Ok(Vec::new()) };
 
     let balancer = elb(context, "DescribeLoadBalancers", json!({"LoadBalancerArns": [arn]})).await?;
+    reasons.extend(balancer["LoadBalancers"][0]["State"]["Reason"].as_str().map(str::to_owned));
+
     let listeners = elb(context, "DescribeListeners", json!({"LoadBalancerArn": arn})).await?;
     let node = first_node(context, arn.split_once(":loadbalancer/").map_or(arn, |(_, id)| id)).await;
 
