@@ -284,7 +284,25 @@ def large_form():
     form = Form(form.path)
     assert len(form.value("environment")) == 20_002
     form.post(environment="x" * (1 << 20))
-    assert form.status == 413
+    assert form.status == 413 and "The form is too large</h1>" in form.page, form.page[:200]
+
+    paste = "arguments[0].value = arguments[1]; arguments[0].dispatchEvent(new Event('input', {bubbles: true}))"
+    with Browser() as browser:
+        browser.open(form.path)
+        submit(browser, "#review", count="2")
+        browser.wait_for('"desiredCount": 2')
+
+        # A browser sends each line break as six bytes.
+        text = "A=1\n" * 25_000
+        browser.run(paste, browser.find("#field-environment"), text)
+        browser.find("#field-command").send_keys("serve")
+        browser.find("#review").click()
+        assert browser.run("return document.activeElement.name") == "environment" and value(browser, "environment") == text
+        check(browser, "form-held-back")
+
+        browser.run("document.querySelector('.editor').noValidate = true")
+        submit(browser, "#review")
+        check(browser, "form-too-large", "larger than 256 KiB, so nothing was done")
 
 
 def small_memory_limit():

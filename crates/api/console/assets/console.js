@@ -10,8 +10,8 @@ const FETCH_TIMEOUT_MS = 20000;
 /** How long the master must be lost before the page moves to another. */
 const FAILOVER_MS = 2000;
 
-/** The master's limit for an encoded form, less the size of a button's value. */
-const FORM_BYTES_MAX = 16000;
+/** Room in an encoded form for the value of the button that submits it. */
+const BUTTON_BYTES = 100;
 
 const root = document.documentElement;
 const $ = (selector, parent = document) => parent.querySelector(selector);
@@ -195,11 +195,16 @@ function preview({ name, value }) {
   live.isRequested = true;
 }
 
-/** Holds back a form that the master would discard, and with it what the user has typed. */
-function checkSize(input) {
-  const isTooLarge = new URLSearchParams(new FormData(input.form)).toString().length > FORM_BYTES_MAX;
-  for (const element of input.form.elements) element.setCustomValidity("");
-  if (isTooLarge) input.setCustomValidity("The form is limited to 16 KB. Use the CLI for larger settings.");
+/** Holds back a form that the master would discard with what was typed. `maxlength` would silently cut pasted text. */
+function checkSize(form) {
+  const bytesMax = Number(form.dataset.bytesMax);
+  const encoded = new URLSearchParams(new FormData(form)).toString().replaceAll("%0A", "%0D%0A");
+  const fields = $$("input, textarea", form);
+  for (const field of fields) field.setCustomValidity("");
+  if (encoded.length + BUTTON_BYTES <= bytesMax) return;
+
+  const longest = fields.reduce((found, field) => (field.value.length > found.value.length ? field : found));
+  longest.setCustomValidity(`The form is larger than ${bytesMax / 1024} KiB. Shorten this text.`);
 }
 
 function toggleTheme() {
@@ -268,7 +273,7 @@ addEventListener("DOMContentLoaded", () => {
   addEventListener("keydown", onKey);
   addEventListener("input", ({ target }) => target.form?.matches(".filter") && applyFilter(target.form));
   addEventListener("input", ({ target }) => target.matches("[data-preview]") && preview(target));
-  addEventListener("input", ({ target }) => target.form?.matches(".editor") && checkSize(target));
+  addEventListener("input", ({ target }) => target.form?.dataset.bytesMax && checkSize(target.form));
   addEventListener("pagehide", () => live.disconnect());
   scrollToEnd($$("[data-follow]"));
   $("[data-preview]")?.select();

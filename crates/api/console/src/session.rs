@@ -18,9 +18,10 @@ use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use sha2::{Digest, Sha256};
 
-use crate::api::Api;
+use crate::api::{Api, ApiError};
 use crate::context::{Context, Site};
 use crate::security::{self, Peers};
+use crate::ui::Page;
 use crate::url::{Parameters, Url};
 use crate::{Console, sign_in};
 
@@ -29,7 +30,7 @@ pub(crate) const CSRF_FIELD: &str = "csrf";
 const REFRESH_HEADER: &str = "barque-refresh";
 
 /// Fits a task definition of ECS's maximum size, 64 KiB, even if every byte is percent-encoded.
-const FORM_BYTES_MAX: usize = 256 << 10;
+pub(crate) const FORM_BYTES_MAX: usize = 256 << 10;
 /// How much of an oversized form is read and discarded. Closing the connection instead would make a client that is
 /// still writing fail without the response.
 const DISCARDED_BYTES_MAX: usize = 8 << 20;
@@ -190,26 +191,34 @@ pub(crate) async fn require(State(console): State<Console>, request: Request, ne
         Ok(permit) => permit,
         Err(error) => return (StatusCode::TOO_MANY_REQUESTS, error.message).into_response(),
     };
-    let mut form = Parameters::default();
-    if !parts.method.is_safe() {
-        form = match permit.run(read_form(body, FORM_BYTES_MAX)).await {
-            Some(Ok(form)) => form,
-            Some(Err(error @ FormError::TooLarge(_))) => {
-                return (StatusCode::PAYLOAD_TOO_LARGE, format!("{error}\n")).into_response();
-            }
-            Some(Err(FormError::Unreadable)) | None => Parameters::default(),
-        };
+    let read = match parts.method.is_safe() {
+        true => None,
+        false => permit.run(read_form(body, FORM_BYTES_MAX)).await,
+    };
+    let (form, oversized) = match read {
+        Some(Ok(form)) => (form, None),
+        Some(Err(error @ FormError::TooLarge(_))) => (Parameters::default(), Some(error)),
+        Some(Err(FormError::Unreadable)) | None => (Parameters::default(), None),
+    };
 
-        // The time that a comparison of digests takes reveals nothing about the token.
-        if Sha256::digest(form.get(CSRF_FIELD)) != Sha256::digest(digest(CSRF_FIELD, &session.secret)) {
-            let message =
-                "The form is invalid or belongs to another session. Go back, reload it and try again.\n";
-            return (StatusCode::FORBIDDEN, message).into_response();
-        }
+    // The time that a comparison of digests takes reveals nothing about the token.
+    let has_token =
+        Sha256::digest(form.get(CSRF_FIELD)) == Sha256::digest(digest(CSRF_FIELD, &session.secret));
+    if !parts.method.is_safe() && !has_token && oversized.is_none() {
+        let message =
+            "The form is invalid or belongs to another session. Go back, reload it and try again.\n";
+        return (StatusCode::FORBIDDEN, message).into_response();
     }
+
     let render = async {
         let _permit = console.renders.acquire().await;
         let context = console.context(&parts, session, form).await;
+        if let Some(error) = oversized {
+            let page = Page::new(&context, "The form is too large").refresh_ms(0);
+            return (StatusCode::PAYLOAD_TOO_LARGE, page.error(ApiError::invalid(error.to_string())))
+                .into_response();
+        }
+
         let peers = Peers(context.site.peers.iter().map(|(_, address)| address.clone()).collect());
         parts.extensions.insert(context);
         let mut response = next.run(Request::from_parts(parts, Body::empty())).await;
