@@ -27,6 +27,7 @@ from selenium.webdriver.common.keys import Keys
 
 PORT, BARQUE, DEV_FILE = int(sys.argv[2]), sys.argv[3], pathlib.Path(sys.argv[4])
 DEV = json.loads(DEV_FILE.read_text())
+ROWS = "return [...document.querySelectorAll('main tr')].map(e => e.innerText)"
 READER = ("barque:GetSigninToken", "ecs:Describe*", "ecs:List*")
 # The permissions that the console's guide lists for a published service.
 PUBLISHER = (
@@ -375,6 +376,9 @@ def failing_deployment():
 
         for path in ("", "services"):
             visit(browser, path, "failing-list", "failing", "tasks failed")
+            assert "Healthy" not in browser.text(".heading")
+        visit(browser, "tasks?status=all", "failing-tasks", "Essential container")
+        assert not any("Essential container" in row and "reserved" in row for row in browser.run(ROWS))
         visit(browser, "services/default/job?tab=logs", "failing-logs")
         browser.wait_for(HOSTILE, ".logs .log")
 
@@ -405,11 +409,13 @@ def register_shell(family, script, volumes=()):
 
 def volumes(browser):
     visit(browser, "volumes", "volumes-without-backup", "db-data", "No backup")
+    visit(browser, "volumes/default/db-data", "volume-without-backup", "Back up now")
+    assert "Restore" not in browser.text()
 
     (backup,) = re.findall(r'"id": "(.+)"', barque("volume backup db-data -o json"))
     barque("volume schedule db-data --every 6h")
     visit(browser, "volumes", "volumes", "Every 6 h, keeping 7")
-    visit(browser, "volumes/default/db-data", "volume", backup, "agent-1")
+    visit(browser, "volumes/default/db-data", "volume", backup, "agent-1", "Restore the latest backup")
 
 
 def certificates(browser):

@@ -25,18 +25,19 @@ pub(crate) async fn page(context: Context) -> Page {
     let (deployments, alarms, events) =
         tokio::join!(deployments(&context, &clusters), alarms(&context), events::card(&context, ""));
     let link = |segment, label| Html::link(&Url::new([segment]), label);
+    let failing_count = deployments.as_ref().map_or(0, |(_, count)| *count);
+
     let mut page = Page::new(&context, "Overview").refresh_ms(2000);
     if let Ok(status) = &context.site.status {
         let alarms: Html = status.alarms.iter().map(|alarm| Html::element("span", "item", alarm)).collect();
         let notice = (!alarms.is_empty()).then(|| Notice::new(Tone::Warning, "Needs attention", alarms));
         page = page
-            .badge(health(status))
+            .badge(health(status, failing_count))
             .subtitle(format!("Barque {} · feature level {}", status.version, status.feature_level))
             .push(Html::element("div", "stack", notice))
             .push(stats(status));
     }
 
-    let failing_count = deployments.as_ref().map_or(0, |(_, count)| *count);
     let failing = format!("{} with failed tasks", format::plural(failing_count, "service"));
     let page = page.badge((failing_count > 0).then(|| Badge::new(Tone::Bad, failing)));
 
@@ -80,11 +81,11 @@ fn loop_table(context: &Context, status: &GetStatusResponse) -> Table {
         .rows(loops.into_iter().map(row))
 }
 
-fn health(status: &GetStatusResponse) -> Badge {
+fn health(status: &GetStatusResponse, failing_count: u64) -> Option<Badge> {
     match (status.has_quorum, status.degraded) {
-        (false, _) => Badge::new(Tone::Bad, "No quorum"),
-        (true, true) => Badge::new(Tone::Warning, "Degraded"),
-        (true, false) => Badge::new(Tone::Good, "Healthy"),
+        (false, _) => Some(Badge::new(Tone::Bad, "No quorum")),
+        (true, true) => Some(Badge::new(Tone::Warning, "Degraded")),
+        (true, false) => (failing_count == 0).then(|| Badge::new(Tone::Good, "Healthy")),
     }
 }
 

@@ -167,7 +167,7 @@ fn facts(task: &Task, view: &TaskView, usage: &Usage, now_ms: u64) -> Facts {
         .fact("Network", rates(report.map(|it| [(it.received_bytes, "received"), (it.sent_bytes, "sent")])))
         .fact("Disk", rates(report.map(|it| [(it.read_bytes, "read"), (it.written_bytes, "written")])))
         .fact("Capacity provider", &task.capacity_provider)
-        .fact("Started by", &task.started_by)
+        .fact("Started by", (!task.started_by.is_empty()).then(|| Html::code(&task.started_by)))
         .fact(
             "Protection ends",
             (task.protected_until_ms > now_ms).then(|| Html::time(task.protected_until_ms)),

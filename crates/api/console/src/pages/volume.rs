@@ -128,10 +128,9 @@ pub(super) async fn show(context: Context, Path((cluster, volume)): Path<(String
         let words = ["barque", "volume", verb, "--cluster", &cluster, "--", &volume].map(str::to_owned);
         Html::command(&shell_words(&words))
     };
-    let commands = div(
-        "stack tight",
-        [lines(["Back up now"]), command("backup"), lines(["Restore the latest backup"]), command("restore")],
-    );
+    let has_backup = backups.as_ref().is_ok_and(|it| !it.backups.is_empty());
+    let restore = has_backup.then(|| lines(["Restore the latest backup"]).and(command("restore")));
+    let commands = div("stack tight", [lines(["Back up now"]), command("backup"), restore.into()]);
 
     let backups = Card::new("Backups", backups.map(|backups| backup_table(&context, &backups)));
     let main = div("stack", [backups.into(), Card::new("Commands", commands).into()]);

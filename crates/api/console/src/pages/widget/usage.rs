@@ -55,7 +55,7 @@ impl Usage {
 
     /// Returns the CPU and the memory that a task uses, each above its reservation.
     pub(crate) fn of_task(&self, task: &Task) -> [Html; 2] {
-        let reserved = task.reserved.unwrap_or_default();
+        let reserved = task.reserved.filter(|_| task.last_status != "STOPPED").unwrap_or_default();
         let absent = if task.last_status == "RUNNING" { "Unknown" } else { "–" };
         let cell = |used: Option<String>, amount: u32, text: fn(u32) -> String| {
             let reservation = (amount > 0).then(|| format!("{} reserved", text(amount)));
