@@ -87,6 +87,16 @@ struct Round<'r> {
     starts: Vec<(Start, bool)>,
 }
 
+impl Round<'_> {
+    /// Returns whether `request` may compete for an exclusive volume with a task of this round, which the state does not
+    /// show yet.
+    fn has_taken_volume_of(&self, request: &Request) -> bool {
+        let is_exclusive = |request: &Request| request.volumes.as_ref().is_some_and(|it| it.is_exclusive);
+        let mut placed = self.starts.iter().filter(|(start, _)| start.count() > 0);
+        placed.any(|(start, _)| is_exclusive(&start.request) || is_exclusive(request))
+    }
+}
+
 impl<'a> Launch<'_, 'a> {
     /// Starts the missing tasks, and stops as many lost tasks as the upper bound requires.
     pub(crate) fn plan(&self, plan: &mut Plan, messages: &mut Vec<String>, rng: &mut Rng) -> Pressure {
@@ -160,7 +170,7 @@ impl<'a> Launch<'_, 'a> {
         let &PlanContext { state, service, primary, .. } = self.subject;
         let missing = request.count;
         let mut pressure = Pressure { blocked: missing.saturating_sub(round.slots), ..Pressure::default() };
-        if round.slots == 0 {
+        if round.slots == 0 || round.has_taken_volume_of(&request) {
             return pressure;
         }
         let outgoing = self.outgoing(round, |member| member.retained, false);
@@ -231,11 +241,7 @@ impl<'a> Launch<'_, 'a> {
             return 0;
         };
 
-        // The state does not show yet that a task of this round takes an exclusive volume.
-        let takes_volume = |(start, _): &(Start, bool)| {
-            start.count() > 0 && start.request.volumes.as_ref().is_some_and(|volumes| volumes.is_exclusive)
-        };
-        if request.volumes.is_some() && round.starts.iter().any(takes_volume) {
+        if round.has_taken_volume_of(&request) {
             return 0;
         }
 
@@ -305,28 +311,26 @@ impl<'a> Launch<'_, 'a> {
     ) -> impl Iterator<Item = InstanceId> {
         let outdated_tasks =
             self.service_tasks.members.iter().filter(|member| !member.retained).map(|member| member.task);
+        let leaving = Vec::from_iter(outdated_tasks.chain(self.service_tasks.stopping.iter().copied()));
         let mut by_instance: BTreeMap<InstanceId, Vec<&Task>> = BTreeMap::new();
-        for task in outdated_tasks.chain(self.service_tasks.stopping.iter().copied()) {
+        for &task in &leaving {
             if let Some(instance) = task.instance.filter(|id| throttle.retry_at(*id).is_none()) {
                 by_instance.entry(instance).or_default().push(task);
             }
         }
+
         let &PlanContext { state, service, primary, .. } = self.subject;
-        let (hosts, request) = view::scope(state, &service.key.cluster, service.launch_type, request.clone());
+        let cluster = &service.key.cluster;
+        let definition = state.task_definition(&primary.definition);
+        let volumes = definition.and_then(|it| state.volume_constraint_without(cluster, &it.spec, &leaving));
+        let (hosts, request) =
+            view::scope(state, cluster, service.launch_type, request.clone().with_volumes(volumes));
 
         // The old tasks may have another launch type.
         by_instance.retain(|id, _| {
             state.instance(*id).is_some_and(|instance| host_sets(instance).any(|name| *name == hosts))
         });
         by_instance.into_iter().filter_map(move |(id, tasks)| {
-            let mut request = request.clone();
-            if let Some(volumes) = &mut request.volumes {
-                let spec = &state.task_definition(&primary.definition)?.spec;
-                volumes
-                    .obstacle
-                    .take_if(|_| state.volumes_are_free_without(&service.key.cluster, spec, id, &tasks));
-            }
-
             barque_placement::check(&request, &view::candidate_without(state, id, &tasks)?)
                 .is_ok()
                 .then_some(id)

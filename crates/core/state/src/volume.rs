@@ -59,6 +59,10 @@ pub(crate) fn docker_of(volume: &Volume) -> Option<&DockerVolume> {
     if let VolumeSource::Docker(docker) = &volume.source { Some(docker) } else { None }
 }
 
+fn has_exclusive_label(labels: &BTreeMap<String, String>) -> bool {
+    labels.get(LABEL).is_some_and(|value| value == EXCLUSIVE)
+}
+
 impl State {
     /// Returns the record of a volume.
     #[must_use]
@@ -126,51 +130,42 @@ impl State {
         cluster: &ClusterName,
         spec: &TaskDefinitionSpec,
     ) -> Option<VolumeConstraint> {
-        let constraints =
-            self.persistent_volumes(cluster, spec).map(|(key, volume)| self.constraint_of(&key, volume));
-        constraints.reduce(combine)
+        self.volume_constraint_without(cluster, spec, &[])
     }
 
-    /// Returns whether all persistent volumes of a task definition are on `home`, and are neither held nor in use once
-    /// `tasks` have stopped.
+    /// Returns the [constraint](Self::volume_constraint) that applies once the tasks `leaving` have been asked to stop.
     #[must_use]
-    pub fn volumes_are_free_without(
+    pub fn volume_constraint_without(
         &self,
         cluster: &ClusterName,
         spec: &TaskDefinitionSpec,
-        home: InstanceId,
-        tasks: &[&Task],
-    ) -> bool {
-        let is_leaving = |user: &Arc<Task>| {
-            user.desired_status == DesiredStatus::Stopped || tasks.iter().any(|task| task.id == user.id)
-        };
-        let is_free = |volume: &Arc<PersistentVolume>| {
-            volume.home == home
-                && volume.hold_at(self.now()).is_none()
-                && self.tasks_using(volume).all(is_leaving)
-        };
-        self.persistent_volumes(cluster, spec).all(|(key, _)| self.volume(&key).is_some_and(is_free))
+        leaving: &[&Task],
+    ) -> Option<VolumeConstraint> {
+        let volumes = self.persistent_volumes(cluster, spec);
+        volumes.map(|(key, volume)| self.constraint_of(&key, volume, leaving)).reduce(combine)
     }
 
-    fn constraint_of(&self, key: &VolumeKey, declared: &Volume) -> VolumeConstraint {
+    fn constraint_of(&self, key: &VolumeKey, declared: &Volume, leaving: &[&Task]) -> VolumeConstraint {
         let docker = docker_of(declared);
         let record = self.bound_volume(key);
 
         let mut labels = docker.map(|docker| &docker.labels).into_iter().chain(record.map(|it| &it.labels));
-        let is_exclusive = labels.any(|labels| labels.get(LABEL).is_some_and(|value| value == EXCLUSIVE));
+        let is_exclusive = labels.any(has_exclusive_label);
 
         let (home, obstacle) = match (record, self.previous_host(key)) {
-            (Some(record), _) => {
-                (Some((record.home, record.home_name.clone())), self.obstacle(record, is_exclusive))
-            }
-            (None, Some(instance)) => {
-                let cause = self.exclusive_use(key, instance.id).filter(|_| is_exclusive);
-                let obstacle =
-                    cause.map(|cause| format!("the volume {} is on {}, {cause}", key.name(), instance.name));
-                (Some((instance.id, instance.name.clone())), obstacle)
-            }
+            (Some(record), _) => (Some((record.home, record.home_name.clone())), self.obstacle(record)),
+            (None, Some(instance)) => (Some((instance.id, instance.name.clone())), None),
             (None, None) => (None, self.creation_obstacle(key, docker)),
         };
+
+        // A task that has asked for exclusive use also keeps out those that would share the volume.
+        let is_competitor = |task: &Task| {
+            let conflicts =
+                |theirs| is_exclusive || docker_of(theirs).is_some_and(|it| has_exclusive_label(&it.labels));
+            self.declaration(task, key).is_some_and(conflicts)
+                && leaving.iter().all(|other| other.id != task.id)
+        };
+        let obstacle = obstacle.or_else(|| self.exclusive_use(key, home.as_ref()?, is_competitor));
         VolumeConstraint { volume: key.name().into(), home, is_exclusive, obstacle }
     }
 
@@ -193,7 +188,7 @@ impl State {
         self.instance_of(users.max_by_key(|task| task.times.started_at)?)
     }
 
-    fn obstacle(&self, volume: &PersistentVolume, is_exclusive: bool) -> Option<String> {
+    fn obstacle(&self, volume: &PersistentVolume) -> Option<String> {
         let name = volume.key.name();
         let host = &volume.home_name;
 
@@ -209,21 +204,27 @@ impl State {
             Some(home) if home.effective_status() != InstanceStatus::Active => {
                 format!("which is {}. Activate it, or run `barque volume move`", home.effective_status())
             }
-            Some(home) => self.exclusive_use(&volume.key, home.id).filter(|_| is_exclusive)?,
+            Some(_) => return None,
         };
         Some(format!("the volume {name} is on {host}, {cause}"))
     }
 
-    /// Describes the task on `home` that would keep others from an exclusive volume.
-    fn exclusive_use(&self, key: &VolumeKey, home: InstanceId) -> Option<String> {
-        let mut active = self
-            .tasks_on(home)
-            .filter(|task| !task.is_stopped() && task.desired_status == DesiredStatus::Running);
-        let task = active.find(|task| self.declaration(task, key).is_some())?.id;
+    /// Describes an active task on `home` that keeps a new one from a volume.
+    fn exclusive_use(
+        &self,
+        key: &VolumeKey,
+        home: &(InstanceId, String),
+        is_competitor: impl Fn(&Task) -> bool,
+    ) -> Option<String> {
+        let (instance, host) = home;
+        let name = key.name();
+
+        let is_active = |task: &Task| !task.is_stopped() && task.desired_status == DesiredStatus::Running;
+        let task = self.tasks_on(*instance).find(|task| is_active(task) && is_competitor(task))?.id;
 
         Some(format!(
-            "where the task {task} has exclusive use of it. A service needs a desired count of 1 and a \
-             minimumHealthyPercent of 0"
+            "the volume {name} is on {host}, where the task {task} has exclusive use of it. A service needs a \
+             desired count of 1 and a minimumHealthyPercent of 0"
         ))
     }
 

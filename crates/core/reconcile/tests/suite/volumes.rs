@@ -199,6 +199,45 @@ fn service_with_an_exclusive_volume_is_updated_if_it_may_stop_its_task() {
 }
 
 #[test]
+fn service_is_updated_to_a_volume_that_becomes_exclusive() {
+    for label in ["", "true"] {
+        let mut world = serving(label, 1);
+        let before = hosts(&world);
+        let next = definition(&mut world, &["db"], "exclusive");
+
+        world.deploy(&next).run_for_ms(120_000);
+        assert_eq!(world.running()[0].definition, next, "{label}: {}", world.events(5));
+        assert_eq!((world.running().len(), hosts(&world)), (1, before));
+    }
+}
+
+#[test]
+fn task_with_exclusive_use_keeps_out_a_task_that_would_share() {
+    let mut world = serving("true", 1);
+    let sharing = world.running()[0].definition.clone();
+    let next = definition(&mut world, &["db"], "exclusive");
+    world.scale(0).run_for_ms(60_000).deploy(&next).scale(1).run_for_ms(120_000);
+
+    let state = world.builder.state();
+    let spec = &state.task_definition(&sharing).unwrap().spec;
+    let obstacle = state.volume_constraint(&world.key.cluster, spec).unwrap().obstacle;
+    assert!(obstacle.is_some_and(|cause| cause.contains("has exclusive use")));
+}
+
+#[test]
+fn only_one_deployment_takes_an_exclusive_volume_after_a_crash() {
+    for (old, new) in [("exclusive", "exclusive"), ("true", "exclusive")] {
+        let mut world = serving(old, 1);
+        let next = definition(&mut world, &["db"], new);
+        world.configure(100, 200).deploy(&next).run_for_ms(60_000);
+
+        let task = world.running()[0].id;
+        world.kill(task).run_for_ms(120_000);
+        assert_eq!(world.running().len(), 1, "{old}: {}", world.events(5));
+    }
+}
+
+#[test]
 fn service_waits_for_a_lost_or_drained_home_and_says_why() {
     let mut world = serving("true", 1);
     let home = record(&world).home;
