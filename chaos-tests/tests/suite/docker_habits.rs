@@ -1,5 +1,7 @@
 //! Tests the commands that follow Docker's: `run`, `service create --image`, `image ls` and `image rm`.
 
+mod documents;
+
 use crate::health::until_output;
 use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
@@ -80,6 +82,7 @@ async fn shown_json_can_be_passed_back() {
     until_output(installation, &words("service show web"), 0, &["steady state"]).await;
     let mut shown = json(installation, &words("service show web"));
     shown["service"]["service"]["revision"] = 2.into();
+    shown["service"]["service"]["deployment_configuration"]["maximum_percent"] = 150.into();
     save(installation, &shown);
     assert_contains(&text(installation, &["service", "update", "web", "--file", &file]), &["web:2"]);
     text(installation, &words("service update web --taskdef web:1"));
@@ -99,19 +102,42 @@ async fn shown_json_can_be_passed_back() {
     text(installation, &words("role create first"));
     save(installation, &json(installation, &words("role show first")));
     text(installation, &["role", "create", "second", "--trust", &file]);
+
+    documents::check_services(installation);
+    documents::check_clusters(installation);
+    documents::check_identities(installation);
+    documents::check_networks(installation);
+    documents::check_settings(installation);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_suggest_the_likely_command() {
     let installation = &start(Runtime::Sim).await;
 
+    text(installation, &words("service create web --image web:1 --wait"));
+
+    let mistyped = "there is no service or task 'wbe'; did you mean 'web'?";
     for (line, expected) in [
+        ("run alpine echo hi", "try `barque run --image alpine -- echo hi`"),
+        ("service create web nginx", "try `barque service create web --image nginx`"),
+        ("run -d --name web nginx", "try `barque service create NAME --image IMAGE`"),
+        ("volume rm db", "try `barque volume rm --persistent VOLUME`"),
+        ("logs wbe", mistyped),
+        ("logs wbe --stored", mistyped),
+        ("exec wbe -- sh", mistyped),
+        ("cp wbe:/etc/hosts -", mistyped),
+        ("port-forward wbe :80", mistyped),
+        ("top wbe", mistyped),
+        ("task stop wbe", "there is no task 'wbe'"),
+        ("instance rm absent", "barque instance ls"),
+        ("master show mastre-1", "did you mean 'master-1'?"),
+        ("schedule show absent", "barque schedule ls"),
         ("ps", "try `barque task ls`"),
         ("services", "try `barque service ls`"),
         ("describe service web", "try `barque service describe`"),
         ("service logs web", "try `barque logs SERVICE`"),
-        ("volume inspect db", "try `barque volume ls`"),
-        ("logs web", "barque service ls"),
+        ("volume inspect db", "barque volume ls"),
+        ("logs db", "barque service ls"),
         ("run nginx:1.27", "barque run --image nginx:1.27"),
         ("run nginx", "--image"),
         ("run --image x -v ./data:/data", "barque cp"),
@@ -119,6 +145,14 @@ async fn errors_suggest_the_likely_command() {
     ] {
         assert_contains(&failure(installation, &words(line)), &[expected]);
     }
+
+    let task = json(installation, &words("task ls"))["tasks"][0]["task"]["id"].take();
+    let task = task.as_str().unwrap();
+    text(installation, &["top", task]);
+    assert_contains(&failure(installation, &["task", "rm", task]), &["--force"]);
+    let removed = json(installation, &["task", "rm", "-f", task]);
+    assert_eq!(removed["task"]["task"]["desired_status"], "STOPPED");
+    assert_eq!(json(installation, &words("master ls"))["masters"][0]["name"], "master-1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -188,6 +222,13 @@ async fn volume_of_a_service_outlives_an_update() {
     assert_contains(&text(installation, &words("exec db -- /guest read /data/word")), &["kept"]);
     assert_contains(&text(installation, &words("service show db")), &["at most 100 %"]);
     assert_contains(&text(installation, &words("volume ls")), &["persistent"]);
+
+    let shown = json(installation, &words("volume show db"));
+    text(installation, &["volume", "create", "agent-1", "copy", "--file", &save(installation, &shown)]);
+    assert_eq!(json(installation, &words("volume show copy"))["volume"]["labels"], shown["volume"]["labels"]);
+    text(installation, &words("volume create agent-1 cache"));
+    assert_contains(&text(installation, &words("volume show cache --instance agent-1")), &["shared"]);
+    assert_contains(&text(installation, &words("cp db:/data/word -")), &["kept"]);
 }
 
 async fn check_images(runtime: Runtime) {
@@ -217,6 +258,13 @@ async fn check_images(runtime: Runtime) {
         &["the service idle in the cluster other"],
     );
     text(installation, &words("service rm idle --cluster other --wait"));
+
+    // Deleting the last tag deletes the manifest that the digest names.
+    let digest = json(installation, &words("image show web:1"))["images"][pushed.trim()]["digest"].take();
+    let by_digest = format!("{}@{}", pushed.trim().strip_suffix(":1").unwrap(), digest.as_str().unwrap());
+    text(installation, &words(&format!("service create pinned --image {by_digest} --count 0")));
+    assert_contains(&failure(installation, &words("image rm web:1")), &["the service pinned", &by_digest]);
+    text(installation, &words("service rm pinned --wait"));
 
     text(installation, &["image", "rm", &loaded]);
     assert!(!text(installation, &words("image ls")).contains(&loaded));

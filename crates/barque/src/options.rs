@@ -34,7 +34,7 @@ impl Options {
         let mut root = help::command();
         let arguments = Vec::from_iter(std::env::args_os());
         let parsed = root.try_get_matches_from_mut(&arguments);
-        let mut matches = parsed.unwrap_or_else(|error| suggestion::add(error, &root, &arguments).exit());
+        let mut matches = parsed.unwrap_or_else(|error| suggestion::add(error, &mut root, &arguments).exit());
 
         if !verbs::confirm(&root, &matches) {
             eprintln!("barque: cancelled; nothing was deleted");

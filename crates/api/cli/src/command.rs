@@ -19,6 +19,7 @@ mod events;
 mod exec;
 mod get;
 mod group;
+mod identity;
 mod image;
 mod instance;
 mod key;

@@ -15,7 +15,7 @@ pub(crate) enum Error {
         cause: String,
     },
     /// A master returned an error.
-    #[error("{}", status.message())]
+    #[error("{}", describe(status))]
     Rpc {
         /// The gRPC status.
         status: tonic::Status,
@@ -56,6 +56,14 @@ impl Error {
                 None
             }
         }
+    }
+}
+
+/// Returns the message of a status. ECS calls a name that matches nothing a malformed ID, which misleads here.
+fn describe(status: &tonic::Status) -> String {
+    match status.message().split_once(" longArn, shortId or id should be 32 hexadecimal digits: ") {
+        Some((noun, name)) => format!("there is no {noun} '{name}'"),
+        None => status.message().to_owned(),
     }
 }
 

@@ -13,6 +13,7 @@
 //! - [`context`] stores the addresses and credentials of installations.
 //! - `connection` connects to a master, `container` parses container references, and `selection` selects
 //!   instances.
+//! - `lookup` finds an object by its name, and `document` reads the output of `show -o json` back.
 //! - `output` prints tables and JSON, `wait` waits for conditions, `file` reads input files, and `terminal`
 //!   handles the TTY for `exec`.
 
@@ -23,9 +24,11 @@ mod container;
 pub mod context;
 mod diagnosis;
 mod discovery;
+mod document;
 mod error;
 mod file;
 mod invoke;
+mod lookup;
 mod output;
 mod selection;
 mod stored_logs;

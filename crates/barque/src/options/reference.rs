@@ -13,6 +13,8 @@ This page lists every `barque` command. `barque help COMMAND` prints the same in
 
 Every noun accepts the same aliases for its verbs: `list` for `ls`, `inspect` and `describe` for `show`, `add` for `create`,
 and `delete` and `remove` for `rm`. On a terminal, a command that deletes something asks first, unless you pass `--yes`.
+`create --file` and `update --file` take the output of `show -o json`; see
+[Edit a resource as JSON](../how-to/run-containers.md#edit-a-resource-as-json).
 ";
 
 const TABLE_HEADER: &str = "\n| Argument | Description |\n|---|---|\n";

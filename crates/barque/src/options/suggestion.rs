@@ -1,4 +1,4 @@
-//! Suggests the command that was probably meant by an unknown one.
+//! Suggests the command that was probably meant by one that cannot be parsed.
 
 use super::verbs::SYNONYMS;
 use clap::Command;
@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use std::ffi::OsString;
 
 /// Commands of Docker and similar tools, each with its equivalent.
-const EQUIVALENTS: [(&str, &str); 22] = [
+const EQUIVALENTS: &[(&str, &str)] = &[
     ("ps", "task ls"),
     ("images", "image ls"),
     ("load", "image load FILE"),
@@ -25,26 +25,105 @@ const EQUIVALENTS: [(&str, &str); 22] = [
     ("service scale", "service update SERVICE --count 3"),
     ("service restart", "service update SERVICE --force"),
     ("task logs", "logs TASK"),
-    ("task rm", "task stop TASK"),
-    ("instance rm", "instance deregister INSTANCE"),
-    ("secret create", "secret put NAME"),
-    ("master ls", "status"),
+    ("task exec", "exec TASK -- COMMAND"),
+    ("task kill", "task stop TASK"),
+    ("task create", "run --image IMAGE"),
+    ("container", "task ls"),
+    ("rm", "task rm TASK"),
+    ("attach", "logs --follow TASK"),
+    ("port", "task ls"),
+    ("start", "service update SERVICE --count 1"),
+    ("restart", "service update SERVICE --force"),
+    ("build", "image push IMAGE"),
+    ("image build", "image push IMAGE"),
+    ("down", "compose down"),
+    ("stack", "compose up"),
+    ("system", "status"),
+    ("version", "status"),
+    ("service exec", "exec SERVICE -- COMMAND"),
+    ("service stop", "service update SERVICE --count 0"),
+    ("service start", "service update SERVICE --count 1"),
+    ("network create", "security-group create NAME"),
+    ("compose config", "compose convert"),
+    ("compose ls", "compose ps"),
+];
+
+/// Advice for command lines that start with the first text and fail at, or for lack of, the second.
+const ADVICE: [(&str, &str, &str); 6] = [
+    (
+        "run",
+        "--name",
+        "a task has no name, but a service does: try `barque service create NAME --image IMAGE`",
+    ),
+    ("run", "--restart", "a service restarts its tasks: try `barque service create NAME --image IMAGE`"),
+    ("service create", "--name", "try `barque service create NAME --image IMAGE`"),
+    ("service create", "--mount", "try `--volume NAME:PATH`"),
+    (
+        "volume create",
+        "<VOLUME>",
+        "try `barque volume create INSTANCE VOLUME --persistent`; `-v VOLUME:PATH` also creates it",
+    ),
+    ("volume rm", "<VOLUME>", "try `barque volume rm --persistent VOLUME`"),
 ];
 
 /// Replaces clap's guess, which compares only the spelling, if a better one is known.
-pub(super) fn add(mut error: Error, root: &Command, arguments: &[OsString]) -> Error {
+pub(super) fn add(mut error: Error, root: &mut Command, arguments: &[OsString]) -> Error {
     let words = Vec::from_iter(arguments.iter().skip(1).map_while(|argument| argument.to_str()));
+    let to_tip = |line| format!("try `barque {line}`");
 
-    if error.kind() == ErrorKind::InvalidSubcommand
-        && let Some(line) = suggest(root, &words)
-    {
+    let tip = if error.kind() == ErrorKind::InvalidSubcommand {
+        suggest(root, &words).map(to_tip)
+    } else if error.use_stderr() {
+        advise(&error, &words).or_else(|| rewrite(root, &words).map(to_tip))
+    } else {
+        None
+    };
+
+    if let Some(tip) = tip {
         error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(vec![format!("try `barque {line}`").into()]),
-        );
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
+}
+
+fn advise(error: &Error, words: &[&str]) -> Option<String> {
+    let line = words.join(" ");
+    let invalid = error.get(ContextKind::InvalidArg)?.to_string();
+
+    let found =
+        ADVICE.iter().find(|(start, argument, _)| line.starts_with(start) && invalid.contains(argument));
+    found.map(|(_, _, advice)| (*advice).to_owned())
+}
+
+/// Rewrites Docker's `IMAGE COMMAND` as `--image IMAGE -- COMMAND`, at the first place where the result is valid.
+fn rewrite(root: &mut Command, words: &[&str]) -> Option<String> {
+    if !["run", "service"].contains(words.first()?) {
+        return None;
+    }
+
+    let is_value = |word: &&str| !word.starts_with('-');
+    let places = (1..words.len()).take_while(|at| words[*at] != "--").filter(|at| is_value(&words[*at]));
+    let as_image = places.clone().map(|at| {
+        let separator: &[&str] = if words.get(at + 1).is_some_and(is_value) { &["--"] } else { &[] };
+        [&words[..at], &["--image", words[at]], separator, &words[at + 1..]].concat()
+    });
+    let as_command = places.map(|at| [&words[..at], &["--"], &words[at..]].concat());
+
+    // After `--`, any mistake would pass as a part of the command.
+    let is_valid = |line: &Vec<&str>| {
+        line.iter().take_while(|word| **word != "--").any(|word| *word == "--image")
+            && root.try_get_matches_from_mut(["barque"].iter().chain(line)).is_ok()
+    };
+    let line = as_image.chain(as_command).find(is_valid)?;
+    Some(Vec::from_iter(line.into_iter().map(quote)).join(" "))
+}
+
+/// Quotes a word for a POSIX shell, if necessary.
+fn quote(word: &str) -> String {
+    let is_plain =
+        !word.is_empty() && word.chars().all(|it| it.is_alphanumeric() || "-_=:/.,@+%".contains(it));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 fn suggest(root: &Command, words: &[&str]) -> Option<String> {
@@ -66,8 +145,7 @@ fn suggest(root: &Command, words: &[&str]) -> Option<String> {
 
     let verb =
         SYNONYMS.iter().find(|synonyms| synonyms.contains(&second)).map_or(second, |synonyms| synonyms[0]);
-    let listing = || (verb == "show" && noun.find_subcommand("ls").is_some()).then(|| format!("{noun} ls"));
-    equivalent(&format!("{noun} {verb}")).or_else(listing)
+    equivalent(&format!("{noun} {verb}"))
 }
 
 #[cfg(test)]
@@ -80,9 +158,30 @@ mod tests {
         let mut root = help::command();
         let mut parse = |line: &str| root.try_get_matches_from_mut(format!("barque {line}").split(' '));
 
-        for (unknown, equivalent) in EQUIVALENTS {
+        for (unknown, equivalent) in EQUIVALENTS.iter().copied() {
             assert_eq!(parse(unknown).unwrap_err().kind(), ErrorKind::InvalidSubcommand, "{unknown}");
             assert!(parse(equivalent).is_ok(), "{equivalent}");
+        }
+    }
+
+    #[test]
+    fn image_and_command_are_rewritten() {
+        for (line, expected) in [
+            ("run alpine echo hi", Some("run --image alpine -- echo hi")),
+            (
+                "run --rm -it -e A=b alpine sh -c a;b",
+                Some("run --rm -it -e A=b --image alpine -- sh -c 'a;b'"),
+            ),
+            ("run --image alpine echo hi", Some("run --image alpine -- echo hi")),
+            ("service create web nginx", Some("service create web --image nginx")),
+            ("service create web nginx --count 2", Some("service create web --image nginx --count 2")),
+            ("service update web nginx:2", Some("service update web --image nginx:2")),
+            ("service create web", None),
+            ("service show web db", None),
+            ("run --count many web", None),
+        ] {
+            let words = Vec::from_iter(line.split(' '));
+            assert_eq!(rewrite(&mut help::command(), &words).as_deref(), expected, "{line}");
         }
     }
 }

@@ -8,6 +8,19 @@ use std::io::{IsTerminal, stderr, stdin};
 pub(super) const SYNONYMS: [&[&str]; 4] =
     [&["ls", "list"], &["show", "inspect", "describe"], &["create", "add"], &["rm", "delete", "remove"]];
 
+/// The commands that also serve as a common verb of their noun, as (noun, command, verb).
+const STAND_INS: [(&str, &str, &str); 8] = [
+    ("taskdef", "register", "create"),
+    ("secret", "put", "create"),
+    ("policy", "put", "create"),
+    ("context", "set", "create"),
+    ("instance", "deregister", "rm"),
+    // These listings describe one object: a resource's tags, the network and the installation's settings.
+    ("tag", "ls", "show"),
+    ("network", "ls", "show"),
+    ("config", "ls", "show"),
+];
+
 /// The commands that delete something. `compose down` does so only with `--volumes`.
 const DESTRUCTIVE: [&str; 5] = ["rm", "rm-backup", "deregister", "discard", "down"];
 /// The options that do not say what is deleted.
@@ -17,16 +30,18 @@ const YES: &str = "yes";
 
 /// Adds the aliases and `--yes` to the subcommands of `parent`, recursively.
 pub(super) fn unify(parent: Command) -> Command {
+    let noun = parent.get_name().to_owned();
+
     parent.mut_subcommands(|mut command| {
         let name = command.get_name().to_owned();
 
-        // `taskdef` keeps the name of ECS's operation.
-        let verb = if name == "register" { "create" } else { &name };
-        for synonyms in SYNONYMS.iter().filter(|synonyms| synonyms.contains(&verb)) {
+        let stand_in = STAND_INS.iter().find(|it| it.0 == noun && it.1 == name);
+        let verbs = [name.as_str(), stand_in.map_or("", |it| it.2)];
+        for synonyms in SYNONYMS.iter().filter(|synonyms| verbs.iter().any(|verb| synonyms.contains(verb))) {
             command = command.visible_aliases(synonyms.iter().copied().filter(|alias| *alias != name));
         }
 
-        if DESTRUCTIVE.contains(&verb) {
+        if DESTRUCTIVE.contains(&name.as_str()) {
             let yes = Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue);
             command = command.arg(yes.help("Do not ask for confirmation on a terminal"));
         }
@@ -110,6 +125,47 @@ mod tests {
     #[test]
     fn every_noun_spells_its_verbs_alike() {
         check_verbs(&help::command());
+    }
+
+    /// The verbs that a noun with `ls` lacks, each with the reason.
+    const MISSING: [(&str, &str, &str); 9] = [
+        ("alarm certificate group schedule", "create rm", "the AWS API manages them"),
+        ("config setting", "create rm", "the keys are fixed; `set` changes a value"),
+        ("network", "create rm", "there is exactly one"),
+        ("tag", "create", "`set` adds and changes tags"),
+        ("task", "create", "`barque run` starts tasks"),
+        ("lb", "create", "`service create --publish` creates load balancers"),
+        ("image", "create", "images are pushed, pulled or loaded"),
+        ("instance", "create", "an agent registers its host"),
+        ("backup", "rm", "the retention policy deletes backups"),
+    ];
+
+    /// The nouns whose `create` cannot take the output of `show -o json`, each with the reason.
+    const NOT_PASSED_BACK: [(&str, &str); 3] = [
+        ("key", "the masters generate keys"),
+        ("backup", "a backup has no settings"),
+        ("master", "a master's name and addresses are never reused"),
+    ];
+
+    #[test]
+    fn every_noun_has_the_common_verbs() {
+        let root = help::command();
+
+        for noun in root.get_subcommands().filter(|noun| noun.find_subcommand("ls").is_some()) {
+            let has = |list: &str, word: &str| list.split(' ').any(|it| it == word);
+            for verb in ["show", "create", "rm"] {
+                let is_excused =
+                    MISSING.iter().any(|(nouns, verbs, _)| has(nouns, noun.get_name()) && has(verbs, verb));
+                assert_eq!(noun.find_subcommand(verb).is_none(), is_excused, "{noun} {verb}");
+            }
+
+            let is_excused = NOT_PASSED_BACK.iter().any(|(name, _)| *name == noun.get_name());
+            for verb in ["create", "update"].into_iter().filter_map(|verb| noun.find_subcommand(verb)) {
+                let takes_file = verb.get_arguments().any(|argument| argument.get_id() == "file");
+                assert_eq!(takes_file, !is_excused, "{noun} {verb} --file");
+            }
+        }
+        assert!(root.find_subcommand("master").unwrap().find_subcommand("ls").is_some());
     }
 
     #[test]

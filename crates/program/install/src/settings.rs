@@ -16,6 +16,9 @@ use toml::{Table, Value};
 const SECRET_KEYS: [&str; 6] =
     ["client_secret", "key_hex", "otlp_headers_hex", "password", "secret", "secret_access_key"];
 
+/// What `barque config ls` prints in place of a secret.
+const HIDDEN: &str = "(hidden)";
+
 /// Subcommands of `barque config`.
 #[derive(Debug, Subcommand)]
 pub enum Config {
@@ -26,7 +29,7 @@ pub enum Config {
         /// Keys of server.toml with their values, such as logs.budget_mib=8192
         #[arg(value_name = "KEY=VALUE", required_unless_present = "from")]
         assignments: Vec<String>,
-        /// TOML file with further settings, such as secrets
+        /// TOML file with further settings, such as secrets, or the output of `barque config show`
         #[arg(long, value_name = "FILE")]
         from: Option<PathBuf>,
         #[command(flatten)]
@@ -61,7 +64,14 @@ pub fn run(command: Config) -> Result<(), Error> {
             print(settings.to_string().trim_end())
         }
         Config::Set { assignments, from, change } => {
-            let mut set = from.map_or(Ok(Table::new()), |file| barque_daemon::config::read(&file))?;
+            let mut set = Table::new();
+            if let Some(file) = from {
+                // `--force` must work even if the settings cannot be read. The update reports other failures.
+                let current = runtime.block_on(of_master(&change.of.read()?)).unwrap_or_default();
+                set = barque_daemon::config::read(&file)?;
+                remove_unchanged(&mut set, &current);
+            }
+
             for assignment in &assignments {
                 let (key, value) =
                     assignment.split_once('=').ok_or("a setting must have the form KEY=VALUE")?;
@@ -116,12 +126,24 @@ fn parse(key: &str, value: &str) -> Result<Table, Error> {
     table.map_err(|_| format!("'{key}' is not a key such as logs.budget_mib").into())
 }
 
+/// Removes hidden secrets, which keep their values, and unchanged values, some of which the masters refuse to set.
+fn remove_unchanged(settings: &mut Table, current: &Table) {
+    settings.retain(|key, value| {
+        let old = current.get(key);
+        if let Value::Table(table) = value {
+            remove_unchanged(table, old.and_then(Value::as_table).unwrap_or(&Table::new()));
+            return !table.is_empty() || old.is_none();
+        }
+        value.as_str() != Some(HIDDEN) && old != Some(value)
+    });
+}
+
 fn redact(settings: &mut Table) {
     for (key, value) in settings {
         if let Value::Table(table) = value {
             redact(table);
         } else if SECRET_KEYS.contains(&key.as_str()) {
-            *value = "(hidden)".into();
+            *value = HIDDEN.into();
         }
     }
 }

@@ -4,7 +4,9 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, age, table};
 use barque_proto::control::v1::backup_service_client::BackupServiceClient;
-use barque_proto::control::v1::{Backup as Stored, CreateBackupRequest, ListBackupsRequest};
+use barque_proto::control::v1::{
+    Backup as Stored, CreateBackupRequest, ListBackupsRequest, ListBackupsResponse,
+};
 use clap::Subcommand;
 
 /// Manage backups. Use `barque restore` to start a cluster from one.
@@ -24,6 +26,15 @@ pub enum Backup {
         #[command(flatten)]
         output: Output,
     },
+    /// Show a backup
+    Show {
+        /// Backup name
+        name: String,
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        output: Output,
+    },
 }
 
 impl Backup {
@@ -38,15 +49,29 @@ impl Backup {
                 })
             }
             Self::Ls { target, output } => {
-                let mut client = BackupServiceClient::new(target.connect().await?);
-                let found = client.list_backups(ListBackupsRequest {}).await?.into_inner();
-                output.print(&found, |found| match found.backups.as_slice() {
+                output.print(&list(&target).await?, |found| match found.backups.as_slice() {
                     [] => format!("there are no backups in {}", found.location),
-                    backups => table(&["name", "age", "entries", "size"], backups.iter().map(row)),
+                    backups => render_table(backups),
                 })
+            }
+            Self::Show { name, target, output } => {
+                let found =
+                    crate::lookup::find("backup", &name, list(&target).await?.backups, |it| it.name.clone())?;
+                output.print(&found, |found| render_table(std::slice::from_ref(found)))
             }
         }
     }
+}
+
+async fn list(target: &Target) -> Result<ListBackupsResponse, Error> {
+    Ok(BackupServiceClient::new(target.connect().await?)
+        .list_backups(ListBackupsRequest {})
+        .await?
+        .into_inner())
+}
+
+fn render_table(backups: &[Stored]) -> String {
+    table(&["name", "age", "entries", "size"], backups.iter().map(row))
 }
 
 fn row(backup: &Stored) -> Vec<String> {

@@ -1,18 +1,22 @@
 //! `barque capacity`.
 
+mod create;
+
 use crate::connection::Target;
+use crate::document::{self, Edit};
 use crate::error::Error;
+use crate::lookup;
 use crate::output::{Output, table};
+use barque_client::Channel;
 use barque_proto::control::v1::capacity_provider_service_client::CapacityProviderServiceClient;
 use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
 use barque_proto::control::v1::{
-    CapacityProviderView, CreateCapacityProviderRequest, DeleteCapacityProviderRequest, GetClusterRequest,
-    ListCapacityProvidersRequest, UpdateClusterRequest,
+    CapacityProviderView, DeleteCapacityProviderRequest, GetClusterRequest, ListCapacityProvidersRequest,
+    UpdateCapacityProviderRequest, UpdateClusterRequest,
 };
-use barque_proto::types::v1::{
-    CapacityProviderSettings, CapacityProviderStrategyItem, ClusterCapacity, ManagedScaling,
-};
+use barque_proto::types::v1::ClusterCapacity;
 use clap::{Args, Subcommand};
+use std::path::Path;
 
 /// Manage capacity providers.
 #[derive(Debug, Subcommand)]
@@ -22,25 +26,21 @@ pub enum Capacity {
         #[command(flatten)]
         to: CommonArgs,
     },
-    /// Create a capacity provider for an instance group and associate it with a cluster
-    Create {
+    /// Show a capacity provider
+    Show {
         /// Capacity provider name
         name: String,
-        /// Instance group, as named in the agents' configuration
-        #[arg(long)]
-        group: String,
-        /// Cluster to associate the provider with
-        #[arg(long, default_value = "default")]
-        cluster: String,
-        /// Enable managed scaling with this target utilization
-        #[arg(long, value_name = "PERCENT")]
-        target: Option<u32>,
-        /// Seconds that a new instance may take to start, and that an idle one is kept
-        #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-        warmup: u32,
-        /// Add the provider to the cluster's default strategy with this weight
-        #[arg(long, value_name = "WEIGHT")]
-        default_weight: Option<u32>,
+        #[command(flatten)]
+        to: CommonArgs,
+    },
+    /// Create a capacity provider for an instance group and associate it with a cluster
+    Create(create::Create),
+    /// Change a capacity provider's settings and tags
+    Update {
+        /// Capacity provider name
+        name: String,
+        #[command(flatten)]
+        edit: Edit,
         #[command(flatten)]
         to: CommonArgs,
     },
@@ -66,36 +66,12 @@ impl Capacity {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { to } => list(to).await,
-            Self::Create { name, group, cluster, target, warmup, default_weight, to } => {
-                let scaling = ManagedScaling {
-                    enabled: target.is_some(),
-                    target_capacity_percent: target.unwrap_or(100),
-                    instance_warmup_s: Some(warmup),
-                    ..ManagedScaling::default()
-                };
-                let settings = CapacityProviderSettings {
-                    managed_scaling: Some(scaling),
-                    managed_termination_protection: target.is_some(),
-                    managed_draining: None,
-                };
+            Self::Show { name, to } => show(&to.target.connect().await?, &name, to.output).await,
+            Self::Create(create) => create.run().await,
+            Self::Update { name, edit, to } => {
                 let channel = to.target.connect().await?;
-                let request = CreateCapacityProviderRequest {
-                    name: name.clone(),
-                    group,
-                    settings: Some(settings),
-                    tags: Vec::new(),
-                    ..Default::default()
-                };
-                let mut providers = CapacityProviderServiceClient::new(channel.clone());
-                let created = providers.create_capacity_provider(request).await?.into_inner();
-                change(&mut ClusterServiceClient::new(channel), &cluster, |capacity| {
-                    capacity.providers.push(name.clone());
-                    capacity.default_strategy.extend(default_weight.map(|weight| {
-                        CapacityProviderStrategyItem { capacity_provider: name, base: 0, weight }
-                    }));
-                })
-                .await?;
-                to.output.print(&created, |created| render_table(created.capacity_provider.as_slice()))
+                update(&channel, &name, &edit.file).await?;
+                show(&channel, &name, to.output).await
             }
             Self::Rm { name, to } => {
                 let channel = to.target.connect().await?;
@@ -125,9 +101,34 @@ async fn list(to: CommonArgs) -> Result<(), Error> {
     to.output.print(&all, |all| render_table(&all.capacity_providers))
 }
 
+async fn find(channel: &Channel, name: &str) -> Result<CapacityProviderView, Error> {
+    let all = channel.list(ListCapacityProvidersRequest::default()).await?.capacity_providers;
+    lookup::find("capacity", name, all, |view| view.capacity_provider.clone().unwrap_or_default().name)
+}
+
+async fn show(channel: &Channel, name: &str, output: Output) -> Result<(), Error> {
+    output.print(&find(channel, name).await?, |found| render_table(std::slice::from_ref(found)))
+}
+
+async fn update(channel: &Channel, name: &str, file: &Path) -> Result<(), Error> {
+    let view = find(channel, name).await?;
+    let current = view.capacity_provider.unwrap_or_default();
+    let wanted = document::read_edit(file, "/capacity_provider", &current, &["settings", "tags"])?;
+
+    if wanted.settings != current.settings {
+        let request = UpdateCapacityProviderRequest {
+            name: current.name,
+            settings: wanted.settings,
+            expected_version: Some(current.version),
+        };
+        CapacityProviderServiceClient::new(channel.clone()).update_capacity_provider(request).await?;
+    }
+    super::tag::replace(channel, view.arn, &wanted.tags, &current.tags).await
+}
+
 /// Updates a cluster's capacity providers with a read-modify-write.
 async fn change(
-    client: &mut ClusterServiceClient<barque_client::Channel>,
+    client: &mut ClusterServiceClient<Channel>,
     cluster: &str,
     change: impl FnOnce(&mut ClusterCapacity),
 ) -> Result<(), Error> {

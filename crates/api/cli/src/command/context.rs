@@ -4,7 +4,9 @@ mod bundle;
 
 use crate::connection::Target;
 use crate::context::{Context, ContextError, Contexts, SYSTEM_FILE, parse, user_file};
+use crate::document;
 use crate::error::Error;
+use crate::invoke::text;
 use crate::output::{Output, print, table};
 use barque_proto::control::v1::GetStatusRequest;
 use barque_proto::control::v1::master_service_client::MasterServiceClient;
@@ -17,6 +19,13 @@ use std::path::{Path, PathBuf};
 pub enum ContextCommand {
     /// List contexts
     Ls {
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Show a context, without its credentials
+    Show {
+        /// Context name [default: the current one]
+        name: Option<String>,
         #[command(flatten)]
         output: Output,
     },
@@ -36,6 +45,9 @@ pub enum ContextCommand {
         /// Operator certificate file
         #[arg(long, value_name = "FILE")]
         identity: Option<PathBuf>,
+        /// Take the settings from the output of `barque context show -o json`; - is standard input
+        #[arg(long, conflicts_with = "endpoint")]
+        file: Option<PathBuf>,
     },
     /// Print a context with its private key and access key, for `barque context import` on another host
     Export {
@@ -64,6 +76,7 @@ impl ContextCommand {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { output } => list(&Contexts::visible()?, output),
+            Self::Show { name, output } => show(Contexts::visible()?, name, output),
             Self::Use { name } => {
                 // A context of the system file can be selected too.
                 Contexts::visible()?.select(Some(&name))?;
@@ -72,7 +85,12 @@ impl ContextCommand {
                     Ok(format!("the current context is {name}"))
                 })
             }
-            Self::Set { name, endpoint, identity } => set(name, endpoint, identity.as_deref()),
+            Self::Set { name, endpoint, identity, file: None } => set(name, endpoint, identity.as_deref()),
+            Self::Set { name, identity, file: Some(file), .. } => {
+                let shown = document::read_json(&file, "/endpoints/0")?;
+                let endpoints = shown["endpoints"].as_array().into_iter().flatten().map(text).collect();
+                set(name, endpoints, identity.as_deref().or(shown["identity"].as_str().map(Path::new)))
+            }
             Self::Export { target } => {
                 let mut context = target.resolve()?;
                 if let Err(error) = add_masters(&target, &mut context).await {
@@ -167,6 +185,21 @@ async fn add_masters(target: &Target, context: &mut Context) -> Result<(), Error
     let status = client.get_status(GetStatusRequest { stale: true }).await?.into_inner();
     crate::discovery::add_endpoints(context, status.masters.iter().map(|master| master.grpc.as_str()));
     Ok(())
+}
+
+fn show(mut all: Contexts, name: Option<String>, output: Output) -> Result<(), Error> {
+    let no_name = || Error::Input("there is no current context; `barque context ls` lists them".into());
+    let name = name.or_else(|| all.current.clone()).ok_or_else(no_name)?;
+    let context = all.select(Some(&name))?.cloned().unwrap_or_default();
+
+    if output.is_json() {
+        let is_current = all.current.as_ref() == Some(&name);
+        let identity = context.identity.as_deref().map(Path::to_string_lossy);
+        let shown = serde_json::json!({"name": name, "current": is_current, "endpoints": context.endpoints, "identity": identity});
+        return print(&format!("{shown:#}"));
+    }
+    all.contexts.retain(|other, _| *other == name);
+    list(&all, output)
 }
 
 fn list(all: &Contexts, output: Output) -> Result<(), Error> {

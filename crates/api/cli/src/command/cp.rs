@@ -20,7 +20,8 @@ use location::{ContainerPath, Location};
 /// Options of `barque cp`.
 #[derive(Debug, Args)]
 pub struct Cp {
-    /// Source: a local path, TASK:/PATH, TASK/CONTAINER:/PATH, or - for a tar archive on standard input
+    /// Source: a local path, TASK:/PATH, TASK/CONTAINER:/PATH, or - for a tar archive on standard input. TASK may be
+    /// a service, for its oldest task
     from: Location,
     /// Destination: a local path, TASK:/PATH, TASK/CONTAINER:/PATH, or - for a tar archive on standard output
     to: Location,
@@ -43,7 +44,7 @@ impl Cp {
         let Self { from, to, follow_link, archive, cluster, target } = self;
         let owners = if archive { Ownership::Kept } else { Ownership::Dropped };
         // Validate the arguments before connecting.
-        let (container_path, direction) = match (from, to) {
+        let (mut container_path, direction) = match (from, to) {
             (Location::Container(from), to @ (Location::Local(_) | Location::Stream)) => {
                 (from, Direction::Out(to))
             }
@@ -59,7 +60,11 @@ impl Cp {
                 return Err(Error::Input("neither path is in a container; specify one as TASK:/PATH".into()));
             }
         };
-        let client = TaskServiceClient::new(target.connect().await?);
+
+        let channel = target.connect().await?;
+        container_path.name.task = super::task::resolve(&channel, &cluster, container_path.name.task).await?;
+
+        let client = TaskServiceClient::new(channel);
         let mut remote = Remote { client, cluster, container_path, progress: progress() };
         match direction {
             Direction::Out(Location::Local(to)) => remote.download(&to, follow_link, owners).await,

@@ -26,6 +26,13 @@ use std::process::ExitCode;
 pub enum Image {
     /// List the images in the installation's registry and on the instances
     Ls(inventory::List),
+    /// Show the size of an image and the places that have it
+    Show {
+        /// Image name, such as web:1.0
+        image: String,
+        #[command(flatten)]
+        list: inventory::List,
+    },
     /// Delete images from the installation's registry and from the instances
     Rm(inventory::Remove),
     /// Push an image to the installation's registry, creating its repository if necessary, and print its name
@@ -63,7 +70,8 @@ impl Image {
     /// Runs the command. The exit code is 0 if it succeeded on all instances.
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
         match self {
-            Self::Ls(list) => list.run().await.map(|()| ExitCode::SUCCESS),
+            Self::Ls(list) => list.run(None).await.map(|()| ExitCode::SUCCESS),
+            Self::Show { image, list } => list.run(Some(&image)).await.map(|()| ExitCode::SUCCESS),
             Self::Rm(remove) => remove.run().await.map(|()| ExitCode::SUCCESS),
             Self::Push(push) => push.run().await.map(|()| ExitCode::SUCCESS),
             Self::Certificate(certificate) => certificate.run().await.map(|()| ExitCode::SUCCESS),

@@ -26,6 +26,13 @@ pub enum Key {
         #[command(flatten)]
         scope: CommonArgs,
     },
+    /// Show an access key, without its secret
+    Show {
+        /// Access key ID
+        id: String,
+        #[command(flatten)]
+        scope: CommonArgs,
+    },
     /// Activate an access key
     Activate {
         /// Access key ID
@@ -73,6 +80,14 @@ impl Key {
                 let mut listed = super::user::all(&target).await?;
                 listed.users.retain(|candidate| user.as_ref().is_none_or(|user| candidate.name == *user));
                 output.print(&listed, |listed| render_table(&listed.users))
+            }
+            Self::Show { id, scope: CommonArgs { target, output } } => {
+                let users = super::user::all(&target).await?.users;
+                let keys = users.iter().flat_map(|user| user.access_keys.iter().map(move |key| (user, key)));
+                let (user, key) = crate::lookup::find("key", &id, keys, |(_, key)| key.id.clone())?;
+                output.print(key, |key| {
+                    render_table([&UserView { access_keys: vec![key.clone()], ..user.clone() }])
+                })
             }
             Self::Activate { id, scope } => set(id, true, scope).await,
             Self::Deactivate { id, scope } => set(id, false, scope).await,

@@ -131,8 +131,11 @@ impl Logs {
         let logs = match &self.service {
             Some(service) => self.service_logs(&channel, service).await?,
             None => match self.task_logs(&mut client).await {
-                Err(error) if is_unknown_task(&error) => {
-                    return self.print_stored(&channel, false).await.map_err(|_| error);
+                Err(error) if super::task::is_unknown(&error) => {
+                    if self.print_stored(&channel, false).await.is_ok() {
+                        return Ok(());
+                    }
+                    return Err(self.explain(&channel, error).await);
                 }
                 logs => logs?,
             },
@@ -155,6 +158,12 @@ impl Logs {
             }
         }
         merge::run(heads, printer, false).await
+    }
+
+    /// Explains that a task is unknown. Only a single argument can be a service.
+    async fn explain(&self, channel: &Channel, error: Error) -> Error {
+        let [ContainerName { task, .. }] = self.tasks.as_slice() else { return error };
+        super::task::explain_unknown(channel, &self.cluster, task, error).await
     }
 
     /// Opens a log on its agent or, if that fails and the masters have lines of it, on the masters.
@@ -219,8 +228,12 @@ impl Logs {
                     let known = known.task.and_then(|view| view.task).unwrap_or_default();
                     sources::of_task(channel, &known, container).await?
                 }
-                Err(error) if is_unknown_task(&error) => {
-                    sources::search(&invoker, self.group.as_deref(), (task, container)).await?
+                Err(error) if super::task::is_unknown(&error) => {
+                    let found = sources::search(&invoker, self.group.as_deref(), (task, container)).await?;
+                    if found.is_empty() && self.group.is_none() {
+                        return Err(self.explain(channel, error).await);
+                    }
+                    found
                 }
                 Err(error) => return Err(error),
             };
@@ -284,15 +297,6 @@ impl Logs {
             state: task,
         }
     }
-}
-
-/// Returns whether the masters do not know a task. They forget one an hour after it has stopped.
-fn is_unknown_task(error: &Error) -> bool {
-    // A prefix that matches no task is reported as a malformed ID.
-    let is_unknown = |message: &str| {
-        message == "The referenced task was not found." || message.starts_with("task longArn, shortId or id")
-    };
-    matches!(error, Error::Rpc { status } if is_unknown(status.message()))
 }
 
 /// Parses a timestamp or a duration ago into milliseconds since the Unix epoch.

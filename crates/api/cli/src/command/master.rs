@@ -1,17 +1,34 @@
 //! `barque master`.
 
+use super::scope::CommonArgs;
+use super::status;
 use crate::connection::Target;
+use crate::document::to_value;
 use crate::error::Error;
+use crate::invoke::print_document;
 use barque_proto::control::v1::master_service_client::MasterServiceClient;
 use barque_proto::control::v1::{
     AddLearnerRequest, GetStatusRequest, Master as Member, PromoteLearnerRequest, RemoveMasterRequest,
     ReplaceMasterRequest, TransferLeadershipRequest,
 };
 use clap::{Args, Subcommand};
+use serde_json::json;
 
-/// Manage Raft members. Use `barque status` to list them.
+/// Manage Raft members.
 #[derive(Debug, Subcommand)]
 pub enum Master {
+    /// List the masters
+    Ls {
+        #[command(flatten)]
+        scope: CommonArgs,
+    },
+    /// Show a master
+    Show {
+        /// Master name
+        name: String,
+        #[command(flatten)]
+        scope: CommonArgs,
+    },
     /// Add a running master as a learner
     Add {
         #[command(flatten)]
@@ -134,6 +151,17 @@ impl Successor {
 impl Master {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
+            Self::Ls { scope } => {
+                let found = status::read(&scope.target, false).await?;
+                let masters = json!({"masters": to_value(&found)?["masters"]});
+                print_document(scope.output, &masters, |_| status::render_masters(&found))?;
+            }
+            Self::Show { name, scope } => {
+                let mut found = status::read(&scope.target, false).await?;
+                let master = crate::lookup::find("master", &name, found.masters, |it| it.name.clone())?;
+                found.masters = vec![master.clone()];
+                scope.output.print(&master, |_| status::render_masters(&found))?;
+            }
             Self::Add { new, target } => {
                 let master = Some(new.member());
                 MasterServiceClient::new(target.connect().await?)

@@ -1,20 +1,32 @@
 //! `barque network`, and the network options shared with other commands.
 
 use crate::connection::Target;
+use crate::document::{self, Edit, to_value};
 use crate::error::Error;
 use crate::output::{Output, table};
+use barque_client::Channel;
 use barque_proto::control::v1::network_service_client::NetworkServiceClient;
 use barque_proto::control::v1::{
     GetNetworkRequest, NetworkView, SetNetworkEncryptionRequest, SetNetworkRangeRequest, SubnetView,
 };
 use barque_proto::types::v1::NetworkConfiguration;
 use clap::{Args, Subcommand};
+use std::path::Path;
 
 /// Manage the network of tasks in network mode awsvpc.
 #[derive(Debug, Subcommand)]
 pub enum Network {
     /// List the subnets of all VPCs
     Ls {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Change the address range of the default VPC and the encryption
+    Update {
+        #[command(flatten)]
+        edit: Edit,
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
@@ -52,6 +64,12 @@ impl Network {
                 let found = client.get_network(GetNetworkRequest::default()).await?.into_inner();
                 output.print(&found, |found| render_table(found.network.as_ref()))
             }
+            Self::Update { edit, target, output } => {
+                let mut client = NetworkServiceClient::new(target.connect().await?);
+                update(&mut client, &edit.file).await?;
+                let found = client.get_network(GetNetworkRequest::default()).await?.into_inner();
+                output.print(&found, |found| render_table(found.network.as_ref()))
+            }
             Self::Encrypt { off, force, target, output } => {
                 let mut client = NetworkServiceClient::new(target.connect().await?);
                 let request = SetNetworkEncryptionRequest { enabled: !off, force, ..Default::default() };
@@ -73,6 +91,26 @@ impl Network {
             }
         }
     }
+}
+
+async fn update(client: &mut NetworkServiceClient<Channel>, file: &Path) -> Result<(), Error> {
+    let current = client.get_network(GetNetworkRequest::default()).await?.into_inner().network;
+    // The subnets follow the instances and tasks, so they change without a new version.
+    let settings = |view: NetworkView| NetworkView { subnets: Vec::new(), vpcs: Vec::new(), ..view };
+    let current = settings(current.unwrap_or_default());
+    let wanted = settings(document::read(file, "/network")?);
+    document::check_edit(file, &to_value(&wanted)?, &to_value(&current)?, &["range", "encrypted"])?;
+
+    if wanted.range != current.range {
+        client
+            .set_network_range(SetNetworkRangeRequest { range: wanted.range, ..Default::default() })
+            .await?;
+    }
+    if wanted.encrypted != current.encrypted {
+        let request = SetNetworkEncryptionRequest { enabled: wanted.encrypted, ..Default::default() };
+        client.set_network_encryption(request).await?;
+    }
+    Ok(())
 }
 
 fn render_table(network: Option<&NetworkView>) -> String {

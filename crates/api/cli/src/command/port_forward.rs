@@ -36,8 +36,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Options of `barque port-forward`.
 #[derive(Debug, Args)]
 pub struct PortForward {
-    /// TASK or TASK/CONTAINER, where TASK is an ID, a unique ID prefix or an ARN; defaults to the first
-    /// essential container
+    /// TASK or TASK/CONTAINER, where TASK is an ID, a unique ID prefix, an ARN, or a service for its oldest task;
+    /// defaults to the first essential container
     container: ContainerName,
     /// [LOCAL:]REMOTE: a local port, bound to localhost, and a container port, whether published or not.
     /// `:80` picks a free local port
@@ -79,7 +79,11 @@ struct Container {
 
 impl PortForward {
     /// Runs until an error occurs or the task stops, which is also reported as an error.
-    pub(super) async fn run(self) -> Result<(), Error> {
+    pub(super) async fn run(mut self) -> Result<(), Error> {
+        let channel = self.target.connect().await?;
+        self.container.task = super::task::resolve(&channel, &self.cluster, self.container.task).await?;
+        drop(channel);
+
         let container =
             Arc::new(Container { target: self.target, cluster: self.cluster, name: self.container });
         if let Some(message) = stop_message(&container.task().await?) {

@@ -1,8 +1,10 @@
 //! `barque role`.
 
+mod file;
 mod grant;
 
 use super::scope::CommonArgs;
+use crate::document::Edit;
 use crate::error::Error;
 use crate::invoke::{Invoker, error_code, print_document, text, timestamp_ms};
 use crate::output::{age, key_values, table, time};
@@ -27,8 +29,20 @@ pub enum Role {
         /// Trust policy file, or - for standard input, instead of --for
         #[arg(long, value_name = "FILE", conflicts_with = "purpose")]
         trust: Option<PathBuf>,
+        /// Take the settings from the output of `barque role show -o json`; - is standard input
+        #[arg(long, conflicts_with = "trust")]
+        file: Option<PathBuf>,
         #[command(flatten)]
         grants: GrantArgs,
+        #[command(flatten)]
+        scope: CommonArgs,
+    },
+    /// Change a role's trust policy, policies, settings and tags
+    Update {
+        /// Role name
+        name: String,
+        #[command(flatten)]
+        edit: Edit,
         #[command(flatten)]
         scope: CommonArgs,
     },
@@ -107,6 +121,7 @@ impl Purpose {
 impl Role {
     pub(super) async fn run(self) -> Result<(), Error> {
         let (Self::Create { scope, .. }
+        | Self::Update { scope, .. }
         | Self::Grant { scope, .. }
         | Self::Revoke { scope, .. }
         | Self::Ls { scope }
@@ -115,14 +130,16 @@ impl Role {
         let client = Invoker::connect(&scope.target).await?;
         let output = scope.output;
         let name = match self {
-            Self::Create { name, purpose, trust, grants, .. } => {
-                let trust = trust.map_or_else(
-                    || Ok(purpose.trust_policy()),
-                    |file| crate::file::member(&file, "/Role/AssumeRolePolicyDocument"),
-                )?;
-                let grants: Vec<Grant> =
-                    purpose.grant().into_iter().chain(grants.resolve(&client).await?).collect();
-                let created = create(&client, &name, &trust, &grants, purpose == Purpose::Instance).await?;
+            Self::Create { name, purpose, trust, file, grants, .. } => {
+                let (mut input, mut all) = match (file, trust) {
+                    (Some(file), _) => file::read(&file)?,
+                    (None, Some(file)) => trusting(&crate::file::member(&file, file::TRUST_POLICY)?),
+                    (None, None) => trusting(&purpose.trust_policy()),
+                };
+                input["RoleName"] = name.into();
+                all.extend(purpose.grant().into_iter().chain(grants.resolve(&client).await?));
+
+                let created = create(&client, input, &all, purpose == Purpose::Instance).await?;
                 return print_document(output, &created, |created| text(&created["Role"]["Arn"]));
             }
             Self::Ls { .. } => {
@@ -148,12 +165,13 @@ impl Role {
                 grant::remove(&client, &name, &grants).await?;
                 name
             }
+            Self::Update { name, edit, .. } => {
+                file::update(&client, &name, &edit.file).await?;
+                name
+            }
             Self::Show { name, .. } => name,
         };
-        let mut role = client.call("iam:GetRole", json!({"RoleName": name})).await?;
-        role["Role"]["AssumeRolePolicyDocument"] = decode(&role["Role"]["AssumeRolePolicyDocument"]);
-        let grants = grant::list(&client, &name).await?;
-        role["Policies"] = grants.iter().map(Grant::to_json).collect();
+        let (role, grants) = file::describe(&client, &name).await?;
         print_document(output, &role, |role| render_details(&role["Role"], &grants))
     }
 }
@@ -182,16 +200,15 @@ pub(super) async fn default_execution_role(channel: &Channel) -> Result<String, 
     }
 }
 
+/// Returns the input of `CreateRole`, without a name, and the grants of a role that has only a trust policy.
+fn trusting(policy: &str) -> (Value, Vec<Grant>) {
+    (json!({"AssumeRolePolicyDocument": policy}), Vec::new())
+}
+
 /// Creates a role with its grants. If a step fails, the role is deleted, so that the command can be repeated.
-async fn create(
-    client: &Invoker,
-    name: &str,
-    trust: &str,
-    grants: &[Grant],
-    has_profile: bool,
-) -> Result<Value, Error> {
-    let created =
-        client.call("iam:CreateRole", json!({"RoleName": name, "AssumeRolePolicyDocument": trust})).await?;
+async fn create(client: &Invoker, input: Value, grants: &[Grant], has_profile: bool) -> Result<Value, Error> {
+    let name = &text(&input["RoleName"]);
+    let created = client.call("iam:CreateRole", input).await?;
     let complete = async {
         grant::add(client, name, grants).await?;
         if has_profile {

@@ -19,6 +19,15 @@ pub enum Schedule {
         #[command(flatten)]
         output: Output,
     },
+    /// Show a rule or a schedule
+    Show {
+        /// Name, as listed by `barque schedule ls`
+        name: String,
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        output: Output,
+    },
 }
 
 /// The bodies of resources by their keys, as `KIND/ID`.
@@ -26,7 +35,7 @@ type Resources = BTreeMap<String, Value>;
 
 impl Schedule {
     pub(super) async fn run(self) -> Result<(), Error> {
-        let Self::Ls { target, output } = self;
+        let (Self::Ls { target, output } | Self::Show { target, output, .. }) = &self;
         let channel = target.connect().await?;
         let mut resources = Resources::new();
         for kind in ["events:rule", "events:timer", "events:target-status"] {
@@ -38,8 +47,14 @@ impl Schedule {
         }
         let rules = below(&resources, "events:rule/").map(|(id, _)| summarize(&resources, "rule", id));
         let schedules = below(&resources, "events:timer/scheduler:schedule/");
-        let rows: Vec<_> =
+        let mut rows: Vec<_> =
             rules.chain(schedules.map(|(id, _)| summarize(&resources, "schedule", id))).collect();
+
+        if let Self::Show { name, .. } = &self {
+            // A rule and a schedule can have the same name.
+            crate::lookup::find("schedule", name, &rows, |row| crate::invoke::text(&row["name"]))?;
+            rows.retain(|row| row["name"] == *name);
+        }
         print(&if output.is_json() { format!("{:#}", json!({"schedules": rows})) } else { render(&rows) })
     }
 }

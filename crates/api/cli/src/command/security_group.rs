@@ -1,9 +1,13 @@
 //! `barque security-group`.
 
+mod file;
+
 use crate::argument::ArgumentError;
 use crate::connection::Target;
+use crate::document::Edit;
 use crate::error::Error;
 use crate::output::{Output, age, table};
+use barque_client::Channel;
 use barque_proto::control::v1::security_group_service_client::SecurityGroupServiceClient;
 use barque_proto::control::v1::{
     ChangeSecurityGroupRulesRequest, CreateSecurityGroupRequest, DeleteSecurityGroupRequest,
@@ -12,6 +16,7 @@ use barque_proto::control::v1::{
 use barque_proto::types::v1;
 use clap::{ArgGroup, Args, Subcommand};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::str::FromStr;
 
 /// Manage security groups.
@@ -31,6 +36,9 @@ pub enum SecurityGroup {
         /// Description of the group
         #[arg(long, default_value = "")]
         description: String,
+        /// Take the settings from the output of `barque security-group show -o json`; - is standard input
+        #[arg(long, conflicts_with = "description")]
+        file: Option<PathBuf>,
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
@@ -40,6 +48,17 @@ pub enum SecurityGroup {
     Show {
         /// Group name or ID
         group: String,
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Replace the rules of a security group; also applies to running tasks
+    Update {
+        /// Group name or ID
+        group: String,
+        #[command(flatten)]
+        edit: Edit,
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
@@ -143,20 +162,24 @@ impl SecurityGroup {
                 let listed = target.connect().await?.list(ListSecurityGroupsRequest::default()).await?;
                 output.print(&listed, |listed| render_table(&listed.groups))
             }
-            Self::Create { name, description, target, output } => {
+            Self::Create { name, file: Some(file), target, output, .. } => {
+                let channel = target.connect().await?;
+                file::create(&channel, &name, &file).await?;
+                show(&channel, &name, output).await
+            }
+            Self::Update { group, edit, target, output } => {
+                let channel = target.connect().await?;
+                let all = channel.list(ListSecurityGroupsRequest::default()).await?.groups;
+                file::update(&channel, find(&all, &group)?, &edit.file).await?;
+                show(&channel, &group, output).await
+            }
+            Self::Create { name, description, file: None, target, output } => {
                 let mut client = SecurityGroupServiceClient::new(target.connect().await?);
                 let request = CreateSecurityGroupRequest { name, description, ..Default::default() };
                 let created = client.create_security_group(request).await?.into_inner();
                 output.print(&created, |created| render_table(created.group.as_slice()))
             }
-            Self::Show { group, target, output } => {
-                let all = target.connect().await?.list(ListSecurityGroupsRequest::default()).await?.groups;
-                let found =
-                    all.iter().find(|candidate| qualified_name(candidate) == group || candidate.id == group);
-                let found =
-                    found.ok_or_else(|| Error::Input(format!("security group {group} does not exist")))?;
-                output.print(found, |found| rules(Some(found), &all))
-            }
+            Self::Show { group, target, output } => show(&target.connect().await?, &group, output).await,
             Self::Allow(rules) => rules.change(true).await,
             Self::Revoke(rules) => rules.change(false).await,
             Self::Delete { group, target } => {
@@ -168,6 +191,17 @@ impl SecurityGroup {
             }
         }
     }
+}
+
+fn find<'a>(all: &'a [v1::SecurityGroup], name: &str) -> Result<&'a v1::SecurityGroup, Error> {
+    crate::lookup::find("security-group", name, all, |it| {
+        if it.id == name { it.id.clone() } else { qualified_name(it) }
+    })
+}
+
+async fn show(channel: &Channel, name: &str, output: Output) -> Result<(), Error> {
+    let all = channel.list(ListSecurityGroupsRequest::default()).await?.groups;
+    output.print(find(&all, name)?, |found| rules(Some(found), &all))
 }
 
 /// Returns the name by which commands refer to a group: `VPC_ID/NAME` outside the default VPC.

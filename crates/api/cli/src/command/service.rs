@@ -1,6 +1,7 @@
 //! `barque service`.
 
 mod balance;
+mod copy;
 mod create;
 mod deployment;
 mod placement;

@@ -32,16 +32,23 @@ pub struct Status {
 
 impl Status {
     pub(super) async fn run(self) -> Result<ExitCode, Error> {
-        let mut client = MasterServiceClient::new(self.target.connect_any().await?);
-        let mut status = fetch(&mut client, true).await?;
-        if status.has_quorum && !self.stale {
-            status = match tokio::time::timeout(READ_TIMEOUT, fetch(&mut client, false)).await {
-                Ok(Ok(status)) => status,
-                Ok(Err(_)) | Err(_) => fetch(&mut client, true).await?,
-            };
-        }
+        let status = read(&self.target, self.stale).await?;
         self.output.print(&status, if self.loops { render_with_loops } else { render_status })?;
         Ok(if status.degraded { ExitCode::from(DEGRADED) } else { ExitCode::SUCCESS })
+    }
+}
+
+/// Returns the leader's status, or the local one of any master if `stale` is set or there is no quorum.
+pub(super) async fn read(target: &Target, stale: bool) -> Result<GetStatusResponse, Error> {
+    let mut client = MasterServiceClient::new(target.connect_any().await?);
+    let status = fetch(&mut client, true).await?;
+    if stale || !status.has_quorum {
+        return Ok(status);
+    }
+
+    match tokio::time::timeout(READ_TIMEOUT, fetch(&mut client, false)).await {
+        Ok(Ok(status)) => Ok(status),
+        Ok(Err(_)) | Err(_) => fetch(&mut client, true).await,
     }
 }
 
@@ -67,12 +74,16 @@ fn render_status(status: &GetStatusResponse) -> String {
         ),
         ("answered by", format!("{} ({})", status.answered_by, status.version)),
     ]);
-    text.push('\n');
+    format!("{text}\n{}", render_masters(status))
+}
+
+/// Renders the masters as a table.
+pub(super) fn render_masters(status: &GetStatusResponse) -> String {
+    let has_leader = !status.leader.is_empty() && status.has_quorum;
     let mut masters: Vec<_> = status.masters.iter().collect();
     masters.sort_by(|a, b| a.name.cmp(&b.name));
     let rows = masters.into_iter().map(|master| row(master, has_leader));
-    text.push_str(&table(&["master", "role", "state", "lag", "zone", "grpc", "aws", "raft"], rows));
-    text
+    table(&["master", "role", "state", "lag", "zone", "grpc", "aws", "raft"], rows)
 }
 
 fn render_with_loops(status: &GetStatusResponse) -> String {

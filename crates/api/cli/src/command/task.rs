@@ -1,15 +1,18 @@
 //! `barque task`.
 
+mod name;
+
+pub(super) use name::{explain_unknown, is_unknown, names_service, resolve};
+
 use crate::connection::{MESSAGE_BYTES_MAX, Target};
 use crate::error::Error;
 use crate::output::{Output, age, key_values, short, table, time, time_left};
 use crate::wait::{self, Progress};
 use barque_client::Channel;
-use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
-    GetServiceRequest, GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListTasksRequest,
-    ProtectTasksRequest, StopTaskRequest, TaskView,
+    GetTaskRequest, GetTaskResponse, ListStoppedTasksRequest, ListTasksRequest, ProtectTasksRequest,
+    StopTaskRequest, TaskView,
 };
 use clap::{Args, Subcommand};
 
@@ -63,6 +66,14 @@ pub enum Task {
         /// Maximum seconds to wait
         #[arg(long, default_value_t = 120, value_name = "SECONDS")]
         timeout: u64,
+    },
+    /// Discard a task; as in ECS, it remains among the stopped tasks for an hour
+    Rm {
+        #[command(flatten)]
+        one: TaskArgs,
+        /// Stop the task if it is running
+        #[arg(long, short = 'f')]
+        force: bool,
     },
 }
 
@@ -123,22 +134,8 @@ impl Task {
                     .output
                     .print(&found, |found| found.task.as_ref().map(render_details).unwrap_or_default())
             }
-            Self::Protect { one: TaskArgs { task, scope }, minutes } => {
-                let mut client = client(&scope.target).await?;
-                let found = get(&mut client, &scope.cluster, &task).await?;
-                let tasks = vec![id(found.task.as_ref())];
-                let request = ProtectTasksRequest {
-                    cluster: scope.cluster.clone(),
-                    tasks,
-                    minutes,
-                    ..Default::default()
-                };
-                let protected = client.protect_tasks(request).await?.into_inner();
-                if let Some(failure) = protected.failures.first() {
-                    return Err(Error::Input(failure.detail.clone()));
-                }
-                scope.output.print(&protected, |protected| render_table(&protected.tasks))
-            }
+            Self::Rm { one, force } => remove(one, force).await,
+            Self::Protect { one, minutes } => protect(one, minutes).await,
             Self::Stop { one: TaskArgs { task, scope }, reason, wait, timeout } => {
                 let mut client = client(&scope.target).await?;
                 let request =
@@ -152,6 +149,31 @@ impl Task {
             }
         }
     }
+}
+
+async fn protect(TaskArgs { task, scope }: TaskArgs, minutes: u32) -> Result<(), Error> {
+    let mut client = client(&scope.target).await?;
+    let found = get(&mut client, &scope.cluster, &task).await?;
+
+    let tasks = vec![id(found.task.as_ref())];
+    let request = ProtectTasksRequest { cluster: scope.cluster, tasks, minutes, ..Default::default() };
+    let protected = client.protect_tasks(request).await?.into_inner();
+    if let Some(failure) = protected.failures.first() {
+        return Err(Error::Input(failure.detail.clone()));
+    }
+    scope.output.print(&protected, |protected| render_table(&protected.tasks))
+}
+
+async fn remove(TaskArgs { task, scope }: TaskArgs, force: bool) -> Result<(), Error> {
+    let mut client = client(&scope.target).await?;
+    let found = get(&mut client, &scope.cluster, &task).await?.task.and_then(|view| view.task);
+    if !force && found.is_some_and(|task| task.desired_status != "STOPPED") {
+        return Err(Error::Input(format!("the task {task} is running; pass --force to stop it")));
+    }
+
+    let request = StopTaskRequest { cluster: scope.cluster, task, ..Default::default() };
+    let stopped = client.stop_task(request).await?.into_inner();
+    scope.output.print(&stopped, |stopped| render_table(stopped.task.as_slice()))
 }
 
 async fn client(target: &Target) -> Result<TaskServiceClient<Channel>, Error> {
@@ -183,32 +205,6 @@ pub(super) async fn list_deployment_tasks(
     let mut tasks = list_service_tasks(channel, cluster, service).await?;
     tasks.retain(|view| view.task.as_ref().is_some_and(|task| task.deployment == deployment));
     Ok(tasks)
-}
-
-/// Returns whether an argument that could be a task names a service. A name such as `db` is also a prefix of task IDs.
-pub(super) async fn names_service(channel: &Channel, cluster: &str, name: &str) -> bool {
-    let is_task = name.starts_with(crate::container::ARN)
-        || name.len() >= 8 && name.bytes().all(|it| it.is_ascii_hexdigit());
-    let request = GetServiceRequest { cluster: cluster.into(), service: name.into(), stale: false };
-
-    !is_task && ServiceServiceClient::new(channel.clone()).get_service(request).await.is_ok()
-}
-
-/// Returns the ID of the oldest running task if `name` is a service, and otherwise `name`.
-pub(super) async fn resolve(channel: &Channel, cluster: &str, name: String) -> Result<String, Error> {
-    if !names_service(channel, cluster, &name).await {
-        return Ok(name);
-    }
-
-    let views = list_service_tasks(channel, cluster, &name).await?;
-    let tasks = views.into_iter().filter(|view| view.connected).filter_map(|view| view.task);
-    let running = tasks.filter(|task| task.last_status == "RUNNING" && task.desired_status == "RUNNING");
-
-    running.min_by_key(|task| task.created_at_ms).map(|task| task.id).ok_or_else(|| {
-        Error::NotReached(format!(
-            "the service {name} has no running task; `barque service show {name}` says why"
-        ))
-    })
 }
 
 /// Fetches a task with a linearizable read.

@@ -1,10 +1,14 @@
 //! `barque top`.
 
+use super::task;
 use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{self, Output, table};
+use barque_client::Channel;
 use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
+use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{GetUsageRequest, GetUsageResponse, TaskUsage};
+use barque_proto::types::v1::Task;
 use clap::Args;
 use std::io::{IsTerminal as _, stdout};
 use std::time::Duration;
@@ -17,7 +21,7 @@ const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
 /// Options of `barque top`.
 #[derive(Debug, Args)]
 pub struct Top {
-    /// Only tasks of this service
+    /// Only tasks of this service, or only this task
     service: Option<String>,
     /// Cluster name
     #[arg(long)]
@@ -33,20 +37,44 @@ pub struct Top {
 
 impl Top {
     pub(super) async fn run(self) -> Result<(), Error> {
-        let mut client = ClusterServiceClient::new(self.target.connect().await?);
-        let request = GetUsageRequest {
+        let channel = self.target.connect().await?;
+        let mut client = ClusterServiceClient::new(channel.clone());
+        let mut request = GetUsageRequest {
             cluster: self.cluster.unwrap_or_default(),
             service: self.service.unwrap_or_default(),
         };
         let is_live = !self.once && !self.output.is_json() && stdout().is_terminal();
+        let mut only_task = None;
+
         loop {
-            let usage = client.get_usage(request.clone()).await?.into_inner();
+            let mut usage = match client.get_usage(request.clone()).await {
+                Err(status) if only_task.is_none() && is_unknown_service(&status) => {
+                    let task = find_task(&channel, &request.cluster, &request.service).await?;
+                    request.service = task.service;
+                    only_task = Some(task.id);
+                    continue;
+                }
+                usage => usage?.into_inner(),
+            };
+            usage.tasks.retain(|usage| only_task.as_ref().is_none_or(|id| *id == usage.task));
+
             if !is_live {
                 return self.output.print(&usage, render_usage);
             }
             output::print(&format!("{CLEAR_SCREEN}{}", render_usage(&usage)))?;
             tokio::time::sleep(REFRESH_INTERVAL).await;
         }
+    }
+}
+
+fn is_unknown_service(status: &tonic::Status) -> bool {
+    barque_client::error_type(status).is_some_and(|kind| kind.starts_with("ServiceNotFound"))
+}
+
+async fn find_task(channel: &Channel, cluster: &str, name: &str) -> Result<Task, Error> {
+    match task::get(&mut TaskServiceClient::new(channel.clone()), cluster, name).await {
+        Ok(found) => Ok(found.task.and_then(|view| view.task).unwrap_or_default()),
+        Err(error) => Err(task::explain_unknown(channel, cluster, name, error).await),
     }
 }
 

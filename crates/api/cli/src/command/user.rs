@@ -1,14 +1,20 @@
 //! `barque user`.
 
+mod file;
+
 use super::scope::CommonArgs;
 use crate::connection::Target;
+use crate::document::Edit;
 use crate::error::Error;
 use crate::output::{age, key_values, table, time};
+use barque_client::Channel;
 use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
-    CreateUserRequest, DeleteUserRequest, GetUserRequest, ListUsersRequest, ListUsersResponse, UserView,
+    CreateUserRequest, DeleteUserRequest, GetUserRequest, GetUserResponse, ListUsersRequest,
+    ListUsersResponse, UserView,
 };
 use clap::Subcommand;
+use std::path::PathBuf;
 
 /// Manage users.
 #[derive(Debug, Subcommand)]
@@ -20,6 +26,9 @@ pub enum User {
         /// Tag that policy conditions can refer to; may be repeated
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
+        /// Take the settings from the output of `barque user show -o json`; - is standard input
+        #[arg(long, conflicts_with = "tags")]
+        file: Option<PathBuf>,
         #[command(flatten)]
         scope: CommonArgs,
     },
@@ -32,6 +41,15 @@ pub enum User {
     Show {
         /// User name
         name: String,
+        #[command(flatten)]
+        scope: CommonArgs,
+    },
+    /// Change a user's policies, groups, permissions boundary and tags
+    Update {
+        /// User name
+        name: String,
+        #[command(flatten)]
+        edit: Edit,
         #[command(flatten)]
         scope: CommonArgs,
     },
@@ -48,7 +66,15 @@ pub enum User {
 impl User {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
-            Self::Create { name, tags, scope: CommonArgs { target, output } } => {
+            Self::Create { name, file: Some(file), scope, .. } => {
+                file::create(&scope.target.connect().await?, &name, &file).await?;
+                show(&name, scope).await
+            }
+            Self::Update { name, edit, scope } => {
+                file::update(&scope.target.connect().await?, &name, &edit.file).await?;
+                show(&name, scope).await
+            }
+            Self::Create { name, tags, file: None, scope: CommonArgs { target, output } } => {
                 let tags = tags.iter().map(|text| super::tag::tag(text)).collect();
                 let mut client = UserServiceClient::new(target.connect().await?);
                 let created = client
@@ -60,11 +86,7 @@ impl User {
             Self::Ls { scope: CommonArgs { target, output } } => {
                 output.print(&all(&target).await?, |listed| render_table(&listed.users))
             }
-            Self::Show { name, scope: CommonArgs { target, output } } => {
-                let mut client = UserServiceClient::new(target.connect().await?);
-                let found = client.get_user(GetUserRequest { name, stale: false }).await?.into_inner();
-                output.print(&found, |found| found.user.as_ref().map(render_details).unwrap_or_default())
-            }
+            Self::Show { name, scope } => show(&name, scope).await,
             Self::Delete { name, scope: CommonArgs { target, output } } => {
                 let mut client = UserServiceClient::new(target.connect().await?);
                 let deleted = client
@@ -75,6 +97,16 @@ impl User {
             }
         }
     }
+}
+
+async fn get(channel: &Channel, name: &str) -> Result<GetUserResponse, Error> {
+    let request = GetUserRequest { name: name.to_owned(), stale: false };
+    Ok(UserServiceClient::new(channel.clone()).get_user(request).await?.into_inner())
+}
+
+async fn show(name: &str, CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
+    let found = get(&target.connect().await?, name).await?;
+    output.print(&found, |found| found.user.as_ref().map(render_details).unwrap_or_default())
 }
 
 /// Lists all users.

@@ -4,6 +4,7 @@ use crate::connection::Target;
 use crate::error::Error;
 use crate::output::{Output, print, short, table};
 use crate::selection;
+use crate::{document, lookup};
 use barque_model::persistent_volume::{DRIVER_LABEL, parse_copy_name};
 use barque_proto::agent::v1::SharedVolume;
 use barque_proto::control::v1::machine_service_client::MachineServiceClient;
@@ -12,8 +13,10 @@ use barque_proto::control::v1::{
     CreatePersistentVolumeRequest, CreateVolumeRequest, DeletePersistentVolumeRequest, DeleteVolumeRequest,
     ListPersistentVolumesRequest, ListVolumesRequest, PersistentVolumeView,
 };
+use barque_proto::types::v1::PersistentVolume;
 use clap::{Args, Subcommand};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// Manage shared and persistent volumes.
 #[derive(Debug, Subcommand)]
@@ -21,6 +24,19 @@ pub enum Volume {
     /// List the volumes of an instance, or of all instances of the cluster
     Ls {
         /// Instance ID, unique ID prefix or host name [default: all, or with JSON output the persistent volumes]
+        instance: Option<String>,
+        #[command(flatten)]
+        location: Location,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Show a persistent volume, or with --instance a shared volume
+    Show {
+        /// Volume name
+        #[arg(value_name = "VOLUME")]
+        name: String,
+        /// The instance that has the shared volume
+        #[arg(long)]
         instance: Option<String>,
         #[command(flatten)]
         location: Location,
@@ -37,6 +53,9 @@ pub enum Volume {
         /// Make the instance the volumes' home, so that their tasks run there
         #[arg(long)]
         persistent: bool,
+        /// Create persistent volumes with the labels in the output of `barque volume show -o json`; - is standard input
+        #[arg(long)]
+        file: Option<PathBuf>,
         #[command(flatten)]
         location: Location,
     },
@@ -72,7 +91,12 @@ impl Volume {
     pub(super) async fn run(self) -> Result<(), Error> {
         match self {
             Self::Ls { instance, location, output } => list(instance, location, output).await,
-            Self::Create { instance, names, persistent, location } => {
+            Self::Show { name, instance, location, output } => show(&name, instance, location, output).await,
+            Self::Create { instance, names, persistent, file, location } => {
+                let persistent = match file {
+                    Some(file) => Some(document::read(&file, "/volume")?),
+                    None => persistent.then(PersistentVolume::default),
+                };
                 create(&instance, names, persistent, location).await
             }
             Self::Rm { instance: Some(instance), names, location, .. } => {
@@ -87,7 +111,7 @@ impl Volume {
 async fn create(
     instance: &str,
     names: Vec<String>,
-    is_persistent: bool,
+    persistent: Option<PersistentVolume>,
     location: Location,
 ) -> Result<(), Error> {
     let channel = location.target.connect().await?;
@@ -97,8 +121,9 @@ async fn create(
         let cluster = location.cluster.clone();
         let instance = instance.to_owned();
 
-        if is_persistent {
-            let request = CreatePersistentVolumeRequest { cluster, instance, name, ..Default::default() };
+        if let Some(PersistentVolume { labels, .. }) = persistent.clone() {
+            let request =
+                CreatePersistentVolumeRequest { cluster, instance, name, labels, ..Default::default() };
             VolumeServiceClient::new(channel.clone()).create_persistent_volume(request).await?;
         } else {
             MachineServiceClient::new(channel.clone())
@@ -141,6 +166,25 @@ async fn delete_persistent(names: Vec<String>, location: Location) -> Result<(),
         print(&done)?;
     }
     Ok(())
+}
+
+async fn show(name: &str, instance: Option<String>, location: Location, output: Output) -> Result<(), Error> {
+    let channel = location.target.connect().await?;
+    let cluster = location.cluster;
+
+    if let Some(instance) = instance {
+        let request = ListVolumesRequest { cluster, instance: instance.clone() };
+        let all = MachineServiceClient::new(channel).list_volumes(request).await?.into_inner().volumes;
+        let found = lookup::find("volume", name, all, |volume| volume.name.clone())?;
+        return output.print(&found, |found| render(rows(&instance, std::slice::from_ref(found), &[], &[])));
+    }
+
+    let request = ListPersistentVolumesRequest { cluster };
+    let all = VolumeServiceClient::new(channel).list_persistent_volumes(request).await?.into_inner().volumes;
+    let found = lookup::find("volume", name, all, |view| name_of(view).to_owned());
+    let found =
+        found.map_err(|error| Error::Input(format!("{error} For a shared volume, pass --instance.")))?;
+    output.print(&found, |found| render(vec![persistent_row(found)]))
 }
 
 async fn list(instance: Option<String>, location: Location, output: Output) -> Result<(), Error> {

@@ -1,4 +1,4 @@
-//! `barque image ls` and `barque image rm`, and the lookup of short image names.
+//! `barque image ls`, `barque image show` and `barque image rm`, and the lookup of short image names.
 
 use super::push::destination;
 use crate::command::definition;
@@ -67,7 +67,6 @@ struct Copies {
     #[serde(skip)]
     instance_ids: Vec<String>,
     /// The digest of the image in the registry.
-    #[serde(skip)]
     digest: Option<String>,
 }
 
@@ -75,8 +74,13 @@ struct Copies {
 type Inventory = BTreeMap<String, Copies>;
 
 impl List {
-    pub(super) async fn run(self) -> Result<(), Error> {
-        let images = inventory(&self.target.connect().await?, &self.cluster).await?;
+    /// Prints all images, or those that `name` refers to.
+    pub(super) async fn run(self, name: Option<&String>) -> Result<(), Error> {
+        let channel = self.target.connect().await?;
+        let mut images = inventory(&channel, &self.cluster).await?;
+        if let Some(name) = name {
+            images = select(&channel, images, std::slice::from_ref(name)).await?;
+        }
 
         print_document(self.output, &json!({"images": images}), |_| {
             let rows = images.iter().map(|(reference, copies)| {
@@ -105,22 +109,10 @@ impl Copies {
 impl Remove {
     pub(super) async fn run(self) -> Result<(), Error> {
         let channel = self.target.connect().await?;
-        let mut images = inventory(&channel, &self.cluster).await?;
+        let images = inventory(&channel, &self.cluster).await?;
 
         // Nothing is deleted until every name has been checked.
-        let mut selected = Inventory::new();
-        for name in &self.images {
-            let references = [
-                full_name(name),
-                full_name(&builtin_name(&Invoker::new(channel.clone()), name).await?.unwrap_or_default()),
-            ];
-            selected.extend(references.iter().filter_map(|reference| images.remove_entry(reference)));
-            if !references.iter().any(|reference| selected.contains_key(reference)) {
-                return Err(Error::Input(format!(
-                    "the image {name} was not found; `barque image ls` lists the images"
-                )));
-            }
-        }
+        let selected = select(&channel, images, &self.images).await?;
         if !self.force {
             self.check_unused(&channel, &selected).await?;
         }
@@ -162,6 +154,24 @@ impl Remove {
         }
         Ok(())
     }
+}
+
+/// Returns the images that `names` refer to, and fails if a name refers to none.
+async fn select(channel: &Channel, mut images: Inventory, names: &[String]) -> Result<Inventory, Error> {
+    let mut selected = Inventory::new();
+    for name in names {
+        let references = [
+            full_name(name),
+            full_name(&builtin_name(&Invoker::new(channel.clone()), name).await?.unwrap_or_default()),
+        ];
+        selected.extend(references.iter().filter_map(|reference| images.remove_entry(reference)));
+        if !references.iter().any(|reference| selected.contains_key(reference)) {
+            return Err(Error::Input(format!(
+                "the image {name} was not found; `barque image ls` lists the images"
+            )));
+        }
+    }
+    Ok(selected)
 }
 
 /// Returns the images of a cluster's running tasks and active deployments, each with one of its users.

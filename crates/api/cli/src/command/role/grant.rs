@@ -27,7 +27,7 @@ pub struct GrantArgs {
 }
 
 /// A policy of a role.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(super) enum Grant {
     Managed { arn: String },
     Inline { name: String, document: String },
@@ -90,7 +90,7 @@ fn allow(name: String, actions: &[&str], resource: &str) -> Grant {
 }
 
 impl Grant {
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         match self {
             Self::Managed { arn } => arn.rsplit('/').next().unwrap_or_default(),
             Self::Inline { name, .. } => name,
@@ -104,6 +104,17 @@ impl Grant {
                 let document: Value = serde_json::from_str(document).unwrap_or_default();
                 json!({"PolicyName": name, "PolicyDocument": document})
             }
+        }
+    }
+
+    /// Reverses [`Self::to_json`].
+    pub(super) fn from_json(policy: &Value) -> Self {
+        match policy["PolicyArn"].as_str() {
+            Some(arn) => Self::Managed { arn: arn.to_owned() },
+            None => Self::Inline {
+                name: text(&policy["PolicyName"]),
+                document: policy["PolicyDocument"].to_string(),
+            },
         }
     }
 

@@ -22,8 +22,13 @@ pub struct Create {
     #[command(flatten)]
     one: ServiceArgs,
     /// Task definition, as family or family:revision; --image registers one that is named after the service
-    #[arg(long, required_unless_present_any = ["external", "image"], conflicts_with = "image")]
+    #[arg(long, required_unless_present_any = ["external", "image", "file"], conflicts_with = "image")]
     taskdef: Option<String>,
+    /// Take the settings from the output of `barque service show -o json`; - is standard input
+    #[arg(long, conflicts_with_all = [
+        "taskdef", "external", "count", "daemon", "fargate", "ContainerArgs", "PublishArgs", "PlacementArgs", "NetworkArgs",
+    ])]
+    file: Option<std::path::PathBuf>,
     #[command(flatten)]
     container: ContainerArgs,
     #[command(flatten)]
@@ -52,6 +57,9 @@ pub struct Create {
 
 impl Create {
     pub(super) async fn run(mut self) -> Result<(), Error> {
+        if let Some(file) = &self.file {
+            return super::copy::create(&self.one, file, &self.rollout).await;
+        }
         if self.container.image.is_none() && self.container.is_set() {
             let message = "the options of a container require --image; `barque service update` changes a task definition";
             return Err(Error::Input(message.into()));

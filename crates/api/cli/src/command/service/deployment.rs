@@ -7,7 +7,7 @@ use barque_proto::control::v1::{
     ContinueServiceDeploymentRequest, ListServiceDeploymentsRequest, ListServiceDeploymentsResponse,
 };
 use barque_proto::types::v1::{
-    AlarmGuard, CircuitBreaker, EarlySuccess, LifecycleHook, LifecycleHooks, Rollout,
+    AlarmGuard, CircuitBreaker, DeploymentConfiguration, EarlySuccess, LifecycleHook, LifecycleHooks, Rollout,
 };
 use clap::ValueEnum;
 
@@ -84,6 +84,15 @@ pub(super) fn rollout(
         ..Rollout::default()
     };
     (rollout != Rollout::default()).then_some(rollout)
+}
+
+/// Removes the steps of other strategies, which a shown configuration has and a request must not have.
+pub(super) fn as_request(mut shown: DeploymentConfiguration) -> DeploymentConfiguration {
+    if let Some(Rollout { strategy, linear, canary, .. }) = &mut shown.rollout {
+        linear.take_if(|_| strategy.as_deref() != Some("LINEAR"));
+        canary.take_if(|_| strategy.as_deref() != Some("CANARY"));
+    }
+    shown
 }
 
 /// Continues or rolls back the latest deployment, if it is paused.

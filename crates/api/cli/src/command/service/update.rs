@@ -4,17 +4,16 @@ use super::placement::PlacementArgs;
 use super::{Rollout, ServiceArgs, finish};
 use crate::command::definition::{self, ContainerArgs};
 use crate::command::network::NetworkArgs;
+use crate::document::{self, changed};
 use crate::error::Error;
 use barque_client::Channel;
 use barque_proto::control::v1::service_service_client::ServiceServiceClient;
 use barque_proto::control::v1::tag_service_client::TagServiceClient;
 use barque_proto::control::v1::{
-    ChangeTagsRequest, GetServiceRequest, GetServiceResponse, PlacementConstraints, PlacementStrategies,
-    UpdateServiceRequest,
+    ChangeTagsRequest, GetServiceRequest, PlacementConstraints, PlacementStrategies, UpdateServiceRequest,
 };
 use barque_proto::types::v1::Service;
 use clap::Args;
-use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Options of `barque service update`.
@@ -125,7 +124,7 @@ impl Update {
     }
 }
 
-fn task_definition(service: &Service) -> String {
+pub(super) fn task_definition(service: &Service) -> String {
     format!("{}:{}", service.family, service.revision)
 }
 
@@ -141,56 +140,16 @@ const EDITABLE: [&str; 8] = [
     "network",
 ];
 
-/// Returns a line for each editable field in which the services differ.
-fn differences(edited: &Service, current: &Service) -> Result<String, Error> {
-    let document = |service| {
-        Ok::<Value, Error>(serde_json::from_str(&crate::output::json(service)?).unwrap_or_default())
-    };
-    let edited = document(edited)?;
-    let current = document(current)?;
-
-    let differing = EDITABLE.into_iter().filter(|field| edited[field] != current[field]);
-    let line = |field| format!("\n  {field}: {} in the file, {} now", edited[field], current[field]);
-    Ok(Vec::from_iter(differing.map(line)).concat())
-}
-
 /// Returns the request that turns `current` into the service in `file`.
 fn edits(file: &Path, current: &Service) -> Result<UpdateServiceRequest, Error> {
-    let invalid = |cause: &str| Error::Input(format!("{}: {cause}", file.display()));
-    let shown: GetServiceResponse = crate::file::message(file, &crate::file::text(file)?)?;
-    let edited =
-        shown.service.and_then(|view| view.service).ok_or_else(|| invalid("the file has no service"))?;
-
-    if edited.version != current.version {
-        return Err(invalid(&format!(
-            "the file has version {} of the service, which is now at version {}; edit the output of `barque service show {} -o json` again{}",
-            edited.version,
-            current.version,
-            current.name,
-            differences(&edited, current)?
-        )));
-    }
-
-    let updated = Service {
-        family: edited.family.clone(),
-        revision: edited.revision,
-        desired_count: edited.desired_count,
-        deployment_configuration: edited.deployment_configuration.clone(),
-        placement_constraints: edited.placement_constraints.clone(),
-        placement_strategy: edited.placement_strategy.clone(),
-        settings: edited.settings.clone(),
-        network: edited.network.clone(),
-        ..current.clone()
-    };
-    if updated != edited {
-        return Err(invalid(&format!("only these fields can be changed: {}", EDITABLE.join(", "))));
-    }
+    let edited = document::read_edit(file, "/service/service", current, &EDITABLE)?;
 
     Ok(UpdateServiceRequest {
         task_definition: changed(task_definition(&edited), &task_definition(current)),
         desired_count: changed(edited.desired_count, &current.desired_count),
         deployment_configuration: changed(edited.deployment_configuration, &current.deployment_configuration)
-            .flatten(),
+            .flatten()
+            .map(super::deployment::as_request),
         placement_constraints: changed(edited.placement_constraints, &current.placement_constraints)
             .map(|items| PlacementConstraints { items }),
         placement_strategy: changed(edited.placement_strategy, &current.placement_strategy)
@@ -200,8 +159,4 @@ fn edits(file: &Path, current: &Service) -> Result<UpdateServiceRequest, Error> 
         expected_version: Some(current.version),
         ..UpdateServiceRequest::default()
     })
-}
-
-fn changed<T: PartialEq>(new: T, old: &T) -> Option<T> {
-    (new != *old).then_some(new)
 }
