@@ -191,14 +191,26 @@ async fn run_takes_input_and_a_terminal() {
     let name = image::shell_name(installation.scratch_dir());
 
     let mut piped = command(installation);
-    piped.args(["run", "-i", "--image", &name]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    piped
+        .args(["run", "-i", "--image", &name, "--entrypoint", "sh"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     let mut piped = piped.spawn_with_timeout().unwrap();
     piped.stdin.take().unwrap().write_all(b"echo $((6 * 7)); exit 5\n").unwrap();
     let output = piped.wait_with_output().unwrap();
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(5), &b"42\n"[..]));
 
-    let mut terminal =
-        Terminal::start(command(installation).args(["run", "--rm", "-it", "--image", &name]), 80, 24);
+    // The image has no shell, and its entry point exits at once.
+    let said = run(installation, &["run", "-i", "--image", &installation.image(), "--", "say", "hello"]);
+    assert_eq!((&said.stdout[..], &said.stderr[..]), (&b"hello\n"[..], &b"said\n"[..]), "{said:?}");
+    let missing = failure(installation, &["run", "-i", "--image", "localhost:1/absent"]);
+    assert_contains(&missing, &["CannotPullContainerError"]);
+
+    let mut terminal = Terminal::start(
+        command(installation).args(["run", "--rm", "-it", "--image", &name, "--entrypoint", "sh"]),
+        80,
+        24,
+    );
     terminal.wait_for_output("# ").await;
     terminal.press("test -t 0 && exit 9\n");
     assert_eq!(terminal.wait_for_exit().await, Some(9));

@@ -1,4 +1,4 @@
-//! Docker labels that carry the settings of Docker Compose that a task definition cannot express.
+//! Docker labels that carry the settings of Docker and Docker Compose that a task definition cannot express.
 //!
 //! Each label affects only its own task or service, so none needs a permission. An invalid value has no effect.
 
@@ -20,6 +20,8 @@ pub const MANY_PORTS_LABEL: &str = "barque.many-ports";
 /// The secret files that are copied into a shared volume instead of being mounted, and their directories. The value
 /// is the JSON object `{MOUNT_PATH: {RELATIVE_PATH: [UID, GID, MODE]}}`, in which the empty path is the volume's root.
 pub const COPIES_LABEL: &str = "barque.copies";
+/// If `true`, an `interactive` container starts only once a client has attached to it, and ends with that session.
+pub const ATTACH_LABEL: &str = "barque.attach";
 
 /// The limit under [`MANY_PORTS_LABEL`], which is the number of listeners that a load balancer can have.
 pub const TARGET_GROUPS_MAX: usize = 50;
@@ -104,4 +106,11 @@ pub fn hostname(container: &ContainerDefinition) -> Option<&str> {
 #[must_use]
 pub fn pids_limit(container: &ContainerDefinition) -> Option<u32> {
     container.docker_labels.get(PIDS_LIMIT_LABEL)?.parse().ok().filter(|limit| *limit > 0)
+}
+
+/// Returns whether a container waits for a client, as [`ATTACH_LABEL`] describes.
+#[must_use]
+pub fn awaits_client(container: &ContainerDefinition) -> bool {
+    container.interactive == Some(true)
+        && container.docker_labels.get(ATTACH_LABEL).is_some_and(|it| it == "true")
 }

@@ -13,6 +13,7 @@
 //!   shows that its task is not assigned to this instance.
 //! - Concurrent pulls and starts are limited across all tasks.
 
+mod clients;
 mod copies;
 mod execute;
 mod image;
@@ -84,6 +85,7 @@ pub(crate) struct Shared {
     /// The region and account, once received from a master.
     pub(crate) scope: Arc<Mutex<Scope>>,
     pub(crate) views: Views,
+    pub(crate) clients: clients::Clients,
     /// Points containers at the metadata endpoint, if it is available.
     locator: Option<Arc<EndpointLocator>>,
     /// Container metadata files, if the operator enabled them.
@@ -218,6 +220,7 @@ impl Shared {
             file_systems: secret_files.root().map(FileSystems::new),
             secret_files,
             paused: watch::Sender::default(),
+            clients: clients::Clients::default(),
             shared_volumes: RwLock::new(()),
             stopped_tasks_max: config.stopped_tasks_max,
             roles: config.roles.clone(),

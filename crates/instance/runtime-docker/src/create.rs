@@ -58,6 +58,8 @@ pub(super) fn request_body(
         exposed_ports: Some(ports.iter().flat_map(expand_range).map(|port| port_name(&port)).collect()),
         host_config: Some(host_config),
         open_stdin: spec.interactive.then_some(true),
+        // Otherwise the end of an attached session's input would not reach the process.
+        stdin_once: spec.interactive.then_some(true),
         tty: spec.pseudo_terminal.then_some(true),
         ..ContainerCreateBody::default()
     })

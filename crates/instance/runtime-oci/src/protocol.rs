@@ -228,6 +228,7 @@ impl CreateContainer {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Exec {
     pub(crate) name: String,
+    /// Empty to attach to the container's first process.
     pub(crate) args: Vec<String>,
     pub(crate) env: Vec<String>,
     pub(crate) tty: bool,

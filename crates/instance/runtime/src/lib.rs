@@ -239,6 +239,9 @@ pub trait Runtime: Send + Sync + 'static {
     async fn stats(&self, id: &ContainerId) -> Result<ContainerStats, RuntimeError>;
 
     /// Runs a command inside a running container.
+    ///
+    /// If the command is empty, the session is that of the first process of an `interactive` container that has been
+    /// created but not started. The caller starts the container before it sends input. The log also gets the output.
     async fn exec(&self, id: &ContainerId, exec: ExecSpec) -> Result<ExecSession, RuntimeError>;
 
     /// Returns the metadata of a path in a running container, or `None` if the path does not exist. A final

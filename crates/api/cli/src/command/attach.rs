@@ -11,10 +11,13 @@ use barque_proto::control::v1::StopTaskRequest;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::types::v1::Task;
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The time to wait for a task: a year.
 const TASK_TIMEOUT_S: u64 = 365 * 86_400;
+/// The time to wait for an agent to report why a container did not start.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A task that ends with this process.
 pub(super) struct Attached {
@@ -50,17 +53,24 @@ impl Attached {
         Ok(exit_code(code))
     }
 
-    /// Runs `command` in the task with this process's input, and stops the task afterwards.
-    pub(super) async fn interact(&self, command: Vec<String>, has_tty: bool) -> Result<ExitCode, Error> {
+    /// Connects this process's streams to a container that waits for its client, and returns its exit code.
+    pub(super) async fn interact(&self, has_tty: bool) -> Result<ExitCode, Error> {
         let task = tokio::select! {
-            task = self.until(&["RUNNING", "STOPPED"]) => task?,
+            task = self.until(&["PENDING", "RUNNING", "STOPPED"]) => task?,
             Ok(code) = interruption() => return self.stop("The command was interrupted").await.map(|()| code),
         };
         if task.last_status == "STOPPED" {
             return Err(self.stopped(&task));
         }
 
-        let outcome = Exec::in_task(self.task.clone(), self.place(), (true, has_tty), command).run().await;
+        let outcome = Exec::in_task(self.task.clone(), self.place(), (true, has_tty), Vec::new()).run().await;
+        if outcome.is_err()
+            && let Ok(Ok(task)) = tokio::time::timeout(REPORT_TIMEOUT, self.until(&["STOPPED"])).await
+            && task.stop_code == "TaskFailedToStart"
+        {
+            return Err(self.stopped(&task));
+        }
+
         self.stop("The interactive command has ended").await?;
         outcome
     }

@@ -47,7 +47,7 @@ pub struct Exec {
 }
 
 impl Exec {
-    /// Selects the first essential container of a task.
+    /// Selects the first essential container of a task. An empty `command` attaches to its first process.
     pub(super) fn in_task(
         task: String,
         (cluster, target): (String, Target),
@@ -67,6 +67,7 @@ impl Exec {
         let mut client = TaskServiceClient::new(channel);
         let (requests, rx) = mpsc::channel(64);
         let (columns, rows) = if self.tty { terminal::size() } else { (0, 0) };
+        let is_attaching = self.command.is_empty();
         let open = ExecOpen {
             cluster: self.cluster,
             task,
@@ -81,6 +82,19 @@ impl Exec {
             send(&requests, Request::InputEnd(InputEnd {})).await;
         }
         let mut responses = client.exec(ReceiverStream::new(rx)).await?.into_inner();
+        let mut signals = Signals::listen()?;
+
+        // The terminal stays as it is until the container has started, so that Ctrl-C can end a long pull.
+        if is_attaching {
+            let started = tokio::select! {
+                response = responses.message() => response?.and_then(|response| response.message),
+                number = signals.next() => return Ok(exit_code(128 + number)),
+            };
+            if let Some(Response::End(end)) = started {
+                return Err(Error::NotReached(end.error));
+            }
+        }
+
         let _raw = if self.tty { Some(RawTerminal::enter()?) } else { None };
         if self.interactive {
             std::thread::spawn({
@@ -89,7 +103,6 @@ impl Exec {
             });
         }
         let mut resized = signal(SignalKind::window_change())?;
-        let mut signals = Signals::listen()?;
         let mut is_signalled = false;
         let mut deadline = None;
         loop {

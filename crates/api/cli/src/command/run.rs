@@ -11,16 +11,14 @@ use crate::output::Output;
 use crate::terminal::RawTerminal;
 use crate::wait::{self, Progress};
 use barque_client::Channel;
+use barque_model::container_labels::ATTACH_LABEL;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
 use barque_proto::control::v1::{
     RunTaskRequest, RunTaskResponse, StartTaskRequest, StartTaskResponse, TaskView,
 };
-use barque_proto::types::v1::{ContainerDefinition, ContainerOverride, PortMapping, TaskOverride};
+use barque_proto::types::v1::{ContainerOverride, PortMapping, TaskOverride};
 use clap::Args;
 use std::process::ExitCode;
-
-/// How long the container of `--interactive` lives if this process is killed before it can stop the task: a day.
-const INTERACTIVE_LIFETIME_S: u32 = 86_400;
 
 /// Options of `barque run`.
 #[derive(Debug, Args)]
@@ -39,7 +37,7 @@ pub struct Run {
     /// Print the task's output, and exit with its exit code; the default for --image
     #[arg(long, short = 'a', conflicts_with_all = ["detach", "count", "format"])]
     attach: bool,
-    /// Send standard input to COMMAND [default: sh], which runs without the image's entry point. The image needs `sleep`
+    /// Send standard input to the container, which ends with this command
     #[arg(long, short = 'i', requires = "image", conflicts_with_all = ["detach", "count", "format"])]
     interactive: bool,
     /// Allocate a terminal
@@ -85,8 +83,6 @@ struct Launch {
     container_index: usize,
     /// Whether an essential container has a health check. Only those decide a task's health.
     has_health_check: bool,
-    /// The command of `--interactive`.
-    session: Option<Vec<String>>,
 }
 
 impl Run {
@@ -109,10 +105,10 @@ impl Run {
         if self.is_attached() && response.failures.is_empty() {
             let task = task::id(response.tasks.first());
             let attached = Attached { channel, target: self.target, cluster: self.cluster, task };
-            return match launch.session {
-                Some(command) => attached.interact(command, self.tty).await,
-                None => attached.follow(launch.container_index).await,
-            };
+            if self.interactive {
+                return attached.interact(self.tty).await;
+            }
+            return attached.follow(launch.container_index).await;
         }
 
         if self.wait && response.failures.is_empty() {
@@ -181,11 +177,14 @@ impl Run {
         self.container.apply(channel, &mut spec, 0).await?;
 
         let container = &mut spec.containers[0];
-        container.pseudo_terminal = (self.tty && !self.interactive).then_some(true);
-        let session = self.interactive.then(|| take_command(container));
+        container.pseudo_terminal = self.tty.then_some(true);
+        if self.interactive {
+            container.interactive = Some(true);
+            container.docker_labels.insert(ATTACH_LABEL.into(), "true".into());
+        }
 
         let task_definition = definition::register(channel, spec).await?;
-        Ok(Launch { task_definition, session, ..Launch::default() })
+        Ok(Launch { task_definition, ..Launch::default() })
     }
 
     async fn start(
@@ -251,16 +250,6 @@ impl Run {
         })
         .await
     }
-}
-
-/// Makes a container idle, and returns its command. ECS can send input only to a command that `exec` has started.
-fn take_command(container: &mut ContainerDefinition) -> Vec<String> {
-    let mut command = std::mem::replace(&mut container.entry_point, vec!["sleep".into()]);
-    command.extend(std::mem::replace(&mut container.command, vec![INTERACTIVE_LIFETIME_S.to_string()]));
-
-    // As the first process of a container, `sleep` ignores SIGTERM.
-    container.stop_timeout_s = Some(2);
-    if command.is_empty() { vec!["sh".into()] } else { command }
 }
 
 /// Derives a family name from an image: `ghcr.io/team/web:1.2` becomes `run-web`. Without the prefix, a one-off command

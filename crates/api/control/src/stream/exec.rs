@@ -23,9 +23,6 @@ pub(crate) async fn open(api: &Api, request: Request<Streaming<ExecRequest>>) ->
         return Err(invalid("the first message must be `open`"));
     };
     let ExecOpen { cluster, task, container, command, tty, columns, rows } = open_message;
-    if command.is_empty() {
-        return Err(invalid("command is missing"));
-    }
     let authorized = api.operations.authorize_exec(non_empty(&cluster), &task, Some(&container));
     let task =
         with_timeout(async { authorized.await.map_err(status) }, "timed out looking up the task").await?;

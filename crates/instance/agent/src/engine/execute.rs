@@ -12,7 +12,7 @@ use crate::role::static_credentials;
 use crate::secret::add_file_variables;
 use crate::task_client::InitializationError;
 use barque_log_driver::redact;
-use barque_model::{ContainerDefinition, TaskId, Timestamp};
+use barque_model::{ContainerDefinition, TaskId, Timestamp, container_labels};
 use barque_runtime::{
     ContainerSpec, ContainerState, ExecOutput, ExecSpec, Mount, MountSource, ObservedContainer, RuntimeError,
     RuntimeErrorKind, SandboxSpec, TaskKey,
@@ -252,6 +252,12 @@ async fn start(
     if let Some(link) = &shared.proxy {
         crate::proxy::wait_for_ports(link, &state.task.ports).await;
     }
+
+    let mut attachment = None;
+    if !is_restart && container_labels::awaits_client(definition(state, container)?) {
+        attachment = Some(Box::pin(shared.clients.attach(&*shared.runtime, &id)).await?);
+    }
+
     let permit = shared.starts.acquire().await;
     let started = if is_restart {
         shared.runtime.restart_container(&id).await
@@ -268,6 +274,10 @@ async fn start(
         }
         started => started?,
     };
+    if let Some(attachment) = attachment {
+        attachment.hand_over();
+    }
+
     let pid = started.pid;
     let started = Started {
         runtime_id: started.runtime_id,

@@ -36,17 +36,25 @@ impl<'a> RunningContainer<'a> {
 }
 
 fn select_container(containers: &[ContainerView], requested_name: &str) -> Result<String, StreamError> {
+    let container = find_container(containers, requested_name)?;
+
+    let name = container.name.clone();
+    if container.is_running { Ok(name) } else { Err(StreamError::ContainerNotRunning(name)) }
+}
+
+/// Selects a container as [`RunningContainer::find`] does, whether or not it is running.
+pub(super) fn find_container<'a>(
+    containers: &'a [ContainerView],
+    requested_name: &str,
+) -> Result<&'a ContainerView, StreamError> {
     let found = match (requested_name, containers) {
         ("", [only]) => Some(only),
         ("", _) => containers.iter().find(|container| container.essential),
         (name, _) => containers.iter().find(|container| container.name == name),
     };
-    match found {
-        Some(container) if container.is_running => Ok(container.name.clone()),
-        Some(container) => Err(StreamError::ContainerNotRunning(container.name.clone())),
-        None => {
-            let known = containers.iter().map(|container| container.name.clone()).collect();
-            Err(StreamError::ContainerNotFound { name: requested_name.to_owned(), known })
-        }
-    }
+
+    found.ok_or_else(|| {
+        let known = containers.iter().map(|container| container.name.clone()).collect();
+        StreamError::ContainerNotFound { name: requested_name.to_owned(), known }
+    })
 }

@@ -37,6 +37,8 @@ pub(super) enum StreamError {
     FaultInEffect,
     #[error(transparent)]
     Fault(#[from] crate::fault::FaultError),
+    #[error("no command was specified, and container {0} is not waiting for a client to attach")]
+    NotAwaitingClient(String),
     #[error("no command was specified")]
     EmptyCommand,
     #[error("failed to run {executable}: {source}")]

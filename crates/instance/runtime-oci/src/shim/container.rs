@@ -32,7 +32,7 @@ use super::{bundle, device_filter, file_system, log_line, network, ports, proxy,
 use crate::layout::{self, ContainerDir, ContainerRecord, ExitRecord, Network, StartedRecord, now_ms};
 use crate::logfile::{LogWriter, Rotation};
 use crate::process::ProcessIdentity;
-use crate::protocol::{CreateContainer, Failure, FailureKind};
+use crate::protocol::{self, CreateContainer, Failure, FailureKind, Kind};
 use crate::signal;
 
 /// Maximum size of one read of a container's output, so that a verbose container cannot starve the others.
@@ -61,6 +61,8 @@ pub(super) struct Container {
     stdin: Option<OwnedFd>,
     /// Read ends of standard output and standard error. With a terminal, the first carries both.
     outputs: [Option<OwnedFd>; 2],
+    /// The frames of output and exit that the attached session has yet to receive, if there is one.
+    pub(super) to_session: Option<Vec<u8>>,
     pub(super) started: Option<StartedRecord>,
     pub(super) exit: Option<ExitRecord>,
     /// Declared before `ports`, so that the rules are dropped while the ports are still reserved.
@@ -138,6 +140,7 @@ impl Container {
             shares_pid_namespace: !shared.has_private_pid_namespaces(),
             stdin: None,
             outputs: [None, None],
+            to_session: None,
             started: None,
             exit: None,
             nat: None,
@@ -257,6 +260,16 @@ impl Container {
         Ok((lib, Some(terminal), [Some(output), None]))
     }
 
+    /// Begins to copy the output to a session, and returns the terminal or the write end of standard input.
+    pub(super) fn attach(&mut self) -> Result<OwnedFd, Failure> {
+        let stdin = self.stdin.take_if(|_| self.started.is_none()).ok_or_else(|| {
+            Failure::new(FailureKind::Start, "the container is not interactive, or has already started")
+        })?;
+
+        self.to_session = Some(Vec::new());
+        Ok(stdin)
+    }
+
     /// Binds the container's ports and lets its init process run. The call is idempotent.
     pub(super) fn start(&mut self) -> Result<StartedRecord, Failure> {
         let failed = |err: &dyn std::error::Error| Failure::new(FailureKind::Start, error_chain(err));
@@ -332,9 +345,9 @@ impl Container {
 
     /// Copies available output to the log. Returns `false` if there is nothing more to read now.
     pub(super) fn copy_output(&mut self, source: LogSource) -> bool {
-        let slot = match source {
-            LogSource::Stdout => 0,
-            LogSource::Stderr => 1,
+        let (slot, kind) = match source {
+            LogSource::Stdout => (0, Kind::Stdout),
+            LogSource::Stderr => (1, Kind::Stderr),
         };
         let Some(fd) = &self.outputs[slot] else { return false };
         let mut buffer = [0; READ_BYTES_MAX];
@@ -345,7 +358,12 @@ impl Container {
                 self.outputs[slot] = None;
                 self.log.finish(source, at_ms)
             }
-            Ok(read) => self.log.write(source, at_ms, &buffer[..read]),
+            Ok(read) => {
+                if let Some(frames) = &mut self.to_session {
+                    protocol::encode(frames, kind, &buffer[..read]);
+                }
+                self.log.write(source, at_ms, &buffer[..read])
+            }
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => return false,
             // A terminal reports its end as an error.
             Err(_) => {
@@ -383,6 +401,9 @@ impl Container {
             }
         }
         self.outputs = [None, None];
+        if let Some(frames) = &mut self.to_session {
+            protocol::encode(frames, Kind::Exited, exit_code.to_string().as_bytes());
+        }
         let oom_killed =
             exit_code == 137 && cgroup::oom_kills(cgroups, &self.spec.record.cgroup) > self.oom_kills_before;
         let exit = ExitRecord { exit_code, oom_killed, finished_at_ms: now_ms() };

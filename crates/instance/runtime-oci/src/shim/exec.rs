@@ -1,4 +1,4 @@
-//! Exec sessions: commands in a running container, and their streams.
+//! Exec sessions: the streams of a command in a running container, or of a container's first process.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -19,8 +19,10 @@ pub(super) const BACKLOG_BYTES_MAX: usize = 256 << 10;
 
 /// A command that is running, or has exited and is being reported.
 pub(super) struct Session {
-    child: Child,
-    has_exited: bool,
+    /// The command, until it is reaped. A first process belongs to its container instead.
+    child: Option<Child>,
+    /// The container whose first process this session is attached to.
+    pub(super) container: Option<String>,
     tty: bool,
     /// The terminal, or the write end of standard input.
     stdin: Option<OwnedFd>,
@@ -62,8 +64,8 @@ impl Session {
             (spawn(Stdio::Pipes([stdin, stdout, stderr]))?, to_stdin, [Some(from_stdout), Some(from_stderr)])
         };
         Ok(Self {
-            child,
-            has_exited: false,
+            child: Some(child),
+            container: None,
             tty: exec.tty,
             stdin: Some(stdin),
             to_stdin: Vec::new(),
@@ -72,14 +74,35 @@ impl Session {
         })
     }
 
+    /// Attaches to the first process of a container that has been launched. The container supplies the output.
+    pub(super) fn attach(container: &mut Container, exec: &Exec) -> Result<Self, Failure> {
+        let stdin = container.attach()?;
+        rustix::io::ioctl_fionbio(&stdin, true).map_err(|err| Failure::new(FailureKind::Start, err))?;
+
+        let tty = container.spec.pseudo_terminal;
+        if tty {
+            resize(&stdin, exec.columns, exec.rows);
+        }
+
+        Ok(Self {
+            child: None,
+            container: Some(exec.name.clone()),
+            tty,
+            stdin: Some(stdin),
+            to_stdin: Vec::new(),
+            close_stdin: false,
+            outputs: [None, None],
+        })
+    }
+
     /// Returns the command's PID until it is reaped.
     pub(super) fn pid(&self) -> Option<Pid> {
-        (!self.has_exited).then_some(self.child.pid)
+        self.child.as_ref().map(|child| child.pid)
     }
 
     /// Returns the pidfd to poll, unless the command has already exited.
     pub(super) fn exit_fd(&self) -> Option<BorrowedFd<'_>> {
-        (!self.has_exited).then(|| self.child.fd())
+        self.child.as_ref().map(Child::fd)
     }
 
     /// Returns the open outputs to poll.
@@ -92,8 +115,8 @@ impl Session {
         if self.to_stdin.is_empty() { None } else { self.stdin.as_ref().map(AsFd::as_fd) }
     }
 
-    /// Handles a frame from the agent.
-    pub(super) fn handle_frame(&mut self, kind: Kind, payload: &[u8]) {
+    /// Handles a frame from the agent. `attached` is the container to which the session is attached, if any.
+    pub(super) fn handle_frame(&mut self, kind: Kind, payload: &[u8], attached: Option<&Container>) {
         match kind {
             Kind::Stdin => {
                 self.to_stdin.extend_from_slice(payload);
@@ -116,8 +139,9 @@ impl Session {
             }
             Kind::Signal => {
                 let signal = serde_json::from_slice(payload).ok().and_then(Signal::from_named_raw);
-                if let (Some(signal), false) = (signal, self.has_exited) {
-                    let _ = rustix::process::kill_process(self.child.pid, signal);
+                let process = attached.map_or(self.child.as_ref(), |container| container.init.as_ref());
+                if let Some((signal, process)) = signal.zip(process) {
+                    let _ = rustix::process::kill_process(process.pid, signal);
                 }
             }
             Kind::Message | Kind::Stdout | Kind::Stderr | Kind::Exited => {}
@@ -168,8 +192,8 @@ impl Session {
 
     /// If the command has exited, appends its remaining output and exit code to `out` and returns `true`.
     pub(super) fn try_finish(&mut self, out: &mut Vec<u8>) -> bool {
-        let Some(code) = self.child.try_reap() else { return false };
-        self.has_exited = true;
+        let Some(code) = self.child.as_ref().and_then(Child::try_reap) else { return false };
+        self.child = None;
         for slot in 0..2 {
             while self.read_output(slot, out) {}
         }
@@ -179,9 +203,8 @@ impl Session {
 
     /// Kills the command after its client has disconnected.
     pub(super) fn kill(&mut self) {
-        if !self.has_exited {
-            self.has_exited = true;
-            self.child.kill_and_reap();
+        if let Some(child) = self.child.take() {
+            child.kill_and_reap();
         }
     }
 }

@@ -164,7 +164,8 @@ impl Server {
         for (name, container) in &self.containers {
             let is_blocked = container.is_blocked_on_log();
             needs_polling |= is_blocked;
-            for (source, fd) in container.outputs().filter(|_| !is_blocked) {
+            let is_backlogged = self.attached_to(name).is_some_and(|id| self.is_backlogged(id));
+            for (source, fd) in container.outputs().filter(|_| !is_blocked && !is_backlogged) {
                 waiting.push((Source::Output(name.clone(), source), fd, PollFlags::IN));
             }
             let children = [
@@ -176,10 +177,9 @@ impl Server {
             }
         }
         for (id, exec) in &self.execs {
-            let unread = self.connections.get(id).map_or(0, |connection| connection.output.len());
             waiting.extend(exec.exit_fd().map(|fd| (Source::ExecExit(*id), fd, PollFlags::IN)));
             waiting.extend(exec.input_fd().map(|fd| (Source::ExecInput(*id), fd, PollFlags::OUT)));
-            if unread < BACKLOG_BYTES_MAX {
+            if !self.is_backlogged(*id) {
                 waiting.extend(
                     exec.output_fds().map(|(slot, fd)| (Source::ExecOutput(*id, slot), fd, PollFlags::IN)),
                 );
@@ -200,6 +200,32 @@ impl Server {
             .collect())
     }
 
+    /// Returns whether the agent must read from a connection before its session gets more output.
+    fn is_backlogged(&self, id: u64) -> bool {
+        self.connections.get(&id).is_some_and(|connection| connection.output.len() >= BACKLOG_BYTES_MAX)
+    }
+
+    /// Returns the connection that is attached to the first process of a container.
+    fn attached_to(&self, name: &str) -> Option<u64> {
+        self.execs.iter().find(|(_, exec)| exec.container.as_deref() == Some(name)).map(|(id, _)| *id)
+    }
+
+    /// Passes a container's new output and its exit to the session that is attached to it.
+    fn relay_to_session(&mut self, name: &str) {
+        let Some(id) = self.attached_to(name) else { return };
+        let Some((container, connection)) = self.containers.get_mut(name).zip(self.connections.get_mut(&id))
+        else {
+            return;
+        };
+
+        connection.output.extend(container.to_session.iter_mut().flat_map(|frames| frames.drain(..)));
+        if container.exit.is_some() {
+            connection.closing = true;
+            self.execs.remove(&id);
+        }
+        self.flush(id);
+    }
+
     fn handle(&mut self, source: &Source) {
         match source {
             Source::Listener => self.accept(),
@@ -209,12 +235,14 @@ impl Server {
                 if let Some(container) = self.containers.get_mut(name) {
                     container.copy_output(*source);
                 }
+                self.relay_to_session(name);
             }
             Source::Init(name) => {
                 let cgroups = &self.cgroups;
                 let exit = self.containers.get_mut(name).and_then(|container| container.reap(cgroups));
                 if let Some(exit) = exit {
                     self.notify_exit(name, exit, Durability::Power);
+                    self.relay_to_session(name);
                 }
             }
             Source::Proxy(name) => {
@@ -281,7 +309,8 @@ impl Server {
 
     fn handle_frame(&mut self, id: u64, kind: Kind, payload: &[u8]) -> io::Result<()> {
         if let Some(exec) = self.execs.get_mut(&id) {
-            exec.handle_frame(kind, payload);
+            let attached = exec.container.as_ref().and_then(|name| self.containers.get(name));
+            exec.handle_frame(kind, payload, attached);
             return Ok(());
         }
         if kind != Kind::Message {
@@ -332,6 +361,16 @@ impl Server {
             Request::Remove { name } => self.remove(&name).map(|()| Reply::Done),
             Request::Shutdown => {
                 self.shut_down();
+                Ok(Reply::Done)
+            }
+            Request::Exec(exec) if exec.args.is_empty() => {
+                let name = &exec.name;
+                if self.containers.get(name).is_some_and(|container| container.started.is_none()) {
+                    self.launch(name)?;
+                }
+
+                let container = self.containers.get_mut(name).ok_or_else(|| Failure::not_found(name))?;
+                self.execs.insert(connection, Session::attach(container, &exec)?);
                 Ok(Reply::Done)
             }
             Request::Exec(exec) => {
@@ -530,8 +569,12 @@ impl Server {
 
     fn drop_connection(&mut self, id: u64) {
         self.connections.remove(&id);
-        if let Some(mut exec) = self.execs.remove(&id) {
-            exec.kill();
+        let Some(mut exec) = self.execs.remove(&id) else { return };
+
+        exec.kill();
+        if let Some(container) = exec.container.and_then(|name| self.containers.get_mut(&name)) {
+            container.to_session = None;
+            let _ = container.signal(Signal::KILL.as_raw());
         }
     }
 }

@@ -19,6 +19,10 @@ cases! {
     "exec of a missing command exits with 126 or 127" => Process, missing_command;
     "exec in an exited container fails" => Life, not_running;
     "exec in an unknown container is NotFound" => Life, unknown;
+    "exec relays input that is larger than all buffers" => Process, large_input;
+    "a session gets the streams and the exit code of a first process" => Process, attached;
+    "a session has the terminal of a first process" => Process, attached_terminal;
+    "dropping the session of a first process kills the container" => Process, attached_dropped;
     "a container outlives its exec sessions" => Life, outlives;
 }
 
@@ -32,6 +36,19 @@ impl Fixture {
 
     async fn exec(&self, id: &ContainerId, exec: ExecSpec) -> ExecSession {
         self.runtime.exec(id, exec).await.expect("execute")
+    }
+
+    /// Starts the container `app`, attached to a session.
+    async fn attach(&self, command: &[&str], terminal: ExecSpec) -> ExecSession {
+        self.prepare().await;
+        let mut spec = self.spec("app", command);
+        spec.interactive = true;
+        spec.pseudo_terminal = terminal.tty;
+
+        self.runtime.create_container(&spec).await.expect("create the container");
+        let session = self.exec(&spec.id, terminal).await;
+        self.runtime.start_container(&spec.id).await.expect("start the container");
+        session
     }
 }
 
@@ -87,13 +104,20 @@ async fn terminal(fixture: Fixture) {
     let mut exec = fixture.command(&["terminal"]);
     (exec.tty, exec.columns, exec.rows) = (true, 100, 30);
     let mut session = fixture.exec(&id, exec).await;
+    check_sizes(&mut session).await;
+
+    session.input.send(ExecInput::Signal(15)).await.expect("signal");
+    assert_eq!(finish(session).await.exit_code, 143);
+}
+
+async fn check_sizes(session: &mut ExecSession) {
     let mut seen = String::new();
     for size in [(100, 30), (120, 40)] {
         let (columns, rows) = size;
         session.input.send(ExecInput::Resize { columns, rows }).await.expect("resize");
         let expected = format!("size {columns}x{rows}\r\n");
         while !seen.contains(&expected) {
-            match next(&mut session).await {
+            match next(session).await {
                 ExecOutput::Stdout(bytes) => seen.push_str(&String::from_utf8_lossy(&bytes)),
                 other @ (ExecOutput::Stderr(_) | ExecOutput::Exited { .. }) => {
                     panic!("{other:?} after {seen:?}")
@@ -101,8 +125,63 @@ async fn terminal(fixture: Fixture) {
             }
         }
     }
-    session.input.send(ExecInput::Signal(15)).await.expect("signal");
-    assert_eq!(finish(session).await.exit_code, 143);
+}
+
+/// Checks that `cat` returns 16 MiB of binary input, and exits at its end.
+async fn check_echo(session: ExecSession) {
+    let ExecSession { input, mut output } = session;
+    let chunk = Vec::from_iter((0..=u8::MAX).cycle().take(32 << 10));
+    let count = 512;
+
+    let write = async {
+        for _ in 0..count {
+            input.send(ExecInput::Stdin(chunk.clone())).await.expect("send");
+        }
+        input.send(ExecInput::StdinEnd).await.expect("send");
+    };
+    let read = async {
+        let mut echoed = Vec::new();
+        loop {
+            match output.recv().await.expect("the session is still open") {
+                ExecOutput::Stdout(bytes) => echoed.extend(bytes),
+                last @ (ExecOutput::Stderr(_) | ExecOutput::Exited { .. }) => return (echoed, last),
+            }
+        }
+    };
+
+    let relayed = tokio::time::timeout(TIMEOUT, async { tokio::join!(write, read).1 });
+    let (echoed, last) = relayed.await.expect("neither direction blocks the other");
+    assert_eq!(last, ExecOutput::Exited { exit_code: 0 });
+    assert!(echoed == chunk.repeat(count), "{} bytes were echoed", echoed.len());
+}
+
+async fn large_input(fixture: Fixture) {
+    let id = fixture.run_app(&["trap", "0"]).await;
+    check_echo(fixture.exec(&id, fixture.command(&["cat"])).await).await;
+}
+
+async fn attached(fixture: Fixture) {
+    check_echo(fixture.attach(&["cat"], ExecSpec::default()).await).await;
+    assert_eq!(fixture.wait_for_exit(&fixture.id("app")).await, exited(0));
+}
+
+async fn attached_terminal(fixture: Fixture) {
+    let terminal = ExecSpec { tty: true, columns: 100, rows: 30, ..ExecSpec::default() };
+    let mut session = fixture.attach(&["terminal"], terminal).await;
+    check_sizes(&mut session).await;
+
+    session.input.send(ExecInput::Signal(9)).await.expect("signal");
+    assert_eq!(finish(session).await.exit_code, 137);
+}
+
+async fn attached_dropped(fixture: Fixture) {
+    let id = fixture.id("app");
+    let mut session = fixture.attach(&["trap", "0"], ExecSpec::default()).await;
+    assert_eq!(next(&mut session).await, ExecOutput::Stdout(b"ready\n".to_vec()));
+    fixture.runtime.exec(&id, ExecSpec::default()).await.expect_err("the container has started");
+
+    drop(session);
+    assert_eq!(fixture.wait_for_exit(&id).await, exited(137));
 }
 
 async fn signal(fixture: Fixture) {
