@@ -28,7 +28,7 @@ pub(super) async fn urls(context: &Context, service: &Service) -> (Html, Html) {
 
     let links: Html = urls.iter().map(|url| Html::external_link(url)).collect();
     let links = Html::from((!links.is_empty()).then(|| Html::element("div", "row urls", links)));
-    let notice = |reason| Notice::new(Tone::Warning, "The load balancer is not active.", reason);
+    let notice = |reason| Notice::new(Tone::Warning, "The load balancer is not active:", reason);
     (links, reasons.into_iter().map(notice).collect())
 }
 
