@@ -94,7 +94,7 @@ pub(super) const EXAMPLES: &[&str] = &[
     "barque compose run app ./manage.py migrate",
     "barque compose down --volumes",
     "barque service create web --image web:1.0 --publish 8080:80 --wait",
-    "barque service create db --image postgres:17 --env-file db.env -v db:/var/lib/postgresql/data",
+    "barque service create db --image postgres:17 --env-file db.env -v db:/var/lib/postgresql/data:exclusive",
     "barque service create web --taskdef web --count 3 --wait",
     "barque service create shop --taskdef shop --domain shop.example.com",
     "barque certificate show shop.example.com",

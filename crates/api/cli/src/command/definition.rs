@@ -30,8 +30,9 @@ pub(super) struct ContainerArgs {
     /// Read variables from a file with one NAME[=VALUE] per line; may be repeated
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Mount a persistent volume by its name, or a directory of the instance by its absolute path; may be repeated
-    #[arg(long = "volume", short = 'v', value_name = "SOURCE:PATH[:ro]", value_parser = Mount::parse)]
+    /// Mount a persistent volume by its name, or a directory of the instance by its absolute path; may be repeated.
+    /// OPTION is ro, or exclusive for a volume that only one task may use at a time
+    #[arg(long = "volume", short = 'v', value_name = "SOURCE:PATH[:OPTION]", value_parser = Mount::parse)]
     volumes: Vec<Mount>,
     /// Memory limit, in MiB or with the unit m or g [default: no limit, and 128 MiB are reserved]
     #[arg(long, short = 'm', value_name = "SIZE", value_parser = values::mebibytes)]

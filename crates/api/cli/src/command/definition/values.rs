@@ -1,7 +1,7 @@
 //! Parses variables, sizes and mounts in Docker's syntax.
 
 use crate::error::Error;
-use barque_model::persistent_volume::LABEL;
+use barque_model::persistent_volume::{EXCLUSIVE, LABEL};
 use barque_proto::types::v1::volume::Source;
 use barque_proto::types::v1::{DockerVolume, MountPoint, TaskDefinitionSpec, Volume};
 use sha2::{Digest, Sha256};
@@ -37,16 +37,24 @@ pub(super) struct Mount {
     source: String,
     target: String,
     is_read_only: bool,
+    /// Whether only one task may use the volume at a time.
+    is_exclusive: bool,
 }
 
 impl Mount {
     pub(super) fn parse(text: &str) -> Result<Self, Error> {
         let invalid = |message: &str| Err(Error::Input(message.into()));
-        let (source, target, is_read_only) = match *text.split(':').collect::<Vec<_>>() {
-            [source, target] | [source, target, "rw"] => (source, target, false),
-            [source, target, "ro"] => (source, target, true),
-            _ => return invalid("expected SOURCE:PATH or SOURCE:PATH:ro, such as db:/var/lib/db"),
+        let (source, target, option) = match *text.split(':').collect::<Vec<_>>() {
+            [source, target] => (source, target, "rw"),
+            [source, target, option @ ("rw" | "ro" | EXCLUSIVE)] => (source, target, option),
+            _ => {
+                return invalid(
+                    "expected SOURCE:PATH, which :ro or :exclusive may follow, such as db:/var/lib/db",
+                );
+            }
         };
+        let is_read_only = option == "ro";
+        let is_exclusive = option == EXCLUSIVE;
 
         if !target.starts_with('/') {
             return invalid("the path in the container must be absolute");
@@ -57,7 +65,10 @@ impl Mount {
                  `barque cp` copies local files",
             );
         }
-        Ok(Self { source: source.into(), target: target.into(), is_read_only })
+        if is_exclusive && source.starts_with('/') {
+            return invalid("only a named volume can be exclusive");
+        }
+        Ok(Self { source: source.into(), target: target.into(), is_read_only, is_exclusive })
     }
 
     pub(super) fn is_host_path(&self) -> bool {
@@ -81,8 +92,12 @@ impl Mount {
         if let Some(unused) = replaced.filter(|name| !points.any(|point| point.source_volume == *name)) {
             spec.volumes.retain(|other| other.name != unused);
         }
-        if !spec.volumes.iter().any(|other| other.name == volume.name) {
-            spec.volumes.push(volume);
+        match spec.volumes.iter_mut().find(|other| other.name == volume.name).map(|other| &mut other.source) {
+            None => spec.volumes.push(volume),
+            Some(Some(Source::Docker(docker))) if self.is_exclusive => {
+                docker.labels.insert(LABEL.into(), EXCLUSIVE.into());
+            }
+            Some(_) => {}
         }
     }
 
@@ -92,11 +107,12 @@ impl Mount {
             return Volume { name, source: Some(Source::HostPath(self.source.clone())) };
         }
 
+        let sharing = if self.is_exclusive { EXCLUSIVE } else { "true" };
         let docker = DockerVolume {
             scope: "shared".into(),
             autoprovision: Some(true),
             driver: "local".into(),
-            labels: [(LABEL.into(), "true".into())].into(),
+            labels: [(LABEL.into(), sharing.into())].into(),
             ..DockerVolume::default()
         };
         Volume { name: self.source.clone(), source: Some(Source::Docker(docker)) }
@@ -125,6 +141,10 @@ mod tests {
 
         assert_eq!(Vec::from_iter(spec.volumes.iter().map(|volume| &volume.name)), ["new"]);
         assert_eq!(Vec::from_iter(spec.containers[0].mount_points.iter().map(MountPoint::read_only)), [true]);
-        assert!(["/data", "./a:/data", "a:data", "a:/data:z"].iter().all(|text| Mount::parse(text).is_err()));
+        assert!(
+            ["/data", "./a:/data", "a:data", "a:/data:z", "/a:/data:exclusive"]
+                .iter()
+                .all(|text| Mount::parse(text).is_err())
+        );
     }
 }
