@@ -26,7 +26,12 @@ const UNPLACED: &str =
 /// Returns whether a message is new or old enough to repeat. Details are ignored in the comparison.
 pub(crate) fn is_new(service: &Service, message: &str, now: Timestamp) -> bool {
     let recent = |created_at: Timestamp| now.since_ms(created_at) < REPEAT_AFTER_MS;
-    let mut recent_events = service.events.iter().take_while(|event| recent(event.at));
+
+    // Otherwise a service that cannot place a task would have a steady state as its latest event.
+    let is_resolution = |text: &str| message.contains(UNPLACED) && text.ends_with(STEADY);
+
+    let mut recent_events =
+        service.events.iter().take_while(|event| recent(event.at) && !is_resolution(&event.message));
     !recent_events.any(|event| summary(&event.message) == summary(message))
 }
 

@@ -186,6 +186,16 @@ fn exclusive_volume_admits_one_task() {
 }
 
 #[test]
+fn failure_to_place_is_reported_again_after_a_steady_state() {
+    let mut world = serving("exclusive", 2);
+    world.scale(1).run_for_ms(10_000);
+    assert!(world.events(1).contains("steady state"), "{}", world.events(5));
+
+    world.scale(2).run_for_ms(10_000);
+    assert!(world.events(1).contains("unable to place"), "{}", world.events(5));
+}
+
+#[test]
 fn service_with_an_exclusive_volume_is_updated_if_it_may_stop_its_task() {
     for (minimum_percent, maximum_percent, is_updated) in [(0, 100, true), (0, 200, true), (100, 200, false)]
     {
