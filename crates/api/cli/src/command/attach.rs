@@ -64,8 +64,11 @@ impl Attached {
         }
 
         let outcome = Exec::in_task(self.task.clone(), self.place(), (true, has_tty), Vec::new()).run().await;
-        if outcome.is_err()
-            && let Ok(Ok(task)) = tokio::time::timeout(REPORT_TIMEOUT, self.until(&["STOPPED"])).await
+
+        // Only an error from the agent can mean that the container did not start.
+        if matches!(outcome, Err(Error::NotReached(_)))
+            && let Ok(Ok(task)) =
+                tokio::time::timeout(REPORT_TIMEOUT, self.until(&["RUNNING", "STOPPED"])).await
             && task.stop_code == "TaskFailedToStart"
         {
             return Err(self.stopped(&task));

@@ -4,16 +4,18 @@
 use super::Shared;
 use super::execute::{execute, stop_sandbox};
 use super::observer::Observer;
-use super::spec::task_key;
+use super::spec::{container_id, task_key};
 use super::view::TaskView;
 use crate::assignment::AssignedTask;
 use crate::checkpoint::TaskState;
 use crate::clock::since_boot;
 use crate::error::AgentError;
 use crate::log_delivery::{FLUSH_TIMEOUT, goes_to_masters};
+use barque_model::container_labels::awaits_client;
 use barque_model::task_definition::{IpcMode, PidMode};
 use barque_model::{DesiredStatus, Task, TaskReport, TaskStatus, Timestamp};
 use barque_model_codec::ToProto;
+use barque_task_engine::action::SIGKILL;
 use barque_task_engine::{Action, Fact, Observed, Phase, Progress, TaskRun};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -157,6 +159,7 @@ impl Worker {
             self.report();
             if !std::mem::replace(&mut self.has_resumed, true) {
                 self.resume_log_delivery();
+                self.kill_abandoned_containers();
             }
             for action in step.actions {
                 let deadline_ms = self.run.deadline_ms(&action);
@@ -235,6 +238,23 @@ impl Worker {
         for (container, progress) in containers {
             if !matches!(progress.phase, Phase::Waiting | Phase::Pulled) {
                 self.shared.deliver_log(&self.state, container);
+            }
+        }
+    }
+
+    /// Kills the containers whose client was attached through the previous agent, because none can attach again.
+    fn kill_abandoned_containers(&mut self) {
+        let containers = self.state.definition.spec.containers.iter().zip(&self.run.progress().containers);
+
+        for (container, progress) in containers {
+            if awaits_client(container) && matches!(progress.phase, Phase::Created | Phase::Running) {
+                let runtime = Arc::clone(&self.shared.runtime);
+                let id = container_id(self.run.id(), &container.name);
+
+                // The call fails if the container has not started, and a client can then still attach.
+                self.actions.push(Box::pin(async move {
+                    runtime.signal_container(&id, SIGKILL).await.ok().and(None)
+                }));
             }
         }
     }
