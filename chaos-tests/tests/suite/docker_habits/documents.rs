@@ -129,6 +129,17 @@ pub(super) fn check_identities(installation: &Installation) {
     let fields = "policies aws_managed_policies permissions_boundary tags";
     assert_same(&shown, &copy(installation, "user", &shown), "/user", fields);
 
+    let mut moved = shown.clone();
+    moved["user"]["arn"] = "arn:aws:iam::000000000000:user/team/ann".into();
+    assert_contains(&pass(installation, "user create bob", &moved).to_string(), &["user/team/bob"]);
+
+    let mut mistyped = shown.clone();
+    mistyped["user"]["groups"] = json!(["absent"]);
+    mistyped["user"]["policies"] = json!([]);
+    mistyped["user"]["permissions_boundary"] = "".into();
+    failure(installation, &["user", "update", "ann", "--file", &save(installation, &mistyped)]);
+    assert_eq!(show(installation, "user", "ann"), shown);
+
     let key = json(installation, &words("key create ann"));
     let shown = show(installation, "key", key["access_key_id"].as_str().unwrap());
     assert_eq!(shown["id"], key["access_key_id"]);

@@ -118,6 +118,13 @@ pub(crate) fn incomplete(noun: &str, name: &str, cause: &Error) -> Error {
     ))
 }
 
+/// Describes the failure of an update that takes several calls.
+pub(crate) fn interrupted(noun: &str, name: &str, cause: &Error) -> Error {
+    Error::CheckFailed(format!(
+        "failed to update the {noun} {name}: {cause}\n  Some changes may have been applied; `barque {noun} show {name}` shows the result."
+    ))
+}
+
 /// Returns `new` if it differs from `old`.
 pub(crate) fn changed<T: PartialEq>(new: T, old: &T) -> Option<T> {
     (new != *old).then_some(new)

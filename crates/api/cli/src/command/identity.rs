@@ -33,14 +33,25 @@ impl Identity<'_> {
         Ok(())
     }
 
-    /// Replaces the permissions boundary, which is a policy ARN or empty.
-    pub(super) async fn replace_boundary(&self, wanted: &str, current: &str) -> Result<(), Error> {
+    /// Runs `changes`, and replaces the permissions boundary, which is a policy ARN or empty.
+    ///
+    /// A boundary is set first and removed last, so that the identity is never without it if a change fails.
+    pub(super) async fn within_boundary(
+        &self,
+        wanted: &str,
+        current: &str,
+        changes: impl Future<Output = Result<(), Error>>,
+    ) -> Result<(), Error> {
         let property = format!("{}PermissionsBoundary", self.kind);
 
-        match wanted {
-            _ if wanted == current => Ok(()),
-            "" => self.call(&format!("Delete{property}"), json!({})).await,
-            arn => self.call(&format!("Put{property}"), json!({"PermissionsBoundary": arn})).await,
+        if wanted != current && !wanted.is_empty() {
+            self.call(&format!("Put{property}"), json!({"PermissionsBoundary": wanted})).await?;
         }
+        changes.await?;
+
+        if wanted != current && wanted.is_empty() {
+            self.call(&format!("Delete{property}"), json!({})).await?;
+        }
+        Ok(())
     }
 }

@@ -55,9 +55,16 @@ pub(super) async fn update(client: &Invoker, name: &str, file: &Path) -> Result<
     document::check_edit(file, &wanted, &current, &EDITABLE)?;
 
     let role = Identity { client, kind: "Role", name };
+    let boundary = |shown: &Value| text(&shown["Role"]["PermissionsBoundary"]["PermissionsBoundaryArn"]);
+
+    let applied =
+        role.within_boundary(&boundary(&wanted), &boundary(&current), apply(&role, &wanted, &current)).await;
+    applied.map_err(|error| document::interrupted("role", name, &error))
+}
+
+async fn apply(role: &Identity<'_>, wanted: &Value, current: &Value) -> Result<(), Error> {
+    let &Identity { client, name, .. } = role;
     let [new, old] = [&wanted["Role"], &current["Role"]];
-    let boundary = |role: &Value| text(&role["PermissionsBoundary"]["PermissionsBoundaryArn"]);
-    role.replace_boundary(&boundary(new), &boundary(old)).await?;
     role.replace_tags(&tags(new), &tags(old)).await?;
 
     let settings = |role: &Value| json!({"Description": text(&role["Description"]), "MaxSessionDuration": role["MaxSessionDuration"]});
@@ -71,7 +78,7 @@ pub(super) async fn update(client: &Invoker, name: &str, file: &Path) -> Result<
     }
 
     // Adding comes first, so that an invalid policy does not leave running tasks without the old one.
-    let [new, old] = [grants(&wanted), grants(&current)];
+    let [new, old] = [grants(wanted), grants(current)];
     grant::add(client, name, &difference(&new, &old)).await?;
 
     let is_inline = |grant: &&Grant| matches!(grant, Grant::Inline { .. });

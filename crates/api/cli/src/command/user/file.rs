@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::invoke::Invoker;
 use barque_client::Channel;
 use barque_proto::control::v1::user_service_client::UserServiceClient;
-use barque_proto::control::v1::{ChangeUserPoliciesRequest, CreateUserRequest, UserView};
+use barque_proto::control::v1::{ChangeUserPoliciesRequest, UserView};
 use serde_json::json;
 use std::path::Path;
 
@@ -17,11 +17,14 @@ pub(super) async fn create(channel: &Channel, name: &str, file: &Path) -> Result
     let wanted: UserView = document::read(file, "/user")?;
     document::check_unset(file, "inline_policies", !wanted.inline_policies.is_empty())?;
 
-    let request =
-        CreateUserRequest { name: name.to_owned(), tags: wanted.tags.clone(), ..Default::default() };
-    let created = UserServiceClient::new(channel.clone()).create_user(request).await?.into_inner();
+    // Only the ARN has the path, as in `user/team/ann`.
+    let path =
+        wanted.arn.split_once(":user").and_then(|(_, rest)| rest.rsplit_once('/')).map(|(path, _)| path);
+    let input = json!({"UserName": name, "Path": format!("{}/", path.unwrap_or_default())});
+    Invoker::new(channel.clone()).call("iam:CreateUser", input).await?;
 
-    let applied = apply(channel, &wanted, &created.user.unwrap_or_default()).await;
+    let created = super::get(channel, name).await?.user.unwrap_or_default();
+    let applied = apply(channel, &wanted, &created).await;
     applied.map_err(|error| document::incomplete("user", name, &error))
 }
 
@@ -29,15 +32,34 @@ pub(super) async fn update(channel: &Channel, name: &str, file: &Path) -> Result
     let current = super::get(channel, name).await?.user.unwrap_or_default();
     let wanted = document::read_edit(file, "/user", &current, &EDITABLE)?;
 
-    apply(channel, &wanted, &current).await
+    apply(channel, &wanted, &current).await.map_err(|error| document::interrupted("user", name, &error))
 }
 
 async fn apply(channel: &Channel, wanted: &UserView, current: &UserView) -> Result<(), Error> {
     let user = Identity { client: &Invoker::new(channel.clone()), kind: "User", name: &current.name };
 
-    // The boundary comes first, so that it limits the new policies from the start.
-    user.replace_boundary(&wanted.permissions_boundary, &current.permissions_boundary).await?;
+    let changes = apply_policies(channel, &user, wanted, current);
+    user.within_boundary(&wanted.permissions_boundary, &current.permissions_boundary, changes).await
+}
+
+async fn apply_policies(
+    channel: &Channel,
+    user: &Identity<'_>,
+    wanted: &UserView,
+    current: &UserView,
+) -> Result<(), Error> {
+    let call_each = async |operation, member: &str, items: Vec<String>| {
+        for item in items {
+            user.call(operation, json!({member: item})).await?;
+        }
+        Ok::<(), Error>(())
+    };
     user.replace_tags(&wanted.tags, &current.tags).await?;
+
+    // Additions come first, because a mistyped name must not cost the user a policy with `Deny` statements.
+    let [new, old] = [&wanted.aws_managed_policies, &current.aws_managed_policies];
+    call_each("AddUserToGroup", "GroupName", difference(&wanted.groups, &current.groups)).await?;
+    call_each("AttachUserPolicy", "PolicyArn", difference(new, old)).await?;
 
     if wanted.policies != current.policies {
         let request = ChangeUserPoliciesRequest {
@@ -49,15 +71,6 @@ async fn apply(channel: &Channel, wanted: &UserView, current: &UserView) -> Resu
         UserServiceClient::new(channel.clone()).change_user_policies(request).await?;
     }
 
-    for (operation, member, items, others) in [
-        ("DetachUserPolicy", "PolicyArn", &current.aws_managed_policies, &wanted.aws_managed_policies),
-        ("AttachUserPolicy", "PolicyArn", &wanted.aws_managed_policies, &current.aws_managed_policies),
-        ("RemoveUserFromGroup", "GroupName", &current.groups, &wanted.groups),
-        ("AddUserToGroup", "GroupName", &wanted.groups, &current.groups),
-    ] {
-        for item in difference(items, others) {
-            user.call(operation, json!({member: item})).await?;
-        }
-    }
-    Ok(())
+    call_each("DetachUserPolicy", "PolicyArn", difference(old, new)).await?;
+    call_each("RemoveUserFromGroup", "GroupName", difference(&current.groups, &wanted.groups)).await
 }
