@@ -7,7 +7,7 @@ use chaos_tests::command_line::{command, failure, json, run, text};
 use chaos_tests::command_timeout::CommandTimeout;
 use chaos_tests::need::{Need, require};
 use chaos_tests::terminal::Terminal;
-use chaos_tests::{Installation, Options, Runtime, image, workload};
+use chaos_tests::{Installation, Options, Runtime, image, processes, wait, workload};
 use serde_json::Value;
 use std::io::Write;
 use std::process::Stdio;
@@ -141,6 +141,7 @@ async fn errors_suggest_the_likely_command() {
         ("run nginx:1.27", "barque run --image nginx:1.27"),
         ("run nginx", "--image"),
         ("run --image x -v ./data:/data", "barque cp"),
+        ("service create db --image x -v db:/data:exclusive --count 2", "--count 1"),
         ("image rm absent", "barque image ls"),
     ] {
         assert_contains(&failure(installation, &words(line)), &[expected]);
@@ -260,7 +261,12 @@ async fn check_images(runtime: Runtime) {
 
     assert_contains(&text(installation, &words("image ls")), &[&loaded, pushed.trim(), "registry, agent-1"]);
     assert_contains(&failure(installation, &words("image rm web:1")), &["service:web", "--force"]);
+
+    let file = save(installation, &json(installation, &words("service show web")));
+    text(installation, &["service", "create", "copy", "--file", &file]);
     text(installation, &words("service rm web --force --wait"));
+    assert_contains(&text(installation, &words("lb ls")), &["web"]);
+    text(installation, &words("service rm copy --force --wait"));
 
     // A service in another cluster needs the image too, although it has no task.
     text(installation, &words("cluster create other"));
@@ -301,4 +307,25 @@ async fn pushed_image_is_served_listed_and_deleted_with_docker() {
     require(&[Need::Docker]);
 
     check_images(Runtime::Docker).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full/runtimes: slow"]
+async fn attached_docker_container_ends_with_its_agent() {
+    require(&[Need::Docker]);
+    let installation = &start(Runtime::Docker).await;
+
+    let mut attached = command(installation);
+    attached.args(["run", "-i", "--image", &installation.image()]).stdin(Stdio::null());
+    let mut client = attached.spawn().unwrap();
+    until_output(installation, &words("task ls"), 0, &["RUNNING"]).await;
+
+    // The suspended client cannot stop the task.
+    let process = processes::Process::find(client.id().cast_signed()).unwrap();
+    process.signal(nix::sys::signal::Signal::SIGSTOP);
+    processes::kill_now(installation.agent("agent-1").pid);
+    client.kill().unwrap();
+    client.wait().unwrap();
+
+    wait::until_true("the container has ended", async || installation.containers().is_empty()).await;
 }

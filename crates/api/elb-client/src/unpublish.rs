@@ -15,6 +15,8 @@ use crate::publish::{self, ALTERNATE_SUFFIX, OWNER_TAG, security_group_name};
 /// Timeout for the nodes' interfaces to release the security group.
 const INTERFACES_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The limit of ECS's `DescribeServices`.
+const DESCRIBED_SERVICES_MAX: usize = 10;
 
 /// Returns whether [`publish`] created the service's target group.
 pub async fn is_published(invoker: &impl Invoke, cluster: &str, service: &Service) -> Result<bool, Status> {
@@ -32,6 +34,37 @@ pub async fn is_published(invoker: &impl Invoke, cluster: &str, service: &Servic
         }
     }
     Ok(false)
+}
+
+/// Returns another service of the cluster whose tasks are behind the load balancer of `service`. A caller who may
+/// not read the services finds none.
+pub async fn other_user(
+    invoker: &impl Invoke,
+    cluster: &str,
+    service: &str,
+) -> Result<Option<String>, Status> {
+    let resource = format!(":targetgroup/{}/", publish::name(cluster, service));
+    let is_user = |other: &&Value| {
+        let mut groups = items(&other["loadBalancers"]).map(|balancer| text(&balancer["targetGroupArn"]));
+        other["serviceName"] != service
+            && other["status"] == "ACTIVE"
+            && groups.any(|arn| arn.contains(&resource))
+    };
+
+    let input = json!({"cluster": cluster, "maxResults": 100});
+    let search = async {
+        let arns = invoker.invoke_list("ecs:ListServices", input, ("serviceArns", "nextToken")).await?;
+        for batch in arns.chunks(DESCRIBED_SERVICES_MAX) {
+            let found = invoker
+                .invoke("ecs:DescribeServices", json!({"cluster": cluster, "services": batch}))
+                .await?;
+            if let Some(other) = items(&found["services"]).find(is_user) {
+                return Ok(other["serviceName"].clone());
+            }
+        }
+        Ok(Value::Null)
+    };
+    Ok(optional(search.await, "AccessDenied")?.and_then(|name| name.as_str().map(str::to_owned)))
 }
 
 /// Deletes the load balancer, target groups and security group of a service, as far as they exist.

@@ -2,6 +2,7 @@
 
 use super::options::DevOptions;
 use super::{layout, lock};
+use barque_daemon::agent::RuntimeChoice;
 use barque_daemon::error::Error;
 use std::io::{self, IsTerminal};
 
@@ -26,7 +27,16 @@ pub(super) fn run(options: &DevOptions) -> Result<(), Error> {
         }
     }
 
+    let has_used_docker = matches!(layout::previous_runtime(options), Some(RuntimeChoice::Docker));
     std::fs::remove_dir_all(&data_dir).map_err(|error| format!("failed to delete {path}: {error}"))?;
     println!("Deleted {path}.");
+
+    // Other programs may use the same images and volumes, which have no owner.
+    if has_used_docker {
+        println!(
+            "Docker Engine keeps the images, the volumes and the stopped containers. `docker container prune --filter \
+             label=dev.barque.owner` deletes the containers, and `docker volume ls` lists the volumes."
+        );
+    }
     Ok(())
 }

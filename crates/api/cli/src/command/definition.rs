@@ -121,6 +121,14 @@ impl ContainerArgs {
         self.volumes.iter().any(|mount| !mount.is_host_path())
     }
 
+    /// Fails if a service with these options could never reach its desired count.
+    pub(super) fn check_count(&self, is_single: bool) -> Result<(), Error> {
+        if !is_single && self.volumes.iter().any(|mount| mount.is_exclusive) {
+            return Err(Error::Input("only one task can use an exclusive volume; pass --count 1".into()));
+        }
+        Ok(())
+    }
+
     pub(super) fn has_host_path(&self) -> bool {
         self.volumes.iter().any(Mount::is_host_path)
     }

@@ -215,7 +215,18 @@ async fn remove(one: ServiceArgs, force: bool, waiting: &WaitArgs) -> Result<(),
         .into_inner()
         .service;
     let deleted = view.as_ref().and_then(|view| view.service.clone()).unwrap_or_default();
-    let is_published = unpublish::is_published(&invoker, &one.scope.cluster, &deleted).await?;
+
+    let mut is_published = unpublish::is_published(&invoker, &one.scope.cluster, &deleted).await?;
+    if is_published
+        && let Some(other) = unpublish::other_user(&invoker, &one.scope.cluster, &one.service).await?
+    {
+        let balancer = barque_elb_client::publish::name(&one.scope.cluster, &one.service);
+        eprintln!(
+            "barque: the load balancer stays, because the service {other} uses it; `barque lb rm {balancer}` deletes it"
+        );
+        is_published = false;
+    }
+
     // The load balancer must outlast the requests that the tasks are finishing.
     finish(&channel, &one, view, &WaitArgs { wait: waiting.wait || is_published, ..*waiting }).await?;
     if is_published {

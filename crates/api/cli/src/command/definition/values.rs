@@ -38,7 +38,7 @@ pub(super) struct Mount {
     target: String,
     is_read_only: bool,
     /// Whether only one task may use the volume at a time.
-    is_exclusive: bool,
+    pub(super) is_exclusive: bool,
 }
 
 impl Mount {

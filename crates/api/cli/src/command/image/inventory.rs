@@ -171,7 +171,19 @@ async fn select(channel: &Channel, mut images: Inventory, names: &[String]) -> R
             )));
         }
     }
+
+    // The tasks of a service pull by digest, so their instances keep the image under that name too.
+    let tagged = BTreeSet::from_iter(images.iter().filter_map(pinned_name));
+    let pinned =
+        Vec::from_iter(selected.iter().filter_map(pinned_name).filter(|name| !tagged.contains(name)));
+    selected.extend(pinned.iter().filter_map(|name| images.remove_entry(name)));
     Ok(selected)
+}
+
+/// Returns `REPOSITORY@DIGEST` for a tag in the registry.
+fn pinned_name((reference, copies): (&String, &Copies)) -> Option<String> {
+    let (repository, _) = reference.rsplit_once(':')?;
+    Some(format!("{repository}@{}", copies.digest.as_ref()?))
 }
 
 /// Returns the images of a cluster's running tasks and active deployments, each with one of its users.

@@ -169,7 +169,11 @@ pub(crate) async fn url(
     let inactive = (!balancer.reason.is_empty())
         .then(|| format!("the load balancer is not active: {}", balancer.reason));
     if domains.is_empty() {
-        return Ok((balancer.urls(&invoker, &nodes).await?.into_iter().next().unwrap_or_default(), inactive));
+        let url = balancer.urls(&invoker, &nodes).await?.into_iter().next().unwrap_or_default();
+        if !is_quiet && url.contains(".barque.internal") {
+            eprintln!("barque: only tasks can resolve the name in the URL. {}", describe_addresses(&nodes));
+        }
+        return Ok((url, inactive));
     }
 
     let urls = Vec::from_iter(domains.iter().map(|domain| format!("https://{domain}/")));

@@ -112,7 +112,9 @@ impl Create {
             );
         }
 
-        if self.container.has_named_volume() && !self.daemon && self.count.unwrap_or(1) <= 1 {
+        let is_single = !self.daemon && self.count.unwrap_or(1) <= 1;
+        self.container.check_count(is_single)?;
+        if self.container.has_named_volume() && is_single {
             self.rollout.stop_first();
         }
 

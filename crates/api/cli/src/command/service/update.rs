@@ -115,6 +115,7 @@ impl Update {
 
         let is_single =
             service.scheduling_strategy != "DAEMON" && self.count.unwrap_or(service.desired_count) <= 1;
+        self.changes.check_count(is_single)?;
         if self.changes.has_named_volume() && is_single {
             self.rollout.stop_first();
         }

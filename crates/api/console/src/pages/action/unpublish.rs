@@ -21,10 +21,12 @@ pub(super) struct Unpublish {
 }
 
 impl Unpublish {
-    /// Returns `None` if the service has no such load balancer, or the user may not read its tags.
+    /// Returns `None` if the service has no such load balancer, another service uses it, or the user may not read its
+    /// tags.
     pub(super) async fn of(context: &Context, service: &Service) -> Result<Option<Self>, ApiError> {
-        let is_published = unpublish::is_published(&context.api, &service.cluster, service).await?;
-        Ok(is_published.then(|| Self { cluster: service.cluster.clone(), service: service.name.clone() }))
+        let is_own = unpublish::is_published(&context.api, &service.cluster, service).await?
+            && unpublish::other_user(&context.api, &service.cluster, &service.name).await?.is_none();
+        Ok(is_own.then(|| Self { cluster: service.cluster.clone(), service: service.name.clone() }))
     }
 
     fn name(&self) -> String {
