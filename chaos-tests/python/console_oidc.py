@@ -1,6 +1,9 @@
 """Signs in to the console of three masters through oidc-provider-mock, and forges each part of the exchange.
 
-    console_oidc.py BARQUE DEV_JSON MASTER_CONFIG
+    console_oidc.py HOST CERTIFICATE MASTERS CONFIG_COMMAND ...
+
+The provider listens on HOST. CERTIFICATE is a file with its certificate and key, or is empty for plain HTTP. MASTERS has
+the URLs of the masters' AWS endpoints, separated by commas. CONFIG_COMMAND is `barque config` on a master.
 """
 
 import base64
@@ -8,7 +11,6 @@ import hashlib
 import json
 import logging
 import os
-import pathlib
 import re
 import subprocess
 import sys
@@ -22,8 +24,8 @@ from console_client import ENDPOINT, send
 from ecs_client import until
 from werkzeug.serving import make_server
 
-BARQUE, DEV, CONFIG = sys.argv[1], json.loads(pathlib.Path(sys.argv[2]).read_text()), sys.argv[3]
-MASTERS = [f"https://{master['aws'].split('//')[-1]}" for master in DEV["masters"]]
+HOST, CERTIFICATE, MASTERS, *CONFIG_COMMAND = sys.argv[1:]
+MASTERS = MASTERS.split(",")
 iam = boto3.client("iam")
 
 os.environ["AUTHLIB_INSECURE_TRANSPORT"] = "1"
@@ -43,13 +45,19 @@ def observe_and_forge(response):
     return response
 
 
-server = make_server("127.0.0.1", 0, provider, threaded=True)
+server = make_server(HOST, 0, provider, threaded=True, ssl_context=(CERTIFICATE, CERTIFICATE) if CERTIFICATE else None)
 threading.Thread(target=server.serve_forever, daemon=True).start()
-PROVIDER = f"127.0.0.1:{server.server_port}"
+PROVIDER = f"{HOST}:{server.server_port}"
+ISSUER = f"{'https' if CERTIFICATE else 'http'}://{PROVIDER}"
+
+# The browser trusts the provider as well as the masters.
+if CERTIFICATE:
+    with open(CERTIFICATE) as own, open(os.environ["AWS_CA_BUNDLE"], "a") as bundle:
+        bundle.write(own.read())
 
 
 def config(*arguments):
-    return subprocess.run([BARQUE, "config", *arguments, "--config", CONFIG], capture_output=True, text=True)
+    return subprocess.run([*CONFIG_COMMAND, *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
 def encode(data):
@@ -68,7 +76,7 @@ class Attempt:
     """A browser that has signed in at the provider, and has not yet returned to the console."""
 
     def __init__(self, subject, claims, **replaced):
-        send("PUT", f"http://{PROVIDER}/users/{subject}", json.dumps(claims), {"Content-Type": "application/json"}).read()
+        send("PUT", f"{ISSUER}/users/{subject}", json.dumps(claims), {"Content-Type": "application/json"}).read()
         started = send("GET", f"{ENDPOINT}/ui/sign-in/oidc")
         assert started.status == 303, started.read()
         assert all(part in started.headers["Set-Cookie"] for part in ("HttpOnly", "Secure", "SameSite=Lax"))
@@ -104,7 +112,7 @@ def has_button(master):
 def configure():
     assert not has_button(ENDPOINT)
     assert_refused(send("GET", f"{ENDPOINT}/ui/sign-in/oidc"), 403, "not configured")
-    assert "HTTPS" in config("set", "oidc.issuer=http://login.example", "oidc.client_id=console").stderr
+    assert "HTTPS" in config("set", "oidc.issuer=http://login.example", "oidc.client_id=console").stdout
 
     account = boto3.client("sts").get_caller_identity()["Account"]
     create_role("operators", ["*"], f"arn:aws:iam::{account}:oidc-provider/{PROVIDER}")
@@ -113,8 +121,8 @@ def configure():
 
     rules = [("groups", "ops", "operators"), ("email", "bob@example.com", "viewers"), ("groups", "other", "foreign")]
     roles = ",".join(f"{{claim='{claim}',value='{value}',role='{role}'}}" for claim, value, role in rules)
-    result = config("set", f"oidc.issuer=http://{PROVIDER}", "oidc.client_id=console", "oidc.client_secret=planted", f"oidc.roles=[{roles}]")
-    assert result.returncode == 0, result.stderr
+    result = config("set", f"oidc.issuer={ISSUER}", "oidc.client_id=console", "oidc.client_secret=planted", f"oidc.roles=[{roles}]")
+    assert result.returncode == 0, result.stdout
     assert "planted" not in result.stdout + config("ls").stdout
     until("every master offers single sign-on", lambda: all(map(has_button, MASTERS)), 30)
 
@@ -162,7 +170,7 @@ def forgeries_are_refused():
     form = {"grant_type": "authorization_code", "code": re.search(r"code=([^&]+)", other.callback)[1],
             "redirect_uri": other.parameters["redirect_uri"], "client_id": "other", "client_secret": "any"}
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
-    token = json.load(send("POST", f"http://{PROVIDER}/oauth2/token", urllib.parse.urlencode(form), headers))["id_token"]
+    token = json.load(send("POST", f"{ISSUER}/oauth2/token", urllib.parse.urlencode(form), headers))["id_token"]
     forgeries.append(lambda _: token)
     assert_refused(attempt.finish(), 403, "claim: aud")
 

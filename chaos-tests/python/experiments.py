@@ -140,6 +140,9 @@ def check_endpoints():
     assert other.fault("network-packet-loss/start", LossPercent=101, Sources=[peer])[0] == 400
     assert other.fault("network-blackhole-port/start", **blocked | {"Protocol": "icmp"})[0] == 400
 
+    code, body = other.fault("network-packet-loss/start", LossPercent=1, Sources=[f"192.0.{n // 250}.{n % 250}" for n in range(700)])
+    assert code == 400 and "length limit" in body["Error"], body
+
     code, body = other.fault("network-latency/start", **slow)
     if "netem" in FEATURES:
         assert code == 200 and other.ping(peer)[1] >= 500, body

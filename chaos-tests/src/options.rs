@@ -161,6 +161,9 @@ pub enum RootlessHost {
 }
 
 impl RootlessHost {
+    /// The only name server of these hosts. Like systemd's, it has a loopback address. A test that needs it starts it.
+    pub const NAME_SERVER: &str = "127.0.53.7";
+
     /// Returns a command that runs `program` as the unprivileged user, in a mount namespace that shows this host.
     #[must_use]
     pub fn command(self, program: &std::path::Path) -> std::process::Command {
@@ -175,10 +178,12 @@ impl RootlessHost {
             "--clear-groups"
         };
 
+        let name_server = Self::NAME_SERVER;
         let script = format!(
             r#"mkdir -p /dev/net; mount -t tmpfs devices /dev/net; mknod -m {tun_mode} /dev/net/tun c 10 200
             echo {UNPRIVILEGED_ID}:{range} > /dev/net/ranges
             for file in /etc/subuid /etc/subgid; do mount --bind /dev/net/ranges $file; done
+            echo nameserver {name_server} > /dev/net/resolver; mount --bind /dev/net/resolver /etc/resolv.conf
             for name in {hidden}; do mount --bind /dev/null $(command -v $name); done
             exec setpriv --reuid {UNPRIVILEGED_ID} --regid {UNPRIVILEGED_ID} {groups} "$@""#
         );

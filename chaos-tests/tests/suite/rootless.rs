@@ -121,6 +121,9 @@ async fn containers_have_several_users_whom_a_restarted_agent_still_controls() {
 
     wait_for_measured_memory(&installation).await;
 
+    let image = image::full_name(installation.scratch_dir());
+    assert_eq!(text(&installation, &["run", "-i", "--image", &image, "--", "say", "hello"]), "hello\n");
+
     let delete = |installation: &Installation| {
         installation.dev_command().args(["--delete", "--yes"]).output_with_timeout().unwrap()
     };
@@ -141,13 +144,21 @@ fn host_address() -> std::net::IpAddr {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "ci: needs root and the helpers of rootless containers"]
 async fn containers_reach_the_network_but_not_the_loopback_of_the_host() {
-    require(&[Need::Root, Need::UserNamespaces, HELPERS]);
+    require(&[Need::Root, Need::UserNamespaces, HELPERS, Need::Programs(&["dnsmasq"])]);
+
+    let _name_server = tokio::process::Command::new("dnsmasq")
+        .args(["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--bind-interfaces"])
+        .args(["--address=/uplink.test/192.0.2.7", "--listen-address", RootlessHost::NAME_SERVER])
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
 
     for (host, helper) in [(RootlessHost::Pasta, "pasta"), (RootlessHost::Slirp4netns, "slirp4netns")] {
         let (mut installation, task, port) = start_task(host).await;
         let ask_own_port = format!("ask http://{}:{port}/", host_address());
         let is_connected = async || exec(&installation, &task, &ask_own_port).contains("hello from");
         assert!(is_connected().await, "{helper}: {}", installation.output());
+        assert_eq!(exec(&installation, &task, "lookup uplink.test"), "192.0.2.7", "{helper}");
 
         let private = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         private.set_nonblocking(true).unwrap();

@@ -7,6 +7,7 @@ mod drills;
 mod encryption;
 mod fargate;
 mod file_systems;
+mod first_hour;
 mod forwarding;
 mod grpc_clients;
 mod incidents;

@@ -11,12 +11,12 @@ async fn only_a_verified_person_with_a_role_gets_a_session() {
     let installation = Installation::start(Options::without_agents().with_tls()).await;
     command_line::allow_loopback(&installation);
 
-    let binary = binary::path().to_string_lossy();
-    let file = installation.file_path();
+    let file = installation.file();
+    let masters =
+        file.masters.iter().map(|master| format!("https://{}", master.aws.trim_start_matches("https://")));
+    let masters = Vec::from_iter(masters).join(",");
     let config = installation.data_dir().join("masters/master-1.toml");
-    python::script(
-        &installation.file(),
-        "console_oidc.py",
-        &[&binary, &file.to_string_lossy(), &config.to_string_lossy()],
-    );
+    let command = format!(r#"'{}' config "$@" --config '{}'"#, binary::path().display(), config.display());
+
+    python::script(&file, "console_oidc.py", &["127.0.0.1", "", &masters, "sh", "-c", &command, "sh"]);
 }
