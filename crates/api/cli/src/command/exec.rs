@@ -8,7 +8,7 @@ use barque_proto::agent::v1::{InputEnd, Resize};
 use barque_proto::control::v1::exec_request::Message as Request;
 use barque_proto::control::v1::exec_response::Message as Response;
 use barque_proto::control::v1::task_service_client::TaskServiceClient;
-use barque_proto::control::v1::{ExecOpen, ExecRequest};
+use barque_proto::control::v1::{ExecOpen, ExecRequest, ExecResponse};
 use clap::Args;
 use std::io::{Read, Write};
 use std::process::ExitCode;
@@ -17,10 +17,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
 
 /// How long to wait for the command after a hangup. With the terminal gone, the user cannot send a second
 /// signal.
 const HANGUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
+const CLOSED_EARLY: &str = "the connection was closed before the command finished";
 
 /// Options of `barque exec`.
 #[derive(Debug, Args)]
@@ -85,14 +87,8 @@ impl Exec {
         let mut signals = Signals::listen()?;
 
         // The terminal stays as it is until the container has started, so that Ctrl-C can end a long pull.
-        if is_attaching {
-            let started = tokio::select! {
-                response = responses.message() => response?.and_then(|response| response.message),
-                number = signals.next() => return Ok(exit_code(128 + number)),
-            };
-            if let Some(Response::End(end)) = started {
-                return Err(Error::NotReached(end.error));
-            }
+        if is_attaching && let Some(number) = until_started(&mut responses, &mut signals).await? {
+            return Ok(exit_code(128 + number));
         }
 
         let _raw = if self.tty { Some(RawTerminal::enter()?) } else { None };
@@ -133,13 +129,26 @@ impl Exec {
                 Some(Response::Output(output)) => write(std::io::stdout(), &output.data)?,
                 Some(Response::End(end)) if end.error.is_empty() => return Ok(exit_code(end.exit_code)),
                 Some(Response::End(end)) => return Err(Error::NotReached(end.error)),
-                None => {
-                    return Err(Error::NotReached(
-                        "the connection was closed before the command finished".into(),
-                    ));
-                }
+                None => return Err(Error::NotReached(CLOSED_EARLY.into())),
             }
         }
+    }
+}
+
+/// Waits until the container has started. Returns the number of a signal that arrives first.
+async fn until_started(
+    responses: &mut Streaming<ExecResponse>,
+    signals: &mut Signals,
+) -> Result<Option<i32>, Error> {
+    let response = tokio::select! {
+        response = responses.message() => response?,
+        number = signals.next() => return Ok(Some(number)),
+    };
+
+    match response.and_then(|response| response.message) {
+        Some(Response::Output(_)) => Ok(None),
+        Some(Response::End(end)) => Err(Error::NotReached(end.error)),
+        None => Err(Error::NotReached(CLOSED_EARLY.into())),
     }
 }
 

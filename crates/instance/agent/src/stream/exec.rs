@@ -37,7 +37,7 @@ pub(super) async fn serve(
             () = caller.closed() => return Err(StreamError::CallerDisconnected),
         };
 
-        // An empty output tells the client that the container has started.
+        // An empty output notifies the client that the container has started.
         send_output(caller, Vec::new(), false).await?;
         return relay(session, input, caller).await;
     }
