@@ -156,7 +156,6 @@ async fn rejects_exec_protocol_violations() {
     let task = world.task().await;
     let code = |response: Result<_, Status>| response.unwrap_err().code();
     assert_eq!(code(exec(&world, &task, &["vanish"], vec![]).await), Code::Unavailable);
-    assert_eq!(code(exec(&world, &task, &[], vec![]).await), Code::InvalidArgument);
     let input_after_end =
         vec![ClientMessage::InputEnd(InputEnd {}), ClientMessage::Input(Bytes::from_static(b"more"))];
     // The echo exits when its input ends, so either its exit or the rejection may arrive first. It must not

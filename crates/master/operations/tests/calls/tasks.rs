@@ -66,7 +66,7 @@ async fn resolves_task_by_id_prefix() {
         );
         assert_rejected(
             get(&id[..3]).await.map_err(|mut error| {
-                error.message = error.message.replace(&id[..3], "...");
+                error.message = error.message.replace(&format!(": {}", &id[..3]), ": ...");
                 error
             }),
             expect!["InvalidParameter: task longArn, shortId or id should be 32 hexadecimal digits: ..."],
