@@ -123,7 +123,7 @@ async fn experiment_templates_converge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "ci: needs Terraform"]
+#[ignore = "full/clients: slow"]
 async fn functions_converge() {
     // Zip files that hold one empty file, which is named after the release.
     let files = [1, 2].map(|release| {

@@ -15,7 +15,7 @@ const FILE: &str = "services:
 volumes: {named: }";
 
 #[test]
-#[ignore = "ci: needs root, mmdebstrap and the AWS clients"]
+#[ignore = "full/machines: slow"]
 fn service_keeps_its_data_when_its_tasks_are_replaced() {
     require(&[Need::AwsClients, Need::Programs(&["busybox"])]);
 

@@ -45,7 +45,7 @@ fn wait_for_tasks(site: &Site, master: &str) {
 
 /// The machines have no CA certificates.
 #[test]
-#[ignore = "ci: needs root and mmdebstrap"]
+#[ignore = "full/machines: slow"]
 fn agent_pulls_from_the_built_in_registry_without_public_cas() {
     let site = &install(1, 1);
     site["agent-1"].run("test ! -e /etc/ssl/certs");

@@ -6,7 +6,7 @@ use chaos_tests::binary;
 use serde_json::json;
 
 #[test]
-#[ignore = "ci: needs root and mmdebstrap"]
+#[ignore = "full/machines: slow"]
 fn joining_master_inherits_the_settings() {
     let site = &mut Site::new(binary::path());
     site.add_master(1);
