@@ -2,8 +2,10 @@
 
 use super::{assert_contains, save, words};
 use chaos_tests::Installation;
+use chaos_tests::api::Api;
 use chaos_tests::command_line::{command, failure, json, text};
 use chaos_tests::command_timeout::CommandTimeout;
+use chaos_tests::workload::invoke;
 use serde_json::{Value, json};
 
 fn run_all(installation: &Installation, lines: &[&str]) {
@@ -170,6 +172,42 @@ pub(super) fn check_networks(installation: &Installation) {
     assert_eq!((&copied["description"], &copied["rules"]), (&json!("Data"), &rules(&copied["id"])));
 
     edit(installation, "network", "", &[("/network/range", json!("10.99.0.0/16"))]);
+}
+
+/// Copies and edits objects with the settings that only the AWS API sets.
+pub(super) async fn check_aws_settings(installation: &Installation) {
+    let api = &Api::first(installation);
+    let create = |noun: &str, shown: &Value| pass(installation, &format!("{noun} create aws-copy"), shown);
+
+    let input = json!({"clusterName": "aws", "serviceConnectDefaults": {"namespace": "shop"}});
+    invoke(api, "ecs:CreateCluster", input).await;
+    let shown = show(installation, "cluster", "aws");
+    assert_contains(&shown.to_string(), &[":namespace/"]);
+    assert_same(&shown, &create("cluster", &shown), "/cluster/cluster", "settings");
+    edit(installation, "cluster", "aws", &[("/cluster/cluster/settings/default_namespace_arn", json!(""))]);
+
+    let policy = json!({"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Action": "ecs:*", "Resource": "*"}]});
+    let input = json!({"UserName": "ann", "PolicyName": "old", "PolicyDocument": policy.to_string()});
+    invoke(api, "iam:PutUserPolicy", input).await;
+    let shown = edit(installation, "user", "ann", &[("/inline_policy_documents", json!({"new": policy}))]);
+    assert_same(&shown, &create("user", &shown), "", "inline_policy_documents user/inline_policies");
+
+    let vpc = invoke(api, "ec2:CreateVpc", json!({"CidrBlock": "10.7.0.0/16"})).await["Vpc"]["VpcId"].take();
+    let input = json!({"GroupName": "aws", "Description": "Web", "VpcId": vpc});
+    let id = invoke(api, "ec2:CreateSecurityGroup", input).await["GroupId"].take();
+    let permissions = json!([
+        {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": id, "Description": "peers"}]},
+        {"IpProtocol": "icmp", "FromPort": 8, "ToPort": -1, "IpRanges": [{"CidrIp": "10.0.0.0/8", "Description": "ping"}]},
+        {"IpProtocol": "tcp", "FromPort": 80, "ToPort": 81, "Ipv6Ranges": [{"CidrIpv6": "::/0", "Description": "web"}]},
+        {"IpProtocol": "50", "IpRanges": [{"CidrIp": "10.0.0.0/8", "Description": "tunnel"}]},
+    ]);
+    invoke(api, "ec2:AuthorizeSecurityGroupIngress", json!({"GroupId": id, "IpPermissions": permissions}))
+        .await;
+
+    let copied = create("security-group", &show(installation, "security-group", id.as_str().unwrap()));
+    assert_eq!(copied["vpc"], vpc);
+    assert_contains(&copied["details"].to_string(), &["peers", "ping", "web", "tunnel"]);
+    assert!(!copied.to_string().contains(id.as_str().unwrap()), "{copied:#}");
 }
 
 pub(super) fn check_settings(installation: &Installation) {

@@ -17,7 +17,8 @@ pub struct Edit {
     pub(crate) file: PathBuf,
 }
 
-fn invalid(file: &Path, cause: impl Display) -> Error {
+/// Describes what is wrong with a file.
+pub(crate) fn invalid(file: &Path, cause: impl Display) -> Error {
     Error::Input(format!("{}: {cause}", file.display()))
 }
 
@@ -98,17 +99,6 @@ fn without(document: &Value, paths: &[&str]) -> Value {
         }
     }
     rest
-}
-
-/// Fails if the file sets a field that `create` would otherwise drop silently.
-pub(crate) fn check_unset(file: &Path, field: &str, is_set: bool) -> Result<(), Error> {
-    if is_set {
-        return Err(invalid(
-            file,
-            format!("only the AWS API can set {field}; remove the field from the file"),
-        ));
-    }
-    Ok(())
 }
 
 /// Describes a failure to give a new object the settings of its file.

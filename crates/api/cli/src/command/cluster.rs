@@ -3,6 +3,7 @@
 use crate::connection::Target;
 use crate::document::{self, Edit, changed};
 use crate::error::Error;
+use crate::invoke::Invoker;
 use crate::output::{Output, table};
 use barque_client::Channel;
 use barque_proto::control::v1::cluster_service_client::ClusterServiceClient;
@@ -12,13 +13,19 @@ use barque_proto::control::v1::{
 };
 use barque_proto::types::v1;
 use clap::Subcommand;
+use serde_json::json;
 use std::path::{Path, PathBuf};
 
 /// The place of the cluster in the output of `show`.
 const POINTER: &str = "/cluster/cluster";
 /// The fields that a file can change.
-const EDITABLE: [&str; 4] =
-    ["settings/container_insights", "settings/execute_command", "settings/capacity", "tags"];
+const EDITABLE: [&str; 5] = [
+    "settings/container_insights",
+    "settings/execute_command",
+    "settings/capacity",
+    "settings/default_namespace_arn",
+    "tags",
+];
 
 /// Manage clusters.
 #[derive(Debug, Subcommand)]
@@ -128,8 +135,6 @@ async fn create(
     let Some(file) = file else { return Ok(client.create_cluster(request).await?.into_inner()) };
 
     let wanted: v1::Cluster = document::read(file, POINTER)?;
-    let has_namespace = wanted.settings.as_ref().is_some_and(|it| !it.default_namespace_arn.is_empty());
-    document::check_unset(file, "default_namespace_arn", has_namespace)?;
 
     // `CreateCluster` also succeeds for an existing cluster, whose settings must not be overwritten.
     let existing = get(channel, &name).await.ok().and_then(|found| found.cluster?.cluster);
@@ -161,6 +166,12 @@ async fn apply_settings(channel: &Channel, wanted: &v1::Cluster, current: &v1::C
         expected_version: Some(current.version),
     };
     ClusterServiceClient::new(channel.clone()).update_cluster(request).await?;
+
+    // Only the AWS API resolves a namespace, and an empty one removes the default.
+    if let Some(namespace) = changed(new.default_namespace_arn, &old.default_namespace_arn) {
+        let input = json!({"cluster": current.name, "serviceConnectDefaults": {"namespace": namespace}});
+        Invoker::new(channel.clone()).call("ecs:UpdateCluster", input).await?;
+    }
     Ok(())
 }
 

@@ -124,7 +124,8 @@ impl ContainerArgs {
     /// Fails if a service with these options could never reach its desired count.
     pub(super) fn check_count(&self, is_single: bool) -> Result<(), Error> {
         if !is_single && self.volumes.iter().any(|mount| mount.is_exclusive) {
-            return Err(Error::Input("only one task can use an exclusive volume; pass --count 1".into()));
+            let message = "only one task can use an exclusive volume; pass --count 1 without --daemon";
+            return Err(Error::Input(message.into()));
         }
         Ok(())
     }

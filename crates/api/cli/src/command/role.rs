@@ -259,7 +259,7 @@ async fn delete(client: &Invoker, name: &str) -> Result<(), Error> {
 }
 
 /// Parses a percent-encoded policy document.
-fn decode(encoded: &Value) -> Value {
+pub(super) fn decode(encoded: &Value) -> Value {
     serde_json::from_str(&percent_decode_str(&text(encoded)).decode_utf8_lossy()).unwrap_or_default()
 }
 

@@ -164,8 +164,8 @@ impl SecurityGroup {
             }
             Self::Create { name, file: Some(file), target, output, .. } => {
                 let channel = target.connect().await?;
-                file::create(&channel, &name, &file).await?;
-                show(&channel, &name, output).await
+                let id = file::create(&channel, &name, &file).await?;
+                show(&channel, &id, output).await
             }
             Self::Update { group, edit, target, output } => {
                 let channel = target.connect().await?;

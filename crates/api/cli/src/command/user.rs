@@ -6,7 +6,7 @@ use super::scope::CommonArgs;
 use crate::connection::Target;
 use crate::document::Edit;
 use crate::error::Error;
-use crate::output::{age, key_values, table, time};
+use crate::output::{age, key_values, print, table, time};
 use barque_client::Channel;
 use barque_proto::control::v1::user_service_client::UserServiceClient;
 use barque_proto::control::v1::{
@@ -105,8 +105,13 @@ async fn get(channel: &Channel, name: &str) -> Result<GetUserResponse, Error> {
 }
 
 async fn show(name: &str, CommonArgs { target, output }: CommonArgs) -> Result<(), Error> {
-    let found = get(&target.connect().await?, name).await?;
-    output.print(&found, |found| found.user.as_ref().map(render_details).unwrap_or_default())
+    let channel = target.connect().await?;
+    let found = get(&channel, name).await?;
+
+    if output.is_json() {
+        return print(&format!("{:#}", file::describe(&channel, &found).await?));
+    }
+    print(&found.user.as_ref().map(render_details).unwrap_or_default())
 }
 
 /// Lists all users.
