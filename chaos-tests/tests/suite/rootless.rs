@@ -213,7 +213,7 @@ async fn dev_prefers_docker_on_a_bare_host() {
     require(&[Need::Root, Need::UserNamespaces, Need::Docker, HELPERS]);
 
     let options = Options { masters: 1, agents: 1, ..Options::new(Runtime::Docker) }.custom_scope();
-    let installation = Installation::start(options.on_rootless_host(RootlessHost::Docker)).await;
+    let mut installation = Installation::start(options.on_rootless_host(RootlessHost::Docker)).await;
     assert!(installation.output().contains("Containers: docker"), "{}", installation.output());
 
     let api = Api::first(&installation);
@@ -221,6 +221,14 @@ async fn dev_prefers_docker_on_a_bare_host() {
     workload::register_web(&installation, "web", "1").await;
     workload::create_service(&api, "web", "web", 1).await;
     wait_for_measured_memory(&installation).await;
+
+    let owner = format!("label=dev.barque.owner={}", installation.agent("agent-1").data_dir.display());
+    let containers = || processes::docker(None, &["ps", "--all", "--quiet", "--filter", &owner]);
+    assert!(installation.stop(Signal::SIGINT).await.success());
+    assert_ne!(containers(), "");
+
+    let deleted = installation.dev_command().args(["--delete", "--yes"]).output_with_timeout().unwrap();
+    assert!(deleted.status.success() && containers().is_empty(), "{deleted:?}");
 }
 
 async fn wait_for_measured_memory(installation: &Installation) {

@@ -297,12 +297,19 @@ impl Engine {
                 labels.push(label_equals(naming::LABEL_CONTAINER, &id.name));
             }
         }
+        Ok(self.list_labelled(labels).await?.into_iter().filter_map(|container| container.id).collect())
+    }
+
+    /// Returns the containers that have all `labels`, each of which is `KEY` or `KEY=VALUE`.
+    pub(super) async fn list_labelled(
+        &self,
+        labels: Vec<String>,
+    ) -> Result<Vec<bollard::models::ContainerSummary>, RuntimeError> {
         let filters = HashMap::from([("label", labels)]);
         let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
         let call = self.client.list_containers(Some(options));
         let listed = with_timeout(self.config.timeouts.inspect, "listed", call).await?;
-        let listed = listed.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))?;
-        Ok(listed.into_iter().filter_map(|container| container.id).collect())
+        listed.map_err(|error| failure(RuntimeErrorKind::Unavailable, &error))
     }
 }
 

@@ -48,6 +48,7 @@ mod slice;
 mod task_cgroup;
 mod volumes;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -148,6 +149,21 @@ impl DockerRuntime {
             engine_version: version.version.unwrap_or_default(),
             api_version: format!("{}.{}", api.major_version, api.minor_version),
         })
+    }
+
+    /// Returns the [owners](DockerConfig::owner) of all containers, including stopped ones.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the Docker Engine is unavailable or times out.
+    pub async fn owners(config: &DockerConfig) -> Result<BTreeSet<String>, RuntimeError> {
+        let engine = Engine::connect(config.clone()).await?;
+        let containers = engine.list_labelled(vec![naming::LABEL_OWNER.to_owned()]).await?;
+
+        Ok(containers
+            .into_iter()
+            .filter_map(|container| container.labels?.remove(naming::LABEL_OWNER))
+            .collect())
     }
 
     /// Loads the images in a `docker save` archive and returns their names (or `sha256:` IDs).

@@ -1,10 +1,12 @@
-//! `--delete`: removes the data directory.
+//! `--delete`: removes the data directory, and the containers that Docker Engine has kept.
 
 use super::options::DevOptions;
 use super::{layout, lock};
-use barque_daemon::agent::RuntimeChoice;
+use barque_daemon::agent::{AgentFile, RuntimeChoice};
 use barque_daemon::error::Error;
+use barque_runtime_docker::DockerRuntime;
 use std::io::{self, IsTerminal};
+use std::path::Path;
 
 pub(super) fn run(options: &DevOptions) -> Result<(), Error> {
     let data_dir = layout::data_dir(options)?;
@@ -27,16 +29,32 @@ pub(super) fn run(options: &DevOptions) -> Result<(), Error> {
         }
     }
 
-    let has_used_docker = matches!(layout::previous_runtime(options), Some(RuntimeChoice::Docker));
+    if let Some(agent) =
+        layout::previous_agent(options).filter(|it| matches!(it.runtime, RuntimeChoice::Docker))
+    {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+
+        runtime.block_on(remove_containers(agent, &data_dir)).map_err(|error| {
+            format!("failed to delete the Docker containers of {path}: {error}; start Docker Engine, and try again")
+        })?;
+        // Other programs may use the same images and named volumes, which have no owner.
+        println!(
+            "Docker Engine keeps the images and the named volumes. `docker volume ls` lists the volumes."
+        );
+    }
+
     std::fs::remove_dir_all(&data_dir).map_err(|error| format!("failed to delete {path}: {error}"))?;
     println!("Deleted {path}.");
+    Ok(())
+}
 
-    // Other programs may use the same images and volumes, which have no owner.
-    if has_used_docker {
-        println!(
-            "Docker Engine keeps the images, the volumes and the stopped containers. `docker container prune --filter \
-             label=dev.barque.owner` deletes the containers, and `docker volume ls` lists the volumes."
-        );
+/// Removes the tasks of every agent that has run in `data_dir`, including those of capacity providers.
+async fn remove_containers(mut agent: AgentFile, data_dir: &Path) -> Result<(), Error> {
+    let owners = DockerRuntime::owners(&agent.docker_config()?).await?;
+
+    for owner in owners.iter().map(Path::new).filter(|owner| owner.starts_with(data_dir)) {
+        agent.data_dir = owner.to_owned();
+        barque_daemon::agent::remove_tasks(&agent).await?;
     }
     Ok(())
 }

@@ -422,8 +422,13 @@ pub(super) fn data_dir(options: &DevOptions) -> Result<PathBuf, Error> {
 
 /// Returns the runtime of the last run with the same data.
 pub(super) fn previous_runtime(options: &DevOptions) -> Option<RuntimeChoice> {
+    Some(previous_agent(options)?.runtime)
+}
+
+/// Returns the settings of the first agent in the last run.
+pub(super) fn previous_agent(options: &DevOptions) -> Option<AgentFile> {
     let first = agent(options, &data_dir(options).ok()?, 0);
-    Some(config::read::<AgentFile>(&first.file).ok()?.runtime)
+    config::read(&first.file).ok()
 }
 
 /// Returns the settings for backups on request, whose key is generated once.

@@ -1,4 +1,4 @@
-//! Removes all of a stopped agent's tasks, for `barque uninstall`.
+//! Removes all of a stopped agent's tasks, for `barque uninstall` and `barque dev --delete`.
 
 use super::{AgentFile, driver, stop_on_exit};
 use crate::error::Error;
