@@ -208,7 +208,9 @@ impl VolumeConstraint {
     /// Returns the constraint that applies after a task was placed on `instance`, whose host name is `host`.
     #[must_use]
     pub fn after_first_task(&self, instance: InstanceId, host: &str) -> Self {
-        let obstacle = self.is_exclusive.then(|| "another task has exclusive use of its volume".into());
+        let obstacle = self
+            .is_exclusive
+            .then(|| "another task uses its volume, and exclusive use admits only one task".into());
         Self { home: Some((instance, host.into())), obstacle, ..self.clone() }
     }
 }

@@ -223,8 +223,8 @@ impl State {
         let task = self.tasks_on(*instance).find(|task| is_active(task) && is_competitor(task))?.id;
 
         Some(format!(
-            "the volume {name} is on {host}, where the task {task} has exclusive use of it. A service needs a \
-             desired count of 1 and a minimumHealthyPercent of 0"
+            "the volume {name} is on {host}, where the task {task} uses it, and exclusive use admits only one task. \
+             A service needs a desired count of 1 and a minimumHealthyPercent of 0"
         ))
     }
 

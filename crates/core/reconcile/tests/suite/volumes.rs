@@ -129,7 +129,7 @@ fn adding_the_exclusive_label_starts_no_second_writer() {
     let labelled = definition(&mut world, &["db"], "exclusive");
     world.configure(100, 200).deploy(&labelled).run_for_ms(120_000);
     assert_eq!(Vec::from_iter(world.tasks().iter().map(|task| task.id)), [before]);
-    assert!(world.has_event("has exclusive use of it"), "{}", world.events(5));
+    assert!(world.has_event("exclusive use admits only one task"), "{}", world.events(5));
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn exclusive_volume_admits_one_task() {
     let world = serving("exclusive", 2);
 
     assert_eq!(world.running().len(), 1);
-    assert!(world.has_event("has exclusive use of"), "{}", world.events(5));
+    assert!(world.has_event("exclusive use admits only one task"), "{}", world.events(5));
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn task_with_exclusive_use_keeps_out_a_task_that_would_share() {
     let state = world.builder.state();
     let spec = &state.task_definition(&sharing).unwrap().spec;
     let obstacle = state.volume_constraint(&world.key.cluster, spec).unwrap().obstacle;
-    assert!(obstacle.is_some_and(|cause| cause.contains("has exclusive use")));
+    assert!(obstacle.is_some_and(|cause| cause.contains("exclusive use admits only one task")));
 }
 
 #[test]
