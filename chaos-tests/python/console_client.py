@@ -1,5 +1,6 @@
 """An HTTP client for the console that neither follows redirects nor keeps cookies by itself."""
 
+import html
 import http.client
 import json
 import os
@@ -76,3 +77,28 @@ class Session:
     def post(self, path, form, headers=None):
         headers = {"Origin": ENDPOINT} if headers is None else headers
         return send("POST", f"{ENDPOINT}/ui/{path}", urllib.parse.urlencode(form), {"Cookie": self.cookie, **headers})
+
+
+class Form:
+    """The service editor without a browser. It posts only the given fields, so the others count as unchanged."""
+
+    def __init__(self, path, credentials=None):
+        self.session, self.path = Session(link(credentials)), path
+        self.page = self.session.text(path)
+
+    def value(self, name):
+        found = re.search(rf'name="{name}" (?:value="([^"]*)|rows[^>]*>\n([^<]*))', self.page)
+        assert found, (name, self.status, self.page[-2000:])
+        return html.unescape(found[1] or found[2] or "")
+
+    def post(self, **fields):
+        response = self.session.post(self.path, {"csrf": self.value("csrf"), "version": self.value("version"), **fields})
+        self.status, self.page = response.status, response.read().decode()
+
+    def confirm(self, **fields):
+        self.post(confirmed=self.value("confirmed"), **fields)
+        assert self.status == 303, (self.status, re.findall(r'class="problem">([^<]*)', self.page) or self.page[-2000:])
+
+    def apply(self, **fields):
+        self.post(**fields)
+        self.confirm(**fields)

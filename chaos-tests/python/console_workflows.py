@@ -5,8 +5,8 @@
 If BARQUE_TEST_SCREENSHOTS names a directory, the scenarios save their pages there.
 """
 
+import contextlib
 import hashlib
-import html
 import io
 import json
 import os
@@ -20,7 +20,7 @@ import urllib.request
 
 import boto3
 from console_browser import DESKTOP, PHONE, Browser
-from console_client import Session, link, user
+from console_client import Form, Session, link, user
 from console_seed import HOSTILE, role
 from ecs_client import ecs, register, service, tasks, until
 from selenium.webdriver.common.keys import Keys
@@ -139,31 +139,6 @@ def edit_service(browser):
     submit(browser, "#review")
     submit(browser, "#confirm")
     assert [container("web")[member] for member in ("command", "memory", "user")] == [["serve", "other"], 48, "postgres"]
-
-
-class Form:
-    """The service editor without a browser. It posts only the given fields, so the others count as unchanged."""
-
-    def __init__(self, path, credentials=None):
-        self.session, self.path = Session(link(credentials)), path
-        self.page = self.session.text(path)
-
-    def value(self, name):
-        found = re.search(rf'name="{name}" (?:value="([^"]*)|rows[^>]*>\n([^<]*))', self.page)
-        assert found, (name, self.status, self.page[-2000:])
-        return html.unescape(found[1] or found[2] or "")
-
-    def post(self, **fields):
-        response = self.session.post(self.path, {"csrf": self.value("csrf"), "version": self.value("version"), **fields})
-        self.status, self.page = response.status, response.read().decode()
-
-    def confirm(self, **fields):
-        self.post(confirmed=self.value("confirmed"), **fields)
-        assert self.status == 303, (self.status, re.findall(r'class="problem">([^<]*)', self.page) or self.page[-2000:])
-
-    def apply(self, **fields):
-        self.post(**fields)
-        self.confirm(**fields)
 
 
 def push_empty_image(name):
@@ -423,6 +398,20 @@ def certificates(browser):
     visit(browser, "certificates", "certificates", "Issued", "in 29 days")
     browser.click("shop.example.com")
     check(browser, "certificate", "Manual (imported)", "RSA")
+
+    # The name has no address, so the attempt fails before it contacts the CA.
+    master = DEV_FILE.parent / "masters/master-1.toml"
+    barque(f"config set acme.accept_terms=true acme.directory=https://127.0.0.1:1/ --config {master}")
+    acm = boto3.client("acm")
+
+    def request():
+        with contextlib.suppress(acm.exceptions.InvalidParameterException):
+            return acm.request_certificate(DomainName="shop.invalid", ValidationMethod="DNS")
+
+    until("the master has the new settings", request)
+    visit(browser, "certificates", "certificates-failing", "Issuance failing")
+    browser.click("shop.invalid")
+    check(browser, "certificate-failing", "Issuance failing", "The latest attempt failed")
 
 
 def drills(browser, url):

@@ -266,7 +266,8 @@ impl Installation {
             command.arg("--demo");
         } else {
             // Only the demo keeps the defaults that users get. The binary of an older release ignores the variables.
-            command.env("BARQUE_DEV_NO_BACKUPS", "true").env("BARQUE_DEV_HEALTHY_AFTER", "0");
+            command.env("BARQUE_DEV_NO_BACKUPS", (!self.options.has_backups).to_string());
+            command.env("BARQUE_DEV_HEALTHY_AFTER", "0");
         }
         if !restarts {
             command.arg("--no-restart");

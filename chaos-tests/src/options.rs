@@ -59,6 +59,8 @@ pub struct Options {
     pub has_function_runtime: bool,
     /// Whether the agents run Kubernetes nodes.
     pub allows_kubernetes_nodes: bool,
+    /// Whether backups are configured, as they are for users.
+    pub has_backups: bool,
     /// Whether the demo is deployed.
     pub demo: bool,
     /// Whether to use a non-default region and account, and let `barque dev` select the runtime.
@@ -89,6 +91,7 @@ impl Options {
             runs_user_data: false,
             has_function_runtime: false,
             allows_kubernetes_nodes: false,
+            has_backups: false,
             demo: false,
             custom_scope: false,
             secrets: "",

@@ -10,7 +10,8 @@ async fn run(scenario: &str, runtime: Runtime) {
 async fn run_script(script: &str, scenario: &str, runtime: Runtime) {
     require(&[Need::Browser]);
 
-    let installation = Installation::start_alone(Options { masters: 1, ..Options::new(runtime) }).await;
+    let options = Options { masters: 1, has_backups: runtime == Runtime::Oci, ..Options::new(runtime) };
+    let installation = Installation::start_alone(options).await;
     let port = installation.ports().extra(0).to_string();
     let binary = binary::path().to_string_lossy();
     let file = installation.file_path();

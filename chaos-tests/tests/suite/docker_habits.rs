@@ -108,6 +108,7 @@ async fn shown_json_can_be_passed_back() {
     documents::check_identities(installation);
     documents::check_networks(installation);
     documents::check_settings(installation);
+    documents::check_aws_settings(installation).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -21,7 +21,8 @@ fn workstation_and_console_manage_an_image_a_database_and_a_bad_update() {
     check_database(site);
     check_service(site);
 
-    site.run_python("console_site.py", &[&aws_endpoints(site)]);
+    site.run_python("console_site.py", &[&aws_endpoints(site), site["agent-1"].address()]);
+    check_documents(client);
     check_single_sign_on(site);
 
     assert!(client.try_run("barque image rm shell:1").unwrap_err().contains("--force"));
@@ -81,7 +82,7 @@ fn check_database(site: &Site) {
         barque exec db -- grep first /data/row
         barque service update db --count 2",
     );
-    client.wait_until("barque service show db | grep 'has exclusive use'");
+    client.wait_until("barque service show db | grep 'exclusive use admits only one task'");
     client.run("barque service update db --count 1");
 
     // A master that fails during a backup may have the only copy, which a repeated call must spread.
@@ -111,6 +112,27 @@ fn check_service(site: &Site) {
     let failure = client.try_run(update).unwrap_err();
     assert!(failure.contains("exit code 3") && failure.contains("no database"), "{failure}");
     client.run(&format!("curl -sSf {url} | grep shop"));
+}
+
+/// Passes the output of `show` back, through files and through standard input.
+fn check_documents(client: &Machine) {
+    client.run(
+        r#"barque service show db -o json | sed '0,/"desired_count": 1/s//"desired_count": 0/' > db.json
+        barque service update db --file db.json
+        barque service show db | grep '0 desired'
+
+        barque security-group create first; barque security-group allow first tcp:22 --from 10.0.0.0/8
+        barque user create first; barque policy attach first AdministratorAccess
+        barque cluster create first
+        for noun in security-group user cluster; do
+            barque $noun show first -o json | barque $noun create second --file -
+        done
+        barque security-group show second | grep 10.0.0.0/8
+        barque user show second | grep AdministratorAccess"#,
+    );
+    assert!(
+        client.try_run("barque service update db --file db.json").unwrap_err().contains("now at version")
+    );
 }
 
 /// Signs in through a provider whose certificate the masters' hosts trust.

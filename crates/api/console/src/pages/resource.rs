@@ -39,10 +39,9 @@ struct Related {
     input: fn() -> Value,
 }
 
-const KINDS: [&Kind; 11] = [
+const KINDS: [&Kind; 10] = [
     &alarm::KIND,
     &auto_scaling_group::KIND,
-    &certificate::KIND,
     &eks_cluster::KIND,
     &experiment::KIND,
     &load_balancer::KIND,
@@ -57,6 +56,7 @@ pub(super) fn routes() -> Router {
     let details = Router::new()
         .route("/ui/alarms/{name}", get(alarm::show))
         .route("/ui/auto-scaling-groups/{name}", get(auto_scaling_group::show))
+        .route("/ui/certificates", get(certificate::list))
         .route("/ui/certificates/{id}", get(certificate::show))
         .route("/ui/eks-clusters/{name}", get(eks_cluster::show))
         .route("/ui/experiments/{id}", get(experiment::show))
