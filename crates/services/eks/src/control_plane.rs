@@ -9,8 +9,8 @@
 //! - An etcd member never changes. A new image, certificate, instance or volume means a new member, which joins as
 //!   a learner. A healthy member leaves only after its successor votes.
 //! - A member is removed only if a majority of the remaining voters is healthy.
-//! - Only the first task of a founding member can start without peers, so a new task on a lost volume never yields an
-//!   empty cluster.
+//! - Only the first process of a founding member can start without peers, so a lost volume never yields an empty
+//!   cluster.
 //! - An API server is replaced by starting its successor first, in one zone at a time.
 
 mod contents;
@@ -121,6 +121,11 @@ impl ControlPlane {
 impl Member {
     const fn zone_index(&self) -> usize {
         self.zone as usize
+    }
+
+    /// Returns whether the member starts without data and without peers.
+    fn founds_cluster(&self) -> bool {
+        self.stage() == Stage::Founding && !self.is_restored
     }
 
     /// Returns whether the member is meant to be part of the etcd cluster.

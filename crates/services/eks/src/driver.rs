@@ -3,10 +3,12 @@
 
 mod context;
 mod failure;
+mod images;
 mod services;
 
 pub(crate) use context::{ClusterContext, DriverError};
 pub(crate) use failure::{Failure, explain, task_failure};
+pub(crate) use images::image_issue;
 pub(crate) use services::{definition_digest, registered_digest};
 
 use crate::control_plane;

@@ -27,6 +27,8 @@ pub struct Settings {
     pub snapshot_interval_s: u32,
     /// The number of periodic snapshots that a cluster keeps.
     pub snapshot_count: u8,
+    /// The total size of the snapshots that a cluster keeps. The newest is kept even if it is larger.
+    pub snapshot_budget_mib: u32,
 }
 
 impl Default for Settings {
@@ -42,6 +44,7 @@ impl Default for Settings {
             upgrade_timeout_s: 600,
             snapshot_interval_s: 3600,
             snapshot_count: 24,
+            snapshot_budget_mib: 4096,
         }
     }
 }
@@ -69,9 +72,13 @@ pub(crate) fn etcd_image(master: &MasterContext) -> String {
     of(master).etcd_image.clone().unwrap_or_else(|| builtin(master, "etcd", "3.5"))
 }
 
-/// Names an image of the built-in registry in ECR's form, which unlike the registry's address is the same on all
+/// Returns `HOST/` of the built-in registry in ECR's form, which unlike the registry's address is the same on all
 /// masters. A change of leader therefore replaces no task.
-fn builtin(master: &MasterContext, name: &str, tag: &str) -> String {
+pub(crate) fn registry(master: &MasterContext) -> String {
     let scope = master.scope();
-    format!("{}.dkr.ecr.{}.amazonaws.com/eks/{name}:{tag}", scope.account, scope.region)
+    format!("{}.dkr.ecr.{}.amazonaws.com/", scope.account, scope.region)
+}
+
+fn builtin(master: &MasterContext, name: &str, tag: &str) -> String {
+    format!("{}eks/{name}:{tag}", registry(master))
 }

@@ -38,6 +38,9 @@ pub struct KubernetesConfig {
     /// Number of periodic snapshots that each cluster keeps, at most 255. If unset, it is 24.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_count: Option<NonZeroU8>,
+    /// Total size of the snapshots that each cluster keeps. The newest is always kept. If unset, it is 4096.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_budget_mib: Option<NonZeroU32>,
     /// The image of the control plane for each version, such as `"1.34" = "IMAGE"`, in which `{program}` stands for
     /// `kube-apiserver`, `kube-controller-manager` or `kube-scheduler`. If unset, it is `eks/control-plane:VERSION`
     /// in the built-in registry.
@@ -64,6 +67,7 @@ impl KubernetesConfig {
             upgrade_timeout_s: or(self.upgrade_timeout_s, default.upgrade_timeout_s),
             snapshot_interval_s: or(self.snapshot_interval_s, default.snapshot_interval_s),
             snapshot_count: self.snapshot_count.map_or(default.snapshot_count, NonZeroU8::get),
+            snapshot_budget_mib: or(self.snapshot_budget_mib, default.snapshot_budget_mib),
         }
     }
 }

@@ -48,9 +48,7 @@ pub(crate) fn file(request: &FileRequest<'_>) -> Result<String, DriverError> {
         }
         "initial-cluster" => initial_cluster(row, own_member(request)?),
         "initial-cluster-state" => {
-            let member = own_member(request)?;
-            let is_new = member.stage() == Stage::Founding && !member.is_restored;
-            if is_new { "new" } else { "existing" }.to_owned()
+            if own_member(request)?.founds_cluster() { "new" } else { "existing" }.to_owned()
         }
         name => return Err(DriverError::Unexpected(format!("a control plane has no file '{name}'"))),
     })

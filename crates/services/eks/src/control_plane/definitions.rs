@@ -136,6 +136,11 @@ pub(super) fn member(context: &ClusterContext, member: &Member) -> Value {
         secrets.push(context.file("ETCD_INITIAL_CLUSTER", "initial-cluster"));
         secrets.push(context.file("ETCD_INITIAL_CLUSTER_STATE", "initial-cluster-state"));
     }
+
+    // A restart would repeat the state `new`, whereas a new task gets the current one from the masters.
+    if member.founds_cluster() {
+        container["restartPolicy"] = json!({"enabled": false});
+    }
     with_volume(context, member, &row.member_name(member), container)
 }
 

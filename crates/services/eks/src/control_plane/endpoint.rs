@@ -83,7 +83,8 @@ fn forwards_to(view: &View<'_>, listener: &Listener, target_group_arn: &str) -> 
 }
 
 /// Records the endpoint that clients should use. That is the load balancer's name, unless it is in a domain that
-/// only tasks or only some clients resolve. Then it is an ingress address, which changes only if its node is lost.
+/// only tasks or only some clients resolve. Then it is a floating address or, failing that, an ingress address,
+/// which changes only if its node is lost.
 async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<(), DriverError> {
     let name = &balancer.row.dns_name;
     let port = context.control_plane.port;
@@ -91,7 +92,9 @@ async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<()
     let needs_address = context.cluster.endpoint_public_access
         && (is_local || name.ends_with(&format!(".elb.{DEFAULT_LOAD_BALANCER_DOMAIN}")));
     let nodes = || balancer.nodes.iter().filter(|node| needs_address && !node.ingress_address.is_empty());
-    let mut addresses = Vec::from_iter(nodes().map(|node| node.ingress_address.clone()));
+    let floating = floating_addresses(&balancer.nodes).filter(|_| needs_address).collect::<Vec<_>>();
+    let mut addresses =
+        Vec::from_iter(nodes().map(|node| &node.ingress_address).chain(floating.clone()).cloned());
     addresses.sort();
     addresses.dedup();
     // Addresses are in the API servers' certificates, so only an addition is worth replacing them.
@@ -104,10 +107,17 @@ async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<()
     } else if is_local {
         url(&Ipv4Addr::LOCALHOST.to_string())
     } else {
+        let current = &context.cluster.endpoint;
         let ready = nodes().filter(|node| node.is_ready && is_connected(context, node));
-        let best =
-            ready.map(|node| url(&node.ingress_address)).min_by_key(|url| *url != context.cluster.endpoint);
-        best.unwrap_or_else(|| context.cluster.endpoint.clone())
+        let hosts = Vec::from_iter(
+            ready.flat_map(|node| [&node.ingress_address].into_iter().chain(&node.further_addresses)),
+        );
+
+        // An address still floats while only one of its hosts is left, so the current endpoint remains a candidate.
+        let is_floating = |host: &String| floating.contains(&host);
+        let candidates = hosts.into_iter().filter(|host| context.control_plane.addresses.contains(host));
+        let best = candidates.min_by_key(|host| (!is_floating(host), url(host) != *current));
+        best.map_or_else(|| current.clone(), |host| url(host))
     };
     if endpoint != context.cluster.endpoint || context.cluster.cluster_security_group_id.is_empty() {
         update_cluster(context, |cluster| {
@@ -117,6 +127,14 @@ async fn publish(context: &mut ClusterContext, balancer: &Balancer) -> Result<()
         .await?;
     }
     Ok(())
+}
+
+/// Returns the IPv4 addresses that several hosts can hold.
+fn floating_addresses(nodes: &[Node]) -> impl Iterator<Item = &String> {
+    let all = || nodes.iter().flat_map(|node| &node.further_addresses);
+    all().filter(move |address| {
+        address.parse::<Ipv4Addr>().is_ok() && all().filter(|it| it == address).count() > 1
+    })
 }
 
 fn is_connected(context: &ClusterContext, node: &Node) -> bool {

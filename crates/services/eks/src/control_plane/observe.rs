@@ -36,10 +36,16 @@ pub(super) async fn observe(context: &ClusterContext, is_endpoint_ready: bool) -
         tokio::join!(members, join_all((0..ZONES).map(|zone| observe_zone(context, zone))));
     let peers = members.iter().find_map(|(_, peers)| peers.clone());
     let numbers = context.control_plane.members.iter().map(|member| member.number);
+
+    let etcd_image = settings::etcd_image(&context.master);
+    let images = zones.iter().map(|zone| zone.image.clone()).chain([etcd_image.clone()]).collect();
+    let missing_images = context.missing_images(images).await;
+
     Observation {
         now: context.master.replica().now(),
         is_endpoint_ready,
-        etcd_image: settings::etcd_image(&context.master),
+        etcd_image,
+        missing_images,
         members: numbers.zip(members.into_iter().map(|(state, _)| state)).collect(),
         peers,
         zones,
@@ -143,8 +149,11 @@ async fn observe_zone(context: &ClusterContext, zone: usize) -> ZoneState {
             });
         (hosts(state, context.ecs_cluster(), row.zone_name(zone)), found)
     });
+
+    let version = row.zones.get(zone).map_or("", |zone| &zone.version);
+    let image = settings::control_plane_image(&context.master, version, API_SERVER);
     let Some((service, is_outdated, deployment, tasks)) = found else {
-        return ZoneState { hosts, ..ZoneState::default() };
+        return ZoneState { hosts, image, ..ZoneState::default() };
     };
     let servers = tasks.iter().map(|task| async move {
         ApiServer {
@@ -156,7 +165,7 @@ async fn observe_zone(context: &ClusterContext, zone: usize) -> ZoneState {
             started_at: task.times.created_at,
         }
     });
-    ZoneState { hosts, service: Some(service), is_outdated, servers: join_all(servers).await }
+    ZoneState { hosts, image, service: Some(service), is_outdated, servers: join_all(servers).await }
 }
 
 /// Returns whether an API server receives traffic and is ready. The load balancer alone would notice a change only

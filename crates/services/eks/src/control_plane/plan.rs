@@ -16,7 +16,7 @@ use crate::driver::Failure;
 use crate::settings::Settings;
 use crate::stored::{Cluster, ControlPlane, Issue, RestoreStatus, Stage, Status};
 use barque_model::{Task, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How often a service whose tasks fail is deployed again. That resets ECS's backoff, which grows to 15 minutes.
@@ -30,6 +30,8 @@ pub(super) struct Observation {
     pub(super) is_endpoint_ready: bool,
     /// The image that members should run.
     pub(super) etcd_image: String,
+    /// The images of etcd and of the zones that are known not to exist.
+    pub(super) missing_images: BTreeSet<String>,
     /// The members of the row, by number.
     pub(super) members: BTreeMap<u32, MemberState>,
     /// The members that etcd reports; `None` without a quorum.
@@ -78,6 +80,8 @@ pub(super) struct Host {
 #[derive(Debug, Clone, Default)]
 pub(super) struct ZoneState {
     pub(super) hosts: Vec<Host>,
+    /// The image that the API server should run.
+    pub(super) image: String,
     /// The service of the API server.
     pub(super) service: Option<ServiceState>,
     /// Whether the service's definition differs from the one that the row implies.
@@ -178,6 +182,8 @@ impl Input<'_> {
             steps.extend(self.api_server_steps());
             steps.extend(self.upgrade_step(&issues));
         }
+        steps.retain(|step| !self.lacks_image(step));
+
         if self.is_whole() {
             if self.cluster.status() == Status::Creating {
                 steps.push(Step::Activate);
@@ -192,6 +198,16 @@ impl Input<'_> {
             || self.seen.zones.iter().any(is_in_flux)
             || self.row.members.iter().any(|member| member.stage() < Stage::Active);
         Plan { steps, issues, is_converging }
+    }
+
+    /// Returns whether a step would start a task whose image does not exist.
+    fn lacks_image(&self, step: &Step) -> bool {
+        let missing = &self.seen.missing_images;
+        if let Step::Deploy(zone) = step {
+            return self.seen.zones.get(*zone).is_some_and(|zone| missing.contains(&zone.image));
+        }
+        matches!(step, Step::AddMember { .. } | Step::StartMember(_))
+            && missing.contains(&self.seen.etcd_image)
     }
 
     /// Returns whether the endpoint is ready, and each zone has one healthy member and one ready API server.

@@ -81,7 +81,8 @@ fn due(row: &ControlPlane, settings: &Settings, now: Timestamp) -> Option<Snapsh
     }
 }
 
-/// Adds a snapshot, and drops the oldest of its kind beyond their number, except one that is being restored.
+/// Adds a snapshot, and drops the oldest of its kind beyond their number, and any beyond the budget. The newest of each
+/// kind stays, as does one that is being restored.
 fn record(row: &mut ControlPlane, snapshot: Snapshot, settings: &Settings) {
     let reason = snapshot.reason();
     if row.requested_snapshot() == reason {
@@ -99,6 +100,20 @@ fn record(row: &mut ControlPlane, snapshot: Snapshot, settings: &Settings) {
         surplus -= usize::from(is_surplus);
         !is_surplus || Some(&snapshot.id) == in_use
     });
+
+    let budget_bytes = u64::from(settings.snapshot_budget_mib) << 20;
+    while row.snapshots.iter().map(|it| it.size_bytes).sum::<u64>() > budget_bytes {
+        // The snapshots that a user or an upgrade has requested go last.
+        let is_superseded =
+            |index: usize, reason| row.snapshots[index + 1..].iter().any(|it| it.reason == reason);
+        let all = row.snapshots.iter().enumerate();
+        let unused = all.filter(|(index, it)| is_superseded(*index, it.reason) && Some(&it.id) != in_use);
+        let Some((index, _)) = unused.min_by_key(|(_, it)| it.reason() != SnapshotReason::Periodic) else {
+            break;
+        };
+
+        row.snapshots.remove(index);
+    }
 }
 
 /// Deletes the cluster's objects that are not among `kept`, including those of interrupted attempts. One that is
@@ -196,6 +211,23 @@ mod tests {
         record(&mut row, snapshot(1000, SnapshotReason::Upgrade), &settings);
         assert_eq!(due(&row, &settings, Timestamp(10_999)), None);
         assert_eq!(due(&row, &settings, Timestamp(11_000)), Some(SnapshotReason::Periodic));
+    }
+
+    #[test]
+    fn budget_drops_periodic_snapshots_first_and_never_the_newest_of_a_kind() {
+        let settings = Settings { snapshot_budget_mib: 3, ..Settings::default() };
+        let mut row = ControlPlane::default();
+        let mut add = |at, reason, size_mib: u64| {
+            record(&mut row, Snapshot { size_bytes: size_mib << 20, ..snapshot(at, reason) }, &settings);
+            Vec::from_iter(row.snapshots.iter().map(|it| it.created_at_ms))
+        };
+
+        add(1, SnapshotReason::Manual, 1);
+        add(2, SnapshotReason::Periodic, 1);
+        assert_eq!(add(3, SnapshotReason::Periodic, 1), [1, 2, 3]);
+        assert_eq!(add(4, SnapshotReason::Periodic, 1), [1, 3, 4]);
+        assert_eq!(add(5, SnapshotReason::Periodic, 4), [1, 5]);
+        assert_eq!(add(6, SnapshotReason::Manual, 4), [5, 6]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ const CAUSE_CHARACTERS_MAX: usize = 600;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(
-        "The image {image} cannot be pulled. Push it to the built-in registry with `cargo xtask kubernetes-images`, \
+        "The image {image} cannot be pulled. Push it to the built-in registry with `barque kubernetes images`, \
          or name another image in the [kubernetes] table of the masters' settings. The pull is retried. Cause: {cause}"
     )]
     Image { image: String, cause: String },

@@ -3,8 +3,8 @@
 
 use super::{HostState, Input, ServiceState, ZoneState};
 use crate::control_plane::definitions::{API_RESERVATION, ETCD_RESERVATION};
-use crate::driver::Failure;
-use crate::stored::{Issue, Member, RestoreStatus, Stage};
+use crate::driver::{Failure, image_issue};
+use crate::stored::{Issue, Member, RestoreStatus, Stage, Status};
 
 impl Input<'_> {
     pub(super) fn issues(&self) -> Vec<Issue> {
@@ -42,6 +42,12 @@ impl Input<'_> {
             let message =
                 format!("Failed to take a snapshot of etcd; retrying. Cause: {}", self.row.snapshot_error);
             issues.push(Issue::new("InternalFailure", message));
+        }
+
+        if let Some(issue) = image_issue("ResourceNotFound", &self.seen.missing_images) {
+            // Each part of a new control plane would only say that it waits.
+            issues.retain(|it| self.cluster.status() != Status::Creating || it.code != "Other");
+            issues.insert(0, issue);
         }
         issues
     }

@@ -196,3 +196,19 @@ fn a_restore_replaces_all_members() {
     assert_eq!((world.numbers(), world.ready_zones(), world.row.members.len()), (vec![4, 5, 6], 3, 3));
     assert_eq!(world.row.restore.unwrap().status(), RestoreStatus::Successful);
 }
+
+#[test]
+fn missing_images_are_reported_once_and_start_no_task() {
+    let mut world = World::new();
+    world.missing_images = ["etcd", "1.33"].map(String::from).into();
+    world.run(100);
+    assert_eq!((world.history.len(), world.issues.len()), (0, 1), "{:?}", world.issues);
+
+    world.missing_images.remove("etcd");
+    world.run(100);
+    assert_eq!((world.numbers().len(), world.ready_zones(), world.issues.len()), (3, 0, 1));
+
+    world.missing_images.clear();
+    world.run(25);
+    assert_eq!(world.cluster.status(), Status::Active);
+}

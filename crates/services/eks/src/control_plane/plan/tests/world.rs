@@ -22,6 +22,8 @@ pub(super) struct World {
     /// The members that exit when they start.
     pub(super) broken: BTreeSet<u32>,
     pub(super) missing_version: &'static str,
+    /// The images whose absence is known without a pull.
+    pub(super) missing_images: BTreeSet<String>,
     pub(super) issues: Vec<Issue>,
     pub(super) history: Vec<Step>,
     pub(super) peers: Vec<Peer>,
@@ -54,6 +56,7 @@ impl World {
             has_room: true,
             broken: BTreeSet::new(),
             missing_version: "",
+            missing_images: BTreeSet::new(),
             issues: Vec::new(),
             history: Vec::new(),
             peers: Vec::new(),
@@ -126,6 +129,7 @@ impl World {
             hosts: hosts
                 .map(|(name, _)| Host { id: name.clone(), name: name.clone(), is_roomy: true })
                 .collect(),
+            image: self.row.zones[zone].version.clone(),
             service: latest.map(|((version, _), deployed_at)| ServiceState {
                 failure: (version == self.missing_version)
                     .then(|| Failure::Image { image: version.clone(), cause: "not found".into() }),
@@ -159,6 +163,7 @@ impl World {
             now: self.now,
             is_endpoint_ready: true,
             etcd_image: "etcd".into(),
+            missing_images: self.missing_images.clone(),
             members: self.row.members.iter().map(|it| (it.number, member(it))).collect(),
             peers: self.has_quorum().then(|| self.peers.clone()),
             zones: (0..ZONES).map(|zone| self.observe_zone(zone)).collect(),
