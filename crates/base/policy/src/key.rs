@@ -181,8 +181,6 @@ const UNTYPED_KEYS: &str = "application-autoscaling:scalable-dimension applicati
 const GAPS: &[(&str, &str)] = &[
     ("autoscaling:imageid", "autoscaling:CreateAutoScalingGroup"),
     ("autoscaling:imageid", "autoscaling:UpdateAutoScalingGroup"),
-    ("eks:endpointprivateaccess", "eks:UpdateClusterConfig"),
-    ("eks:endpointpublicaccess", "eks:UpdateClusterConfig"),
     ("lambda:principal", "lambda:RemovePermission"),
 ];
 

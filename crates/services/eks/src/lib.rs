@@ -94,6 +94,8 @@ pub fn service() -> Service {
         .query::<op::ListAccessPolicies>()
         .query::<op::ListAssociatedAccessPolicies>()
         .query::<op::ListTagsForResource>()
+        .recorded_fields(&api::recorded::CLUSTER)
+        .recorded_fields(&api::recorded::NODEGROUP)
 }
 
 /// Lets the agents of `master` serve the tasks of Kubernetes clusters.

@@ -78,6 +78,11 @@ impl Issue {
 }
 
 impl Cluster {
+    /// Returns whether a log type, such as `audit`, is enabled.
+    pub(crate) fn logs(&self, log_type: &str) -> bool {
+        self.log_types.iter().any(|name| name == log_type)
+    }
+
     /// Ends the update in progress, if any: with success if `errors` is empty. The caller puts the cluster.
     ///
     /// # Errors

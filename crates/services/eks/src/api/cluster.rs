@@ -1,8 +1,10 @@
 //! Describes, lists and deletes clusters.
 
-use super::{PLATFORM_VERSION, arn, in_use, invalid, invalid_request, not_found, page, tags, update};
+use super::{
+    PLATFORM_VERSION, arn, in_use, invalid, invalid_request, logging, not_found, page, tags, update,
+};
 use crate::rows::child_id;
-use crate::shapes::{self, ClusterIssueCode, ClusterStatus, LogType, op};
+use crate::shapes::{self, ClusterIssueCode, ClusterStatus, op};
 use crate::stored::{Cluster, Issue, Nodegroup, Status};
 use barque_aws_protocol::protocol::shorten;
 use barque_aws_protocol::shape::{Blob, Timestamp};
@@ -47,17 +49,11 @@ fn health(cluster: &Cluster) -> shapes::ClusterHealth {
 pub(super) fn describe(view: &View<'_>, name: &str) -> Result<shapes::Cluster, Error> {
     let Stored { value: cluster, tags, .. } = find(view, name)?;
     let known = |text: String| Some(text).filter(|text| !text.is_empty());
-    let types = [
-        LogType::Api,
-        LogType::Audit,
-        LogType::Authenticator,
-        LogType::ControllerManager,
-        LogType::Scheduler,
-    ];
     Ok(shapes::Cluster {
         arn: Some(cluster_arn(view, name)),
         status: Some(status(&cluster)),
         health: Some(health(&cluster)),
+        logging: Some(logging::describe(&cluster)),
         name: Some(cluster.name),
         created_at: Some(Timestamp::from_ms(cluster.created_at_ms)),
         client_request_token: cluster.client_token.map(|token| token.token),
@@ -87,9 +83,6 @@ pub(super) fn describe(view: &View<'_>, name: &str) -> Result<shapes::Cluster, E
                 gateway_api: None,
             }),
             service_ipv6_cidr: None,
-        }),
-        logging: Some(shapes::Logging {
-            cluster_logging: Some(vec![shapes::LogSetup { enabled: Some(false), types: Some(types.into()) }]),
         }),
         access_config: Some(shapes::AccessConfigResponse {
             authentication_mode: Some(shapes::AuthenticationMode::Api),

@@ -4,8 +4,8 @@ use super::cluster::{cluster_arn, describe};
 use super::{
     SERVICE_PRINCIPAL, access_entry, check_name, check_role, client_token, in_use, invalid, is_retry,
 };
-use super::{network, tags, versions};
-use crate::shapes::{CreateClusterRequest, CreateClusterResponse, Logging, SupportType, op};
+use super::{logging, network, recorded, tags, versions};
+use crate::shapes::{CreateClusterRequest, CreateClusterResponse, SupportType, op};
 use crate::stored::{Cluster, Status};
 use crate::version;
 use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View};
@@ -27,27 +27,15 @@ fn options(input: &CreateClusterRequest) -> Cluster {
     }
 }
 
-/// Rejects enabled log types. Terraform always sends the member, with an empty list of them.
-fn check_logging(logging: Option<&Logging>) -> Result<(), Error> {
-    let setups = logging.and_then(|logging| logging.cluster_logging.as_deref()).unwrap_or_default();
-    if setups.iter().any(|setup| setup.enabled == Some(true) && setup.types.iter().flatten().next().is_some())
-    {
-        return Err(invalid(
-            "The field 'logging' cannot enable log types on this server. Read the output of the control plane's \
-             tasks with `barque logs`.",
-        ));
-    }
-    Ok(())
-}
-
 fn validate(view: &View<'_>, input: &CreateClusterRequest) -> Result<Cluster, Error> {
     check_name("name", &input.name, NAME_LENGTH_MAX)?;
     let options = options(input);
     versions::check(&options.version)?;
-    check_logging(input.logging.as_ref())?;
+    recorded::check_authentication_mode(input.access_config.as_ref().and_then(|it| it.authentication_mode))?;
     let service_cidr =
         input.kubernetes_network_config.as_ref().and_then(|config| config.service_ipv4_cidr.as_deref());
-    let network = network::settings(view, &input.resources_vpc_config, service_cidr)?;
+    let mut network = network::settings(view, &input.resources_vpc_config, service_cidr)?;
+    logging::apply(&mut network, input.logging.as_ref());
     check_role(view, &input.role_arn, SERVICE_PRINCIPAL, &cluster_arn(view, &input.name))?;
     Ok(Cluster {
         name: input.name.clone(),
@@ -65,7 +53,6 @@ fn validate(view: &View<'_>, input: &CreateClusterRequest) -> Result<Cluster, Er
 
 impl Mutation for op::CreateCluster {
     const FIELDS: &'static [&'static str] = &[
-        "accessConfig.authenticationMode=API",
         "accessConfig.bootstrapClusterCreatorAdminPermissions",
         "bootstrapSelfManagedAddons",
         "clientRequestToken",
@@ -90,8 +77,9 @@ impl Mutation for op::CreateCluster {
         let arn = cluster_arn(view, &input.name);
         let options = options(input);
         let vpc = &input.resources_vpc_config;
+        let mode = input.access_config.as_ref().and_then(|config| config.authentication_mode);
         let create = Access::on(arn.clone())
-            .key("eks:authenticationMode", "API")
+            .key("eks:authenticationMode", mode.map_or("API", |mode| mode.as_str()))
             .key("eks:bootstrapClusterCreatorAdminPermissions", options.bootstrap_creator_admin)
             .key("eks:bootstrapSelfManagedAddons", options.bootstrap_addons)
             .key("eks:deletionProtection", options.deletion_protection)

@@ -19,17 +19,16 @@ const GROUPS_MAX: usize = 30;
 /// The service principal that a node role must trust.
 const NODE_PRINCIPAL: &str = "ec2.amazonaws.com";
 
+/// Returns the first type, which sizes the nodes. On AWS, the others are alternatives for a lack of capacity.
 fn instance_type(requested: &[String]) -> Result<&str, Error> {
-    match requested {
-        [] => Ok(instance_type::DEFAULT),
-        [name] if instance_type::size(name).is_some() => Ok(name),
-        [name] => Err(invalid(format!(
+    if let Some(name) = requested.iter().find(|name| instance_type::size(name).is_none()) {
+        return Err(invalid(format!(
             "The instance type '{}' is not supported. Specify one of the families t, c, m or r, such as t3.small or \
              m7i.large.",
             shorten(name)
-        ))),
-        _ => Err(invalid("The field 'instanceTypes' can have only one value on this server.")),
+        )));
     }
+    Ok(requested.first().map_or(instance_type::DEFAULT, String::as_str))
 }
 
 fn validate(view: &View<'_>, cluster: &Cluster, input: &CreateNodegroupRequest) -> Result<Nodegroup, Error> {
@@ -53,6 +52,7 @@ fn validate(view: &View<'_>, cluster: &Cluster, input: &CreateNodegroupRequest) 
         max_size: 2,
         desired_size: 2,
         instance_type: instance_type(input.instance_types.as_deref().unwrap_or_default())?.to_owned(),
+        other_instance_types: input.instance_types.iter().flatten().skip(1).cloned().collect(),
         ami_type: input.ami_type.map(|ami_type| ami_type.as_str().to_owned()).unwrap_or_default(),
         max_unavailable: 1,
         status: Status::Creating.into(),
@@ -84,7 +84,8 @@ impl Mutation for op::CreateNodegroup {
     const FIELDS: &'static [&'static str] = &[
         "amiType=AL2023_ARM_64_STANDARD",
         "amiType=AL2023_x86_64_STANDARD",
-        "capacityType=ON_DEMAND",
+        "amiType=AL2_ARM_64",
+        "amiType=AL2_x86_64",
         "clientRequestToken",
         "clusterName",
         "instanceTypes",

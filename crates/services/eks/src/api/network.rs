@@ -10,8 +10,8 @@ use barque_service_kit::{Error, View};
 use ipnet::Ipv4Net;
 use std::collections::BTreeSet;
 
-/// The number of zones in which a control plane runs.
-const ZONES: usize = 3;
+/// As on AWS. A control plane needs three zones to survive the loss of any one.
+const ZONES_MIN: usize = 2;
 const SUBNETS_MAX: usize = 16;
 /// A task has at most five groups, and one is the cluster's own.
 const SECURITY_GROUPS_MAX: usize = 4;
@@ -56,13 +56,12 @@ pub(super) fn settings(
     let subnet_ids = config.subnet_ids.clone().unwrap_or_default();
     let subnets = subnets(view, "subnetIds", &subnet_ids)?;
     let zones = Vec::from_iter(subnets.iter().map(|subnet| subnet.zone.as_str()).collect::<BTreeSet<_>>());
-    if zones.len() < ZONES {
-        let message = format!(
-            "The subnets must be in at least {ZONES} Availability Zones, but they are only in {}. The control plane \
-             runs in {ZONES} zones, so that it survives the loss of one.",
-            zones.join(" and ")
-        );
-        return Err(invalid(message));
+    if zones.len() < ZONES_MIN {
+        return Err(invalid(format!(
+            "The subnets must be in at least {ZONES_MIN} Availability Zones, but they are only in {}. With three, the \
+             control plane survives the loss of any one.",
+            zones.concat()
+        )));
     }
     let vpc = subnets.first().and_then(|subnet| view.network().vpc(subnet.vpc));
     let vpc = vpc.ok_or_else(|| invalid("The VPC of the subnets was not found."))?;
@@ -82,21 +81,32 @@ pub(super) fn settings(
     if let Some(id) = security_group_ids.iter().find(|id| !is_in_vpc(id)) {
         return Err(invalid(format!("The security group '{}' was not found in {}.", shorten(id), vpc.id)));
     }
-    let endpoint_public_access = config.endpoint_public_access.unwrap_or(true);
-    let endpoint_private_access = config.endpoint_private_access.unwrap_or(false);
-    if !endpoint_public_access && !endpoint_private_access {
-        return Err(invalid("Private and public endpoint access cannot both be false."));
-    }
-    Ok(Cluster {
+
+    let mut cluster = Cluster {
         vpc_id: vpc.id.to_string(),
         subnet_ids,
         security_group_ids,
         service_ipv4_cidr: service_range(vpc.range, service_cidr)?.to_string(),
-        endpoint_public_access,
-        endpoint_private_access,
-        public_access_cidrs: public_access_cidrs(config.public_access_cidrs.as_deref().unwrap_or_default())?,
+        endpoint_public_access: true,
         ..Cluster::default()
-    })
+    };
+    set_endpoint_access(&mut cluster, config)?;
+    Ok(cluster)
+}
+
+/// Changes those settings of the endpoint's access that `config` has.
+pub(super) fn set_endpoint_access(cluster: &mut Cluster, config: &VpcConfigRequest) -> Result<(), Error> {
+    cluster.endpoint_public_access = config.endpoint_public_access.unwrap_or(cluster.endpoint_public_access);
+    cluster.endpoint_private_access =
+        config.endpoint_private_access.unwrap_or(cluster.endpoint_private_access);
+    if !cluster.endpoint_public_access && !cluster.endpoint_private_access {
+        return Err(invalid("Private and public endpoint access cannot both be false."));
+    }
+
+    // An empty list must not open an endpoint that was restricted.
+    let requested = config.public_access_cidrs.as_ref().filter(|cidrs| !cidrs.is_empty());
+    cluster.public_access_cidrs = public_access_cidrs(requested.unwrap_or(&cluster.public_access_cidrs))?;
+    Ok(())
 }
 
 fn public_access_cidrs(cidrs: &[String]) -> Result<Vec<String>, Error> {

@@ -57,7 +57,7 @@ pub(super) fn describe(view: &View<'_>, cluster: &str, name: &str) -> Result<sha
         modified_at: Some(Timestamp::from_ms(group.modified_at_ms)),
         node_role: Some(group.node_role_arn),
         subnets: Some(group.subnet_ids),
-        instance_types: Some(vec![group.instance_type]),
+        instance_types: Some([vec![group.instance_type], group.other_instance_types].concat()),
         ami_type: shapes::AMITypes::parse(&group.ami_type),
         capacity_type: Some(shapes::CapacityTypes::OnDemand),
         scaling_config: Some(shapes::NodegroupScalingConfig {

@@ -2,12 +2,13 @@
 
 use super::cluster::{access, find, status};
 use super::versions::{self, SKEW_MAX};
-use super::{in_use, invalid, invalid_request, update};
+use super::{in_use, invalid, invalid_request, logging, network, recorded, update};
 use crate::rows::child_id;
 use crate::shapes::{self, UpdateParamType, UpdateType, op};
 use crate::stored::{Cluster, Nodegroup, Status, Update, UpdateStatus};
 use crate::version::minor;
 use barque_service_kit::{Access, Caller, Error, Mutation, Transaction, View};
+use serde_json::json;
 
 fn check_active(cluster: &Cluster) -> Result<(), Error> {
     let name = &cluster.name;
@@ -73,9 +74,65 @@ fn support_type(input: &shapes::UpdateClusterConfigRequest) -> Option<&'static s
     Some(input.upgrade_policy.as_ref()?.support_type?.as_str())
 }
 
+/// The type of an update, and its parameters.
+type Change = (UpdateType, Vec<(UpdateParamType, String)>);
+
+/// Applies the settings of a request, and returns one change for each type of update that it has.
+fn configure(
+    cluster: &mut Cluster,
+    input: &shapes::UpdateClusterConfigRequest,
+) -> Result<Vec<Change>, Error> {
+    let mut changes = Vec::new();
+    let mut add = |update_type, name, value: String| changes.push((update_type, vec![(name, value)]));
+
+    if let Some(is_protected) = input.deletion_protection {
+        cluster.deletion_protection = is_protected;
+        add(
+            UpdateType::DeletionProtectionUpdate,
+            UpdateParamType::DeletionProtection,
+            is_protected.to_string(),
+        );
+    }
+    if let Some(support_type) = support_type(input) {
+        support_type.clone_into(&mut cluster.support_type);
+        add(
+            UpdateType::UpgradePolicyUpdate,
+            UpdateParamType::UpgradePolicy,
+            json!({"supportType": support_type}).to_string(),
+        );
+    }
+    if let Some(requested) = &input.logging {
+        logging::apply(cluster, Some(requested));
+        add(UpdateType::LoggingUpdate, UpdateParamType::ClusterLogging, json!(requested).to_string());
+    }
+    if let Some(mode) = input.access_config.as_ref().and_then(|config| config.authentication_mode) {
+        recorded::check_authentication_mode(Some(mode))?;
+        add(UpdateType::AccessConfigUpdate, UpdateParamType::AuthenticationMode, mode.as_str().to_owned());
+    }
+
+    if let Some(config) = &input.resources_vpc_config {
+        network::set_endpoint_access(cluster, config)?;
+        let params = vec![
+            (UpdateParamType::EndpointPublicAccess, cluster.endpoint_public_access.to_string()),
+            (UpdateParamType::EndpointPrivateAccess, cluster.endpoint_private_access.to_string()),
+            (UpdateParamType::PublicAccessCidrs, json!(cluster.public_access_cidrs).to_string()),
+        ];
+        changes.push((UpdateType::EndpointAccessUpdate, params));
+    }
+    Ok(changes)
+}
+
 impl Mutation for op::UpdateClusterConfig {
-    const FIELDS: &'static [&'static str] =
-        &["clientRequestToken", "deletionProtection", "name", "upgradePolicy"];
+    const FIELDS: &'static [&'static str] = &[
+        "clientRequestToken",
+        "deletionProtection",
+        "logging",
+        "name",
+        "resourcesVpcConfig.endpointPrivateAccess",
+        "resourcesVpcConfig.endpointPublicAccess",
+        "resourcesVpcConfig.publicAccessCidrs",
+        "upgradePolicy",
+    ];
 
     fn access(view: &View<'_>, input: &Self::Input) -> Result<Vec<Access>, Error> {
         let mut access = access(view, &input.name)?;
@@ -85,34 +142,29 @@ impl Mutation for op::UpdateClusterConfig {
         if let Some(support_type) = support_type(input) {
             access = access.key("eks:supportType", support_type);
         }
+
+        let vpc = input.resources_vpc_config.as_ref();
+        if let Some(is_enabled) = vpc.and_then(|vpc| vpc.endpoint_public_access) {
+            access = access.key("eks:endpointPublicAccess", is_enabled);
+        }
+        if let Some(is_enabled) = vpc.and_then(|vpc| vpc.endpoint_private_access) {
+            access = access.key("eks:endpointPrivateAccess", is_enabled);
+        }
+        if let Some(mode) = input.access_config.as_ref().and_then(|config| config.authentication_mode) {
+            access = access.key("eks:authenticationMode", mode.as_str());
+        }
         Ok(vec![access])
     }
 
     fn run(tx: &mut Transaction<'_>, _: &Caller, input: &Self::Input) -> Result<Self::Output, Error> {
-        // The pipeline treats `false` as unset, but here it would restrict access.
-        let vpc = input.resources_vpc_config.as_ref();
-        if vpc.is_some_and(|vpc| vpc.endpoint_public_access.or(vpc.endpoint_private_access).is_some()) {
-            return Err(invalid(
-                "The field 'resourcesVpcConfig' is not supported by this server yet. Omit it.",
-            ));
-        }
         let mut cluster = find(tx, &input.name)?.value;
-        let (update_type, param) = match (input.deletion_protection, support_type(input)) {
-            (Some(is_protected), None) => {
-                cluster.deletion_protection = is_protected;
-                (
-                    UpdateType::DeletionProtectionUpdate,
-                    (UpdateParamType::DeletionProtection, is_protected.to_string()),
-                )
-            }
-            (None, Some(support_type)) => {
-                support_type.clone_into(&mut cluster.support_type);
-                let policy = serde_json::json!({ "supportType": support_type });
-                (UpdateType::UpgradePolicyUpdate, (UpdateParamType::UpgradePolicy, policy.to_string()))
-            }
-            _ => return Err(invalid("Specify exactly one of deletionProtection and upgradePolicy.")),
+        let Ok([(update_type, params)]) = <[Change; 1]>::try_from(configure(&mut cluster, input)?) else {
+            return Err(invalid(
+                "Specify exactly one of accessConfig, deletionProtection, logging, resourcesVpcConfig and upgradePolicy.",
+            ));
         };
-        let update = update::new(&input.name, "", update_type, [param]);
+
+        let update = update::new(&input.name, "", update_type, params);
         let update = Update { status: UpdateStatus::Successful.into(), ..update };
         let update = update::record(tx, update, input.client_request_token.as_ref(), |tx, _| {
             // A cluster that never becomes ready must still be able to lose its deletion protection.

@@ -32,6 +32,7 @@ pub(crate) fn file(request: &FileRequest<'_>) -> Result<String, DriverError> {
         "service-account.key" => pki.service_account_key.clone(),
         "service-account.pub" => pki.service_account_public_key()?,
         "encryption.json" => encryption(&pki.encryption_key),
+        "audit-policy.json" => audit_policy(),
         "apiserver.pem" => issue(&pki.cluster, "kube-apiserver", None, &api_server_hosts(request))?,
         "kubelet-client.pem" => {
             issue(&pki.cluster, "kube-apiserver-kubelet-client", Some("system:masters"), &[])?
@@ -86,6 +87,22 @@ fn api_server_hosts(request: &FileRequest<'_>) -> Vec<String> {
     let addresses = [service, request.task.held_address(), Some(Ipv4Addr::LOCALHOST)].into_iter().flatten();
     let names = names.into_iter().chain(["localhost", &row.dns_name]).map(str::to_owned);
     names.chain(addresses.map(|address| address.to_string())).chain(row.addresses.iter().cloned()).collect()
+}
+
+/// Records who did what, but no objects, which can hold secrets. It omits the requests that only repeat.
+fn audit_policy() -> String {
+    let policy = json!({
+        "apiVersion": "audit.k8s.io/v1",
+        "kind": "Policy",
+        "omitStages": ["RequestReceived"],
+        "rules": [
+            {"level": "None", "nonResourceURLs": ["/healthz*", "/livez*", "/readyz*"]},
+            {"level": "None", "verbs": ["get", "update"], "resources": [{"group": "coordination.k8s.io"}]},
+            {"level": "None", "verbs": ["get", "list"], "users": [barque_model::managed::PRINCIPAL]},
+            {"level": "Metadata"},
+        ],
+    });
+    policy.to_string()
 }
 
 fn encryption(key: &str) -> String {

@@ -44,6 +44,17 @@ const API_SERVER_FLAGS: &str = "
     --enable-admission-plugins=NodeRestriction --allow-privileged --profiling=false
     --shutdown-delay-duration=3s --shutdown-send-retry-after --shutdown-watch-termination-grace-period=3s";
 
+const AUDIT_FLAGS: &str = " --audit-policy-file=@audit-policy.json --audit-log-path=-";
+
+/// The log types for which each program's output is sent to CloudWatch Logs. The API server also logs refused logins.
+const LOG_TYPES: [(&str, &str); 5] = [
+    (API_SERVER, "api"),
+    (API_SERVER, "audit"),
+    (API_SERVER, "authenticator"),
+    ("kube-controller-manager", "controllerManager"),
+    ("kube-scheduler", "scheduler"),
+];
+
 const CONTROLLER_MANAGER_FLAGS: &str = "
     --kubeconfig=@controller-manager.conf --secure-port=0 --use-service-account-credentials
     --root-ca-file=@ca.crt --service-account-private-key-file=@service-account.key
@@ -57,7 +68,8 @@ fn container(context: &ClusterContext, program: &str, image: &str, flags: &str, 
     files.sort_unstable();
     files.dedup();
     let flags = flags.split_whitespace().map(|flag| flag.replace('@', &format!("{FILES}/")));
-    json!({
+
+    let mut container = json!({
         "name": program,
         "image": image,
         "entryPoint": [format!("/usr/local/bin/{program}")],
@@ -66,7 +78,19 @@ fn container(context: &ClusterContext, program: &str, image: &str, flags: &str, 
         // The agent restarts a container without the masters, and the task keeps its address.
         "restartPolicy": {"enabled": true, "restartAttemptPeriod": 60},
         "linuxParameters": {"capabilities": {"drop": ["NET_RAW"]}},
-    })
+    });
+
+    let cluster = &context.cluster;
+    if LOG_TYPES.iter().any(|(name, log_type)| *name == program && cluster.logs(log_type)) {
+        let options = json!({
+            "awslogs-group": format!("/aws/eks/{}/cluster", cluster.name),
+            "awslogs-create-group": "true",
+            "awslogs-region": context.master.scope().region,
+            "awslogs-stream-prefix": "eks",
+        });
+        container["logConfiguration"] = json!({"logDriver": "awslogs", "options": options});
+    }
+    container
 }
 
 fn with(mut object: Value, members: &Value) -> Value {
@@ -95,6 +119,7 @@ pub(super) fn api_server(context: &ClusterContext, zone: usize, etcd: &Member) -
         format!("--secure-port={API_SERVER_PORT}"),
         format!("--service-cluster-ip-range={}", context.cluster.service_ipv4_cidr),
     ];
+    let flags = [API_SERVER_FLAGS, if context.cluster.logs("audit") { AUDIT_FLAGS } else { "" }].concat();
     let api_server = json!({
         "cpu": API_RESERVATION.cpu_units - 64,
         "memoryReservation": API_RESERVATION.memory_mib - 128,
@@ -112,7 +137,7 @@ pub(super) fn api_server(context: &ClusterContext, zone: usize, etcd: &Member) -
         "family": row.api_service(zone),
         "networkMode": "awsvpc",
         "containerDefinitions": [
-            with(program(API_SERVER, API_SERVER_FLAGS, own), &api_server),
+            with(program(API_SERVER, &flags, own), &api_server),
             with(program("kube-controller-manager", CONTROLLER_MANAGER_FLAGS, Vec::new()), &secondary),
             with(program("kube-scheduler", SCHEDULER_FLAGS, Vec::new()), &secondary),
         ],

@@ -9,9 +9,13 @@ use barque_context::{Consistency, DEFAULT_LOAD_BALANCER_DOMAIN};
 use barque_elb_client::{
     HealthCheck, ListenerSpec, LoadBalancerSpec, Protocol, TargetGroupSpec, ensure_attributes,
 };
-use barque_routing::elb::{Action, Arn, BY_NAME, Listener, LoadBalancer, Node, Status, TargetGroup};
-use barque_service_kit::{StoreError, View, read, transact};
+use barque_model::security_group::{Direction, Peer};
+use barque_routing::elb::{
+    Action, Arn, BY_NAME, Exposure, Listener, ListenerChange, LoadBalancer, Node, Status, TargetGroup,
+};
+use barque_service_kit::{Resource, StoreError, View, read, transact};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 /// The suffixes of the names of the security groups, in the order of their deletion.
@@ -36,7 +40,7 @@ struct Balancer {
 pub(super) async fn ensure(context: &mut ClusterContext) -> Result<Vec<Issue>, DriverError> {
     // The ID of a group derives from its name, so a deleted group returns with the same ID.
     let lacks_group = GROUPS.iter().any(|suffix| find_group(context, suffix).is_none());
-    if lacks_group || context.control_plane.security_group.is_empty() {
+    if lacks_group || context.control_plane.client_ranges != client_ranges(context) {
         context.control_plane = create_groups(context).await?;
     }
     let is_complete = |it: &Balancer| it.is_forwarding && it.row.dns_name == context.control_plane.dns_name;
@@ -44,6 +48,11 @@ pub(super) async fn ensure(context: &mut ClusterContext) -> Result<Vec<Issue>, D
         context.control_plane = create_balancer(context).await?;
         return Ok(vec![Issue::new("Other", "The load balancer of the endpoint is being created.")]);
     };
+    if balancer.row.is_internal == context.cluster.endpoint_public_access {
+        change_scheme(context, &balancer.row).await?;
+        return Ok(vec![Issue::new("Other", "The access to the endpoint is being changed.")]);
+    }
+
     publish(context, &balancer).await?;
     Ok(match balancer.status {
         Status::Active => Vec::new(),
@@ -53,6 +62,23 @@ pub(super) async fn ensure(context: &mut ClusterContext) -> Result<Vec<Issue>, D
             vec![Issue::new("ClusterUnreachable", message)]
         }
     })
+}
+
+/// Changes the scheme in place, which ELB's API cannot do, so that the nodes keep their connections.
+async fn change_scheme(context: &ClusterContext, balancer: &LoadBalancer) -> Result<(), StoreError> {
+    transact(&context.master, &context.caller(), |tx| {
+        let Some(stored) = tx.get::<LoadBalancer>(&balancer.id())? else { return Ok(()) };
+        tx.put(&LoadBalancer { is_internal: !context.cluster.endpoint_public_access, ..stored.value })?;
+
+        for listener in balancer.listeners(tx)? {
+            let listener = Listener { exposure: Exposure::Unspecified.into(), ..listener.value };
+            tx.put(&listener)?;
+            // After a conflict, the load balancer's nodes report the port.
+            ListenerChange::default().settle(tx, &listener.id())?;
+        }
+        Ok(())
+    })
+    .await
 }
 
 async fn find_balancer(context: &ClusterContext) -> Result<Option<Balancer>, StoreError> {
@@ -167,20 +193,31 @@ async fn ensure_group(context: &ClusterContext, suffix: &str) -> Result<String, 
     text(&context.invoke("ec2:CreateSecurityGroup", input).await?["GroupId"])
 }
 
-async fn create_groups(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
+/// Returns the CIDR blocks of the endpoint's clients.
+fn client_ranges(context: &ClusterContext) -> Vec<String> {
     let cluster = &context.cluster;
+    let vpc = context.master.replica().with_state(|state| state.network().vpc(cluster.vpc_id.parse().ok()?));
+
+    let public = cluster.public_access_cidrs.iter().filter(|_| cluster.endpoint_public_access).cloned();
+    public.chain(vpc.map(|vpc| vpc.range.to_string())).collect()
+}
+
+async fn create_groups(context: &ClusterContext) -> Result<ControlPlane, DriverError> {
     let port = context.control_plane.port;
     let [etcd, endpoint, members] = GROUPS;
     let etcd = ensure_group(context, etcd).await?;
     let endpoint = ensure_group(context, endpoint).await?;
     let members = ensure_group(context, members).await?;
-    let vpc = context.master.replica().with_state(|state| state.network().vpc(cluster.vpc_id.parse().ok()?));
-    let public = cluster.public_access_cidrs.iter().filter(|_| cluster.endpoint_public_access).cloned();
-    let clients = public.chain(vpc.map(|vpc| vpc.range.to_string())).map(|range| {
-        let rule =
-            json!({"IpProtocol": "tcp", "FromPort": port, "ToPort": port, "IpRanges": [{"CidrIp": range}]});
-        (&endpoint, rule)
-    });
+
+    let ranges = client_ranges(context);
+    let from_range = |range: &String| json!({"IpProtocol": "tcp", "FromPort": port, "ToPort": port, "IpRanges": [{"CidrIp": range}]});
+    // The revocations come first, because the group has no room for two full lists.
+    for range in admitted_ranges(context, &endpoint).iter().filter(|range| !ranges.contains(range)) {
+        let input = json!({"GroupId": endpoint, "IpPermissions": [from_range(range)]});
+        ignore(context.invoke("ec2:RevokeSecurityGroupIngress", input).await, "InvalidPermission.NotFound")?;
+    }
+
+    let clients = ranges.iter().map(|range| (&endpoint, from_range(range)));
     let internal = [
         (&members, json!({"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": members}]})),
         (&members, from_group(&endpoint, API_SERVER_PORT)),
@@ -198,8 +235,23 @@ async fn create_groups(context: &ClusterContext) -> Result<ControlPlane, DriverE
         row.security_group.clone_from(&members);
         row.etcd_security_group.clone_from(&etcd);
         row.endpoint_security_group.clone_from(&endpoint);
+        row.client_ranges.clone_from(&ranges);
     });
     Ok(row.await?)
+}
+
+/// Returns the CIDR blocks of a group's inbound rules.
+fn admitted_ranges(context: &ClusterContext, group: &str) -> Vec<String> {
+    context.master.replica().with_state(|state| {
+        let groups = state.security_groups().filter(|it| it.id.to_string() == group);
+        let inbound = groups.flat_map(|it| &it.rules).filter(|rule| rule.direction == Direction::Ingress);
+
+        inbound
+            .filter_map(
+                |rule| if let Peer::Addresses(block) = rule.peer { Some(block.to_string()) } else { None },
+            )
+            .collect()
+    })
 }
 
 fn from_group(group: &str, port: u16) -> Value {
@@ -233,7 +285,7 @@ async fn create_balancer(context: &ClusterContext) -> Result<ControlPlane, Drive
         name: &name,
         is_network: true,
         is_internal: !context.cluster.endpoint_public_access,
-        subnets: row.zones.iter().map(|zone| zone.subnet.clone()).collect(),
+        subnets: BTreeSet::from_iter(row.zones.iter().map(|zone| zone.subnet.clone())).into_iter().collect(),
         security_group: &row.endpoint_security_group,
         tags: None,
     };

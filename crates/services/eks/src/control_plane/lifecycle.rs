@@ -53,7 +53,7 @@ fn new_row(
     let zones = choose_zones(tx, cluster, settings);
     if zones.len() < ZONES {
         let message =
-            "The cluster's subnets no longer cover three zones. Delete the cluster, and create it again.";
+            "The cluster's subnets no longer cover two zones. Delete the cluster, and create it again.";
         return Ok(Err(Issue::new("Ec2SubnetNotFound", message)));
     }
     let listeners = tx.list::<Listener>("", None).map(|listener| Ok(listener?.port));
@@ -76,7 +76,7 @@ fn new_row(
     Ok(Ok(ControlPlane { cluster, resource_id, ecs_cluster, port, zones, ..ControlPlane::default() }))
 }
 
-/// Returns up to three zones of the cluster's subnets, preferring those that have capacity.
+/// Returns up to three zones of the cluster's subnets, preferring those that have capacity. Of two, it repeats one.
 fn choose_zones(view: &View<'_>, cluster: &Cluster, settings: &Settings) -> Vec<Zone> {
     let mut names = BTreeSet::new();
     let subnets = cluster.subnet_ids.iter().filter_map(|id| view.network().subnet(id.parse().ok()?));
@@ -90,6 +90,8 @@ fn choose_zones(view: &View<'_>, cluster: &Cluster, settings: &Settings) -> Vec<
             view.with_state(|state| !observe::hosts(state, &settings.cluster, &zone.name).is_empty());
         (has_capacity != Some(true), zone.name.clone())
     });
+
+    zones.extend(zones.first().cloned());
     zones.truncate(ZONES);
     zones
 }

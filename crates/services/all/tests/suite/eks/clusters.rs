@@ -26,9 +26,8 @@ async fn invalid_clusters_are_refused_with_their_reason() {
         (json!({"roleArn": "kubernetes"}), "not the ARN of a role"),
         (json!({"roleArn": ROLE.replace("kubernetes", "other")}), "trust policy"),
         (json!({"accessConfig": {"authenticationMode": "CONFIG_MAP"}}), "authenticationMode"),
-        (json!({"logging": {"clusterLogging": [{"enabled": true, "types": ["audit"]}]}}), "logging"),
         (json!({"encryptionConfig": [{"resources": ["secrets"]}]}), "encryptionConfig"),
-        (vpc(json!({"subnetIds": SUBNETS[..2]})), "only in us-east-1a and us-east-1b"),
+        (vpc(json!({"subnetIds": SUBNETS[..1]})), "only in us-east-1a"),
         (vpc(json!({"subnetIds": ["subnet-1"]})), "'subnet-1' was not found"),
         (
             vpc(json!({"securityGroupIds": [barque_model::SecurityGroupId::of("default").to_string()]})),
@@ -42,6 +41,35 @@ async fn invalid_clusters_are_refused_with_their_reason() {
     ] {
         assert_refused(&master, "CreateCluster", cluster(overrides), INVALID, reason).await;
     }
+}
+
+#[tokio::test]
+async fn common_settings_are_accepted_and_changed() {
+    let master = start().await;
+    let logging =
+        |is_enabled: bool, types: Value| json!({"clusterLogging": [{"enabled": is_enabled, "types": types}]});
+    let settings = json!({
+        "resourcesVpcConfig": {"subnetIds": SUBNETS[..2]},
+        "accessConfig": {"authenticationMode": "API_AND_CONFIG_MAP"},
+        "logging": logging(true, json!(["audit", "api"])),
+    });
+    master.ok("eks:CreateCluster", cluster(settings)).await;
+    settle(&master).await;
+    assert_eq!(describe(&master).await["accessConfig"]["authenticationMode"], "API_AND_CONFIG_MAP");
+
+    for change in [
+        json!({"logging": logging(false, json!(["api"]))}),
+        json!({"accessConfig": {"authenticationMode": "API"}}),
+        json!({"resourcesVpcConfig": {"publicAccessCidrs": ["192.0.2.0/24"]}}),
+        json!({"resourcesVpcConfig": {"endpointPrivateAccess": true, "publicAccessCidrs": []}}),
+    ] {
+        master.ok("eks:UpdateClusterConfig", merge(json!({"name": "shop"}), change)).await;
+    }
+
+    let described = describe(&master).await;
+    assert_eq!(described["logging"]["clusterLogging"][0], json!({"enabled": true, "types": ["audit"]}));
+    assert_eq!(described["accessConfig"]["authenticationMode"], "API");
+    assert_eq!(described["resourcesVpcConfig"]["publicAccessCidrs"], json!(["192.0.2.0/24"]));
 }
 
 #[tokio::test]
@@ -92,7 +120,7 @@ async fn deletion_honours_protection_and_cancels_the_update() {
     master.ok("eks:UpdateClusterConfig", protect(true)).await;
     assert_refused(&master, "DeleteCluster", name.clone(), "InvalidRequestException", "protection").await;
     let private = merge(protect(false), json!({"resourcesVpcConfig": {"endpointPublicAccess": false}}));
-    assert_refused(&master, "UpdateClusterConfig", private, INVALID, "resourcesVpcConfig").await;
+    assert_refused(&master, "UpdateClusterConfig", private, INVALID, "cannot both be false").await;
     master.ok("eks:UpdateClusterConfig", protect(false)).await;
 
     let started = master.ok("eks:UpdateClusterVersion", json!({"name": "shop", "version": "1.34"})).await;

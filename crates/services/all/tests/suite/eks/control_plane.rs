@@ -95,6 +95,34 @@ async fn the_resources_of_an_endpoint_are_restored_and_their_names_are_reserved(
 }
 
 #[tokio::test]
+async fn endpoint_follows_the_access_settings_in_two_zones() {
+    let master = start().await;
+    master.ok("eks:CreateCluster", cluster(json!({"resourcesVpcConfig": {"subnetIds": SUBNETS[..2]}}))).await;
+    let has_endpoint = |output: &Value| output.to_string().contains("hosts the load balancer");
+    lead_until(&master, "eks:DescribeCluster", json!({"name": "shop"}), has_endpoint).await;
+
+    let update = async |config: Value| {
+        master.ok("eks:UpdateClusterConfig", json!({"name": "shop", "resourcesVpcConfig": config})).await
+    };
+    let admits = async |expected: Value| {
+        let filter = json!({"Filters": [{"Name": "group-name", "Values": ["*-endpoint"]}]});
+        lead_until(&master, "ec2:DescribeSecurityGroups", filter, |output| {
+            let ranges = output["SecurityGroups"][0]["IpPermissions"][0]["IpRanges"].as_array().unwrap();
+            Value::from_iter(ranges.iter().map(|range| range["CidrIp"].clone())) == expected
+        })
+        .await
+    };
+
+    update(json!({"publicAccessCidrs": ["192.0.2.0/24"]})).await;
+    admits(json!(["10.90.0.0/16", "192.0.2.0/24"])).await;
+
+    update(json!({"endpointPublicAccess": false, "endpointPrivateAccess": true})).await;
+    admits(json!(["10.90.0.0/16"])).await;
+    let is_internal = |output: &Value| output["LoadBalancers"][0]["Scheme"] == "internal";
+    lead_until(&master, "elasticloadbalancing:DescribeLoadBalancers", json!({}), is_internal).await;
+}
+
+#[tokio::test]
 async fn a_restore_needs_a_known_snapshot_and_excludes_another() {
     const RESTORE: &str = "barque:RestoreKubernetesSnapshot";
     let master = start_with_cluster().await;

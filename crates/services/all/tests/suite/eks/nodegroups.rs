@@ -33,7 +33,7 @@ async fn invalid_node_groups_are_refused_with_their_reason() {
         (json!({"labels": {"tier": "a,b=c"}}), "tier=a,b=c"),
         (json!({"labels": {"node-role.kubernetes.io/master": "true"}}), "reserved"),
         (json!({"taints": [{"key": "dedicated"}]}), "a key and an effect"),
-        (json!({"diskSize": 20}), "diskSize"),
+        (json!({"remoteAccess": {"ec2SshKey": "ann"}}), "remoteAccess"),
     ] {
         assert_refused(&master, "CreateNodegroup", group(overrides), INVALID, reason).await;
     }
@@ -44,7 +44,12 @@ async fn updates_change_only_what_they_name() {
     let master = start_with_cluster().await;
     let taint = |key: &str, value: &str| json!({"key": key, "value": value, "effect": "NO_EXECUTE"});
     let settings = json!({"labels": {"a": "1", "b": "2"}, "taints": [taint("a", "1"), taint("b", "2")]});
-    master.ok("eks:CreateNodegroup", group(settings)).await;
+    let recorded =
+        json!({"diskSize": 20, "capacityType": "SPOT", "instanceTypes": ["t3.small", "t3a.small"]});
+    let created =
+        master.ok("eks:CreateNodegroup", group(merge(settings, recorded.clone()))).await["nodegroup"].take();
+    assert_eq!(merge(created.clone(), recorded), created);
+
     let changes = named(json!({
         "scalingConfig": {"maxSize": 5},
         "labels": {"removeLabels": ["a"], "addOrUpdateLabels": {"c": "3"}},
