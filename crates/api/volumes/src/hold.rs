@@ -2,8 +2,9 @@
 
 use crate::Volume;
 use barque_context::{ErrorKind, OperationError};
+use barque_model::managed::{NODE_CAPABILITY, is_node_disk};
 use barque_model::{
-    ContainerInstance, DesiredStatus, InstanceStatus, PersistentVolume, StopCode, VolumeHold,
+    ContainerInstance, DesiredStatus, InstanceStatus, PersistentVolume, StopCode, VolumeHold, VolumeKey,
 };
 use barque_proto::control::v1::VolumeRelocation;
 use barque_state::Command;
@@ -103,6 +104,10 @@ impl<'a> Held<'a> {
             let others = Vec::from_iter(state.volumes_on(record.home).filter(is_shared).cloned());
             (tasks, others)
         });
+
+        // Only EKS can stop the task of a node, which it then starts again with the disk.
+        let caller =
+            &if is_node_disk(key.name()) { barque_context::managed::caller() } else { caller.clone() };
         for task in tasks.iter().filter(|task| task.desired_status == DesiredStatus::Running) {
             let cluster = task.cluster.clone();
             let stop = StopTasks {
@@ -174,8 +179,13 @@ impl Volume {
     }
 }
 
-/// Checks that tasks could use a volume on `target`, before any is stopped for it.
-pub(crate) fn check_target(target: &ContainerInstance) -> Result<(), OperationError> {
+/// Checks that tasks could use the volume `key` on `target`, before any is stopped for it.
+pub(crate) fn check_target(key: &VolumeKey, target: &ContainerInstance) -> Result<(), OperationError> {
+    if is_node_disk(key.name()) && target.attribute(NODE_CAPABILITY).is_none() {
+        let message =
+            format!("{} does not allow Kubernetes nodes. Choose an instance that does.", target.name);
+        return Err(OperationError::invalid(message));
+    }
     if target.status != InstanceStatus::Active || target.is_fargate() {
         let message = format!(
             "{} cannot be the home of a volume. Choose an ACTIVE instance that is not temporary.",

@@ -21,7 +21,7 @@ impl Volume {
         target: &ContainerInstance,
         no_copy: bool,
     ) -> Result<VolumeRelocation, OperationError> {
-        check_target(target)?;
+        check_target(&self.key, target)?;
         let held = Held::take(self).await?;
         let record = &held.record;
 
@@ -59,7 +59,7 @@ impl Volume {
         target: &ContainerInstance,
         copy: String,
     ) -> Result<VolumeRelocation, OperationError> {
-        check_target(target)?;
+        check_target(&self.key, target)?;
         let record = self.record().await?;
         check_copyable(&record)?;
 

@@ -35,7 +35,7 @@ impl Volume {
         request: Restore,
     ) -> Result<(VolumeBackup, VolumeRelocation), OperationError> {
         let Restore { backup, target, new_key } = request;
-        check_target(&target)?;
+        check_target(new_key.as_ref().unwrap_or(&self.key), &target)?;
         let backup = self.select(self.list_backups().await?, &backup)?;
 
         let destination = Self { key: new_key.clone().unwrap_or_else(|| self.key.clone()), ..self.clone() };

@@ -25,6 +25,14 @@ pub const NODE_CAPABILITY: &str = "barque.capability.kubernetes-nodes";
 /// The attribute of instances that may receive the keys of Kubernetes clusters.
 pub const KEYS_CAPABILITY: &str = "barque.capability.kubernetes-keys";
 
+/// Returns whether a volume is the disk of a Kubernetes node. Unlike the other volumes of EKS, it has a home, and callers
+/// can back it up, restore it and move it.
+#[must_use]
+pub fn is_node_disk(name: &str) -> bool {
+    let suffix = name.strip_prefix(NAME_PREFIX).and_then(|rest| rest.split_once('-'));
+    suffix.is_some_and(|(_cluster, suffix)| suffix.starts_with("node-"))
+}
+
 /// Returns whether a container receives keys from EKS.
 #[must_use]
 pub fn has_keys(container: &ContainerDefinition) -> bool {

@@ -61,6 +61,8 @@ impl Operations {
         let authorized = self.authorize_all(Consistency::Linearizable, |_| permissions).await?;
 
         let key = key?;
+        // The data of another volume would run as root on the node's instance.
+        new_name.iter().try_for_each(|name| managed::unreserved("volume name", name))?;
         let new_key = new_name.map(|name| self.volume_key(cluster, name)).transpose()?;
         let no_home =
             || OperationError::invalid(format!("The volume {name} has no home. Name an instance with --to."));
@@ -86,7 +88,9 @@ impl Operations {
                 format!("Invalid volume name '{name}': use letters, digits, hyphens and underscores.");
             return Err(OperationError::invalid(message));
         }
-        managed::unreserved("volume name", name)?;
+        if !barque_model::managed::is_node_disk(name) {
+            managed::unreserved("volume name", name)?;
+        }
 
         if is_file_system(name) {
             return Ok(VolumeKey::FileSystem(name.to_owned()));

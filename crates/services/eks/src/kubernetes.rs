@@ -1,6 +1,9 @@
 //! A JSON client for the Kubernetes API of a cluster, as a member of `system:masters`.
 
+mod event;
+
 pub(crate) use crate::tunnel::Error;
+pub(crate) use event::Event;
 
 use crate::control_plane::{API_SERVER, API_SERVER_PORT};
 use crate::pki::Pki;
@@ -8,6 +11,7 @@ use crate::tunnel::{Connection, JSON, Server};
 use barque_context::MasterContext;
 use barque_model::Task;
 use hyper::Method;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::io;
 use std::sync::Arc;
@@ -27,6 +31,20 @@ impl Client {
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Error> {
         self.call(Method::GET, path, None).await
+    }
+
+    /// Returns an object, unless it does not exist.
+    pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, Error> {
+        match self.get(path).await {
+            Err(error) if error.status() == Some(404) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// Returns the items of a list. A malformed list is an error, because callers delete what no item refers to.
+    pub(crate) async fn list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, Error> {
+        let items = self.get(path).await?.get_mut("items").map(Value::take);
+        serde_json::from_value(items.unwrap_or_default()).map_err(Error::transport)
     }
 
     pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<Value, Error> {
@@ -64,4 +82,14 @@ impl Client {
         }
         Err(error)
     }
+}
+
+/// Returns a string member, or an empty string if it is absent.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Returns the elements of an array member, of which an absent one has none.
+pub(crate) fn elements(value: &Value) -> impl Iterator<Item = &Value> + Clone {
+    value.as_array().into_iter().flatten()
 }

@@ -1,11 +1,15 @@
-//! Managed node groups. A node is a standalone task that runs containerd, the kubelet and kube-proxy. It belongs to no
-//! ECS service, because a service would stop it without a drain.
+//! Managed node groups. A node is a name, a disk, and a standalone task that runs containerd, the kubelet and kube-proxy.
+//! The task belongs to no ECS service, because a service would stop it without a drain.
+//!
+//! The disk is a persistent volume, so each task of the node runs at its home. It holds what the node writes to its root
+//! file system, and the PersistentVolumes that [`storage`] has provisioned.
 //!
 //! **Invariants**
-//! - A node's name and first certificate derive from its task, and no credential is shared between nodes.
+//! - A node is in at most one group, whose row lists it before its first task starts.
 //! - What a node reports about itself never decides its group, its version or its certificates.
 //! - A task is stopped only after its drain has been recorded in the group's row, unless its instance or its Node
 //!   object is lost.
+//! - A disk is deleted only if its node is in no group and has no PersistentVolume, or together with the cluster.
 
 mod addons;
 mod certificates;
@@ -17,6 +21,8 @@ mod launch;
 mod metadata;
 mod observe;
 mod plan;
+mod storage;
+mod sweep;
 
 pub(crate) use identity::file;
 
@@ -25,44 +31,48 @@ use crate::kubernetes::Client;
 use crate::rows::child_id;
 use crate::stored::Nodegroup;
 use barque_context::Consistency;
-use barque_service_kit::read;
+use barque_service_kit::{StoreError, View, read};
 use observe::Observation;
+use std::collections::BTreeSet;
 
-/// Makes one round for all node groups of a cluster.
+/// Makes one round for all nodes of a cluster.
 pub(crate) async fn reconcile(context: &ClusterContext) -> Result<Progress, DriverError> {
-    let groups = read(&context.master, Consistency::Stale, |view| {
-        let prefix = child_id(&context.cluster.name, "");
-        view.list::<Nodegroup>(&prefix, None)
-            .map(|group| group.map(|group| group.value))
-            .collect::<Result<Vec<_>, _>>()
-    });
-    let groups = groups.await?;
-    // DeleteCluster is refused while the cluster has groups, so its deletion always ends here.
-    if groups.is_empty() {
-        return Ok(Progress::Idle);
-    }
+    let groups =
+        read(&context.master, Consistency::Stale, |view| groups(view, &context.cluster.name)).await?;
+    let members = BTreeSet::from_iter(groups.iter().flat_map(|group| &group.nodes).map(String::as_str));
+
     let client = context.kubernetes();
     let observation = Observation::take(context, &client).await?;
+
     // The outcomes are combined last, so that one failure does not hold up the other steps.
-    let mut outcomes = vec![maintain(context, &client, &observation).await];
+    let swept = sweep::run(context, &client, &observation, &members).await;
+    let is_swept = matches!(swept, Ok(Progress::Idle));
+    let mut outcomes = vec![swept, maintain(context, &client, &observation, &members).await];
+
     for row in &groups {
-        outcomes.push(group::Round { context, client: &client, observation: &observation, row }.run().await);
+        outcomes.push(
+            group::Round { context, client: &client, observation: &observation, row, is_swept }.run().await,
+        );
     }
     outcomes.into_iter().try_fold(Progress::Idle, |progress, outcome| Ok(progress.and(outcome?)))
 }
 
-/// Deletes the Node objects of tasks that have stopped, approves certificates and installs the add-ons.
+fn groups(view: &View<'_>, cluster: &str) -> Result<Vec<Nodegroup>, StoreError> {
+    view.list::<Nodegroup>(&child_id(cluster, ""), None).map(|group| Ok(group?.value)).collect()
+}
+
+/// Approves certificates, installs the add-ons and provisions volumes.
 async fn maintain(
     context: &ClusterContext,
     client: &Client,
     observation: &Observation,
+    members: &BTreeSet<&str>,
 ) -> Result<Progress, DriverError> {
-    let Ok(objects) = &observation.objects else { return Ok(Progress::Idle) };
-    let addresses = observation.addresses();
-    for name in objects.keys().filter(|name| identity::is_node_name(name) && !addresses.contains_key(*name)) {
-        client.delete(&format!("/api/v1/nodes/{name}")).await?;
+    if observation.objects.is_err() || context.is_deleting() {
+        return Ok(Progress::Idle);
     }
-    certificates::approve(client, &addresses).await?;
+
+    certificates::approve(client, &observation.addresses()).await?;
     addons::install(client, &context.cluster).await?;
-    Ok(Progress::Idle)
+    storage::Provisioner { context, client, observation, members }.run().await
 }

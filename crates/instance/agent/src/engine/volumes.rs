@@ -9,7 +9,7 @@ use super::{Shared, TaskView};
 use crate::checkpoint::TaskState;
 use crate::file_system::Storage;
 use crate::task_client::InitializationError;
-use barque_model::managed::NAME_PREFIX;
+use barque_model::managed::{NAME_PREFIX, is_node_disk};
 use barque_model::persistent_volume::parse_copy_name;
 use barque_model::volume::VolumeSource;
 use barque_model::{ContainerDefinition, TaskId, TaskStatus};
@@ -65,7 +65,7 @@ pub(super) async fn prepare(
 ) -> Result<Arc<Prepared>, InitializationError> {
     let task = state.task.id;
     let spec = &state.definition.spec;
-    let has_shared = spec.shared_volumes().any(|name| !name.starts_with(NAME_PREFIX));
+    let has_shared = spec.shared_volumes().any(|name| !name.starts_with(NAME_PREFIX) || is_node_disk(name));
     if !has_shared && spec.efs_volumes().next().is_none() {
         return Ok(Arc::default());
     }

@@ -132,7 +132,9 @@ pub(crate) async fn report_deletion(
         let keys = (0..ZONES).filter_map(|zone| context.service_key(&row.api_service(zone)));
         let tasks =
             keys.flat_map(|key| Vec::from_iter(state.tasks_of_service(&key).filter(|it| !it.is_stopped())));
-        let instances = members.chain(tasks.filter_map(|task| state.instance_of(task)));
+        let disks = state.volumes().filter(|volume| volume.key.name().starts_with(&row.resource_name("")));
+        let homes = disks.filter_map(|disk| state.instance(disk.home));
+        let instances = members.chain(homes).chain(tasks.filter_map(|task| state.instance_of(task)));
         instances.filter(|instance| !instance.connected).map(|instance| instance.name.clone()).collect()
     });
     let waits = lost.iter().map(|name| {

@@ -1,16 +1,16 @@
 //! One round for one group: continues its drains, carries out the plan, and records the progress in its row.
 
 use super::drain::{self, Remainder};
-use super::observe::{NodeTask, Observation, is_ready};
+use super::observe::Observation;
 use super::plan::{Drain, Goal, Host, Node, Operation, Outcome, Plan, UPDATE_TIMEOUT_MS, plan};
-use super::{health, launch, metadata};
-use crate::driver::{ClusterContext, DriverError, Progress};
+use super::{health, identity, launch, metadata, sweep};
+use crate::driver::{ClusterContext, DriverError, Progress, image_issue};
 use crate::kubernetes::Client;
 use crate::rows::update_id;
 use crate::stored::{Issue, Nodegroup, Status, Update};
 use barque_context::Consistency;
-use barque_model::{TaskId, Timestamp};
-use barque_service_kit::{Resource, StoreError, Transaction, read, transact};
+use barque_model::Timestamp;
+use barque_service_kit::{Resource, StoreError, Transaction, View, read, transact};
 use std::collections::BTreeMap;
 
 pub(super) struct Round<'a> {
@@ -18,6 +18,8 @@ pub(super) struct Round<'a> {
     pub(super) client: &'a Client,
     pub(super) observation: &'a Observation,
     pub(super) row: &'a Nodegroup,
+    /// Whether the nodes that have left their groups are gone.
+    pub(super) is_swept: bool,
 }
 
 /// What a round has found and done.
@@ -44,35 +46,32 @@ impl Round<'_> {
             self.commit(report).await?;
             return Ok(Progress::Idle);
         }
-        let family = launch::family(self.context, self.row);
-        let all = self.observation.tasks.iter().filter(|node| node.task.definition.family.as_str() == family);
-        let (stopping, live): (Vec<_>, Vec<_>) = all.partition(|node| node.task.is_terminating());
-        if goal.operation == Operation::Delete && live.is_empty() {
-            return self.delete(&family, &stopping).await;
+        if goal.operation == Operation::Delete && self.row.nodes.is_empty() {
+            return self.delete().await;
         }
+
         let is_upgrade = matches!(goal.operation, Operation::Upgrade { .. });
         let version = if is_upgrade { &self.row.target_version } else { &self.row.version };
-        let remainders = self.continue_drains(&goal, &live).await;
-        let nodes = Vec::from_iter(live.iter().map(|node| self.describe(node, version, &remainders)));
+        let remainders = self.continue_drains(&goal).await;
+        let nodes =
+            Vec::from_iter((0..self.row.nodes.len()).map(|index| self.describe(index, version, &remainders)));
         let plan = plan(&goal, &nodes, now);
 
-        self.end_drains(&plan, &live).await?;
-        let failures = health::Failures::of(&stopping, now);
-        let mut issues = Vec::new();
-        if plan.launch > 0 && !failures.delays_launch(now) {
-            issues.extend(launch::launch(self.context, self.row, version, plan.launch).await?);
-        }
-        if plan.launch > 0 || nodes.iter().any(|node| !node.is_ready) {
-            issues.extend(failures.issue());
-        }
-        issues.extend(health::node_issues(&nodes, &remainders, now));
-        let is_labeled = self.label(&live, goal.operation == Operation::Configure).await;
+        self.end_drains(&plan).await?;
+        let mut issues = self.start(&plan, version).await?;
+        issues.extend(health::node_issues(self.context, self.observation, &nodes, &remainders));
+        issues.extend(health::retained(&plan, &nodes));
+        issues.dedup();
+
+        let is_labeled = self.label(&nodes, goal.operation == Operation::Configure).await;
         let end = self.end(&goal, &plan, is_labeled, &issues, &remainders);
         if goal.operation == Operation::Create && end.is_none() && issues.is_empty() {
             issues.push(health::waiting(&nodes, goal.desired));
         }
+
         let is_settled = plan.outcome == Outcome::Converged && plan.drain.is_empty();
-        let progress = if is_settled || !issues.is_empty() { Progress::Idle } else { Progress::Busy };
+        let is_waiting = plan.add == 0 && !issues.is_empty();
+        let progress = if is_settled || is_waiting { Progress::Idle } else { Progress::Busy };
         let report = Report { plan, issues, end, is_labeled };
         self.commit(|tx, row| self.record(tx, row, &report)).await?;
         Ok(progress)
@@ -102,81 +101,103 @@ impl Round<'_> {
         })
     }
 
-    fn drain_started_at(&self, node: &NodeTask) -> Option<Timestamp> {
-        self.row.drains_started_at_ms.get(&node.task.id.to_string()).copied().map(Timestamp)
+    fn drain_started_at(&self, name: &str) -> Option<Timestamp> {
+        self.row.drains_started_at_ms.get(name).copied().map(Timestamp)
     }
 
     /// Evicts pods from the nodes that are being drained. A node has no entry in the result if that failed.
-    async fn continue_drains(&self, goal: &Goal, live: &[&NodeTask]) -> BTreeMap<TaskId, Remainder> {
+    async fn continue_drains(&self, goal: &Goal) -> BTreeMap<String, Remainder> {
         // When the cluster's last nodes are removed, no budget can be met by waiting.
         let force = goal.operation == (Operation::Upgrade { force: true })
             || goal.desired == 0
                 && goal.operation != Operation::None
                 && !self.observation.has_schedulable_node();
+
         let mut remainders = BTreeMap::new();
-        for node in live
-            .iter()
-            .filter(|node| self.observation.objects.is_ok() && self.drain_started_at(node).is_some())
-        {
-            let remainder = match self.observation.object(&node.name) {
-                Some(object) => drain::drain(self.client, &node.name, object, force).await,
-                None => Ok(Remainder::default()),
-            };
+        for name in self.row.drains_started_at_ms.keys().filter(|_| self.observation.objects.is_ok()) {
+            let remainder =
+                match self.observation.object(name).filter(|_| self.observation.task(name).is_some()) {
+                    Some(object) => drain::drain(self.client, name, object, force).await,
+                    None => Ok(Remainder::default()),
+                };
             match remainder {
-                Ok(remainder) => drop(remainders.insert(node.task.id, remainder)),
+                Ok(remainder) => drop(remainders.insert(name.clone(), remainder)),
                 Err(error) => {
-                    tracing::warn!(node = node.name, %error, "failed to drain a Kubernetes node; retrying")
+                    tracing::warn!(node = name, %error, "failed to drain a Kubernetes node; retrying")
                 }
             }
         }
         remainders
     }
 
-    fn describe(&self, node: &NodeTask, version: &str, remainders: &BTreeMap<TaskId, Remainder>) -> Node {
-        let is_complete = remainders.get(&node.task.id).is_some_and(|remainder| remainder.pods.is_empty());
+    fn describe(&self, position: usize, version: &str, remainders: &BTreeMap<String, Remainder>) -> Node {
+        let observation = self.observation;
+        let name = &self.row.nodes[position];
+        let machine = observation.machines.get(name);
+        let task = observation.task(name);
+
+        let is_unregistered = observation.objects.is_ok() && observation.object(name).is_none();
+        let is_complete = remainders.get(name).is_some_and(|remainder| remainder.pods.is_empty());
         Node {
-            id: node.task.id,
-            zone: node.zone.clone(),
-            host: node.host,
-            created_at: node.task.times.created_at,
-            is_ready: self.observation.object(&node.name).is_some_and(is_ready),
-            unregistered_since: node
-                .task
-                .times
-                .started_at
-                .filter(|_| self.observation.objects.as_ref().is_ok_and(|it| !it.contains_key(&node.name))),
-            is_outdated: node.version != version,
-            drain: self.drain_started_at(node).map(|started_at| Drain { started_at, is_complete }),
+            name: name.clone(),
+            position,
+            zone: machine.map(|machine| machine.zone.clone()).unwrap_or_default(),
+            host: machine.map(|machine| machine.host).unwrap_or_default(),
+            has_task: task.is_some(),
+            has_volumes: observation.has_volumes(name),
+            is_ready: observation.is_ready(name),
+            unregistered_since: task.and_then(|task| task.times.started_at).filter(|_| is_unregistered),
+            is_outdated: task.is_some() && machine.is_some_and(|machine| machine.version != version),
+            drain: self.drain_started_at(name).map(|started_at| Drain { started_at, is_complete }),
         }
     }
 
-    /// Stops the nodes that the plan removes, and returns to service those whose drain it cancels.
-    async fn end_drains(&self, plan: &Plan, live: &[&NodeTask]) -> Result<(), DriverError> {
-        let Self { context, row, .. } = self;
-        for node in live {
-            let is_cancelled = self.drain_started_at(node).is_some() && !plan.drain.contains(&node.task.id);
-            if plan.stop.contains(&node.task.id) {
-                let reason = format!("The node was removed from the node group {}/{}", row.cluster, row.name);
-                let cluster = Some(context.ecs_cluster());
-                let id = node.task.id.to_string();
-                context.master.ecs().stop_task(&context.caller(), cluster, &id, Some(&reason)).await?;
-            } else if is_cancelled && self.observation.object(&node.name).is_some() {
-                drain::cordon(self.client, &node.name, false).await?;
+    /// Stops the tasks that the plan restarts, and returns to service the nodes whose drain it cancels.
+    async fn end_drains(&self, plan: &Plan) -> Result<(), DriverError> {
+        for machine in plan.restart.iter().filter_map(|name| self.observation.machines.get(name)) {
+            sweep::stop(self.context, machine, "The node restarts with its disk").await?;
+        }
+
+        let is_cancelled = |name: &&String| !plan.drain.contains(*name) && !plan.remove.contains(*name);
+        for name in self.row.drains_started_at_ms.keys().filter(is_cancelled) {
+            if self.observation.object(name).is_some() {
+                drain::cordon(self.client, name, false).await?;
             }
         }
         Ok(())
     }
 
+    /// Starts the tasks of the plan, and returns what keeps them from starting.
+    async fn start(&self, plan: &Plan, version: &str) -> Result<Vec<Issue>, DriverError> {
+        if plan.start.is_empty() {
+            return Ok(Vec::new());
+        }
+        let missing = self.context.missing_images([self.context.node_image(version)].into()).await;
+        if let Some(issue) = image_issue("AmiIdNotFound", &missing) {
+            return Ok(vec![issue]);
+        }
+
+        let mut issues = Vec::new();
+        for name in &plan.start {
+            let machine = self.observation.machines.get(name);
+            if !machine.is_some_and(|it| it.is_stopping() || health::delays_start(it, self.observation.now)) {
+                issues.extend(launch::launch(self.context, self.row, name, version).await?);
+            }
+        }
+        Ok(issues)
+    }
+
     /// Patches the labels and taints of the nodes. Returns whether all of them were up to date.
-    async fn label(&self, live: &[&NodeTask], with_taints: bool) -> bool {
+    async fn label(&self, nodes: &[Node], with_taints: bool) -> bool {
         let mut is_labeled = true;
-        for node in live {
-            let object = self.observation.object(&node.name);
+        for Node { name, has_task, .. } in nodes {
+            let object = self.observation.object(name);
             let patch = object.and_then(|object| metadata::patch(self.row, object, with_taints));
-            is_labeled &= object.is_some() && patch.is_none();
+            is_labeled &= (object.is_some() || !has_task) && patch.is_none();
+
             let Some(patch) = patch else { continue };
-            if let Err(error) = self.client.patch(&format!("/api/v1/nodes/{}", node.name), &patch).await {
-                tracing::warn!(node = node.name, %error, "failed to label a Kubernetes node; retrying");
+            if let Err(error) = self.client.patch(&format!("/api/v1/nodes/{name}"), &patch).await {
+                tracing::warn!(node = name, %error, "failed to label a Kubernetes node; retrying");
             }
         }
         is_labeled
@@ -189,17 +210,17 @@ impl Round<'_> {
         plan: &Plan,
         is_labeled: bool,
         issues: &[Issue],
-        remainders: &BTreeMap<TaskId, Remainder>,
+        remainders: &BTreeMap<String, Remainder>,
     ) -> Option<Vec<Issue>> {
         let is_overdue = self.observation.now.since_ms(goal.progressed_at) >= UPDATE_TIMEOUT_MS;
         // Nodes that cannot start are a matter of the group's health, and must not block the next update.
         let gives_up =
             goal.operation == Operation::Configure && (is_overdue || is_labeled && !issues.is_empty());
-        match plan.outcome {
-            Outcome::Converged if is_labeled || gives_up => Some(Vec::new()),
+        match &plan.outcome {
+            Outcome::Converged if is_labeled && self.is_swept || gives_up => Some(Vec::new()),
             Outcome::Starting if gives_up => Some(Vec::new()),
-            Outcome::EvictionTimeout(task) => {
-                Some(vec![health::eviction_timeout(task, remainders.get(&task))])
+            Outcome::EvictionTimeout(name) => {
+                Some(vec![health::eviction_timeout(name, remainders.get(name))])
             }
             Outcome::LaunchTimeout => Some(vec![health::launch_timeout(&self.row.issues)]),
             Outcome::Converged | Outcome::Starting | Outcome::Replacing => None,
@@ -213,14 +234,18 @@ impl Round<'_> {
         report: &Report,
     ) -> Result<(), StoreError> {
         let now_ms = self.observation.now.0;
-        let drains = report.plan.drain.iter().map(ToString::to_string).map(|task| {
-            let started_at_ms = row.drains_started_at_ms.get(&task).copied().unwrap_or(now_ms);
-            (task, started_at_ms)
-        });
-        row.drains_started_at_ms = drains.collect();
-        if !report.plan.stop.is_empty() {
+        let plan = &report.plan;
+        let started_at_ms = |name: &str| self.drain_started_at(name).map_or(now_ms, |at| at.0);
+        row.drains_started_at_ms =
+            plan.drain.iter().map(|name| (name.clone(), started_at_ms(name))).collect();
+        if !plan.remove.is_empty() || !plan.restart.is_empty() {
             row.drained_at_ms = now_ms;
         }
+
+        row.nodes.retain(|name| !plan.remove.contains(name));
+        let names = self.adoptable(tx)?.into_iter().chain(std::iter::repeat_with(identity::new_name));
+        row.nodes.extend(names.take(plan.add));
+
         row.issues.clone_from(&report.issues);
         let taints = Vec::from_iter(metadata::taints(row).iter().map(metadata::taint_id));
         let labels = Vec::from_iter(row.labels.keys().cloned());
@@ -242,6 +267,22 @@ impl Round<'_> {
         Ok(())
     }
 
+    /// Returns the nodes without a group that have PersistentVolumes, and that this group can run.
+    fn adoptable(&self, view: &View<'_>) -> Result<Vec<String>, StoreError> {
+        let groups = super::groups(view, &self.row.cluster)?;
+        let subnets = Vec::from_iter(
+            self.row.subnet_ids.iter().filter_map(|id| view.network().subnet(id.parse().ok()?)),
+        );
+
+        let machines = self.observation.machines.iter().filter(|(name, machine)| {
+            self.observation.has_volumes(name)
+                && machine.host == Host::Active
+                && subnets.iter().any(|subnet| subnet.zone == machine.zone)
+                && !groups.iter().any(|group| group.nodes.contains(name))
+        });
+        Ok(machines.map(|(name, _)| name.clone()).collect())
+    }
+
     /// Changes the row, unless a request has changed it during the round. The next round then starts from that.
     async fn commit(
         &self,
@@ -256,15 +297,12 @@ impl Round<'_> {
         .await
     }
 
-    /// Deletes the row once the group's tasks have stopped, and their Node objects and definitions are gone.
-    async fn delete(&self, family: &str, stopping: &[&NodeTask]) -> Result<Progress, DriverError> {
-        let remains = |node: &&NodeTask| {
-            self.observation.object(&node.name).is_some()
-                || !node.task.is_stopped() && !matches!(node.host, Host::Disconnected(_))
-        };
-        if stopping.iter().any(remains) || self.context.remove_service(family).await? == Progress::Busy {
+    /// Deletes the row of an empty group once its nodes are gone.
+    async fn delete(&self) -> Result<Progress, DriverError> {
+        if !self.is_swept {
             return Ok(Progress::Busy);
         }
+
         let master = &self.context.master;
         let caller = self.context.caller();
         transact(master, &caller, |tx| tx.delete::<Nodegroup>(&self.row.id())).await?;

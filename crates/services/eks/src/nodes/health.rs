@@ -1,12 +1,12 @@
 //! The issues of a group. Their messages contain no times, so that the row changes only when the cause does.
 
 use super::drain::Remainder;
-use super::identity::node_name;
 use super::launch;
-use super::observe::NodeTask;
-use super::plan::{Host, Node};
+use super::observe::{Machine, Observation};
+use super::plan::{Host, Node, Plan};
+use crate::driver::ClusterContext;
 use crate::stored::Issue;
-use barque_model::{StopCode, Task, TaskId, Timestamp};
+use barque_model::{StopCode, Task, Timestamp};
 use std::collections::BTreeMap;
 
 const NODE_FAILURE: &str = "NodeCreationFailure";
@@ -21,30 +21,20 @@ const EVICTION_REPORT_DELAY_MS: u64 = 20_000;
 /// Maximum number of nodes or pods that are named.
 const NAMES_MAX: usize = 5;
 
-/// The tasks of a group that have failed recently.
-pub(super) struct Failures<'a> {
-    count: u32,
-    last: Option<&'a Task>,
+/// Returns the tasks of a node that have failed recently.
+fn failures(machine: &Machine, now: Timestamp) -> impl Iterator<Item = &Task> {
+    machine.predecessors.iter().map(|task| &**task).filter(move |task| {
+        matches!(task.stop_code, Some(StopCode::TaskFailedToStart | StopCode::EssentialContainerExited))
+            && now.since_ms(failed_at(task)) < FAILURE_WINDOW_MS
+    })
 }
 
-impl<'a> Failures<'a> {
-    pub(super) fn of(stopping: &[&'a NodeTask], now: Timestamp) -> Self {
-        let failed = stopping.iter().map(|node| &*node.task).filter(|task| {
-            matches!(task.stop_code, Some(StopCode::TaskFailedToStart | StopCode::EssentialContainerExited))
-                && now.since_ms(failed_at(task)) < FAILURE_WINDOW_MS
-        });
-        let count = u32::try_from(failed.clone().count()).unwrap_or(u32::MAX);
-        Self { count, last: failed.max_by_key(|task| failed_at(task)) }
-    }
+/// Returns whether the backoff after a node's last failure has yet to pass.
+pub(super) fn delays_start(machine: &Machine, now: Timestamp) -> bool {
+    let count = u32::try_from(failures(machine, now).count()).unwrap_or(u32::MAX);
+    let backoff_ms = 2_u64.saturating_pow(count).saturating_mul(500).min(BACKOFF_MS_MAX);
 
-    pub(super) fn delays_launch(&self, now: Timestamp) -> bool {
-        let backoff_ms = 2_u64.saturating_pow(self.count).saturating_mul(500).min(BACKOFF_MS_MAX);
-        self.last.is_some_and(|task| now.since_ms(failed_at(task)) < backoff_ms)
-    }
-
-    pub(super) fn issue(&self) -> Option<Issue> {
-        self.last.map(launch::failure)
-    }
+    failures(machine, now).any(|task| now.since_ms(failed_at(task)) < backoff_ms)
 }
 
 fn failed_at(task: &Task) -> Timestamp {
@@ -52,40 +42,81 @@ fn failed_at(task: &Task) -> Timestamp {
 }
 
 pub(super) fn node_issues(
+    context: &ClusterContext,
+    observation: &Observation,
     nodes: &[Node],
-    remainders: &BTreeMap<TaskId, Remainder>,
-    now: Timestamp,
+    remainders: &BTreeMap<String, Remainder>,
 ) -> Vec<Issue> {
+    let now = observation.now;
     let issue = |node: &Node| {
-        let name = node_name(node.id);
-        let protected = remainders.get(&node.id).map_or(&[][..], |it| &it.protected);
-        let drain_ms = node.drain.map_or(0, |drain| now.since_ms(drain.started_at));
-        let (code, message) = if !protected.is_empty() && drain_ms >= EVICTION_REPORT_DELAY_MS {
-            let cause = "a PodDisruptionBudget or an admission webhook refuses to evict";
-            (
-                EVICTION_FAILURE,
-                format!("The drain of {name} is waiting, because {cause} {}.", names(protected)),
-            )
-        } else if node.is_ready {
-            return None;
-        } else if matches!(node.host, Host::Disconnected(_)) {
-            (
-                NODE_FAILURE,
-                format!(
-                    "The node {name} is not ready, and its instance is disconnected. It is being replaced."
-                ),
-            )
-        } else if now.since_ms(node.created_at) >= START_TIMEOUT_MS {
-            (
-                NODE_FAILURE,
-                format!("The node {name} is not ready. `barque logs {}` shows its output.", node.id),
-            )
-        } else {
-            return None;
-        };
-        Some(Issue { resource_ids: vec![name], ..Issue::new(code, message) })
+        let name = &node.name;
+        let machine = observation.machines.get(name)?;
+
+        let issue = drain_issue(node, remainders.get(name), now)
+            .or_else(|| host_issue(node, &context.resource_name(name)))
+            .or_else(|| task_issue(node, machine, now))?;
+        Some(Issue { resource_ids: vec![name.clone()], ..issue })
     };
     nodes.iter().filter_map(issue).take(NAMES_MAX).collect()
+}
+
+fn drain_issue(node: &Node, remainder: Option<&Remainder>, now: Timestamp) -> Option<Issue> {
+    let protected = &remainder?.protected;
+    let is_blocked =
+        !protected.is_empty() && now.since_ms(node.drain?.started_at) >= EVICTION_REPORT_DELAY_MS;
+
+    let message = format!(
+        "The drain of {} is waiting, because a PodDisruptionBudget or an admission webhook refuses to evict {}.",
+        node.name,
+        names(protected)
+    );
+    is_blocked.then(|| Issue::new(EVICTION_FAILURE, message))
+}
+
+fn host_issue(node: &Node, disk: &str) -> Option<Issue> {
+    let restore = format!("restore its disk with `barque volume restore {disk} --to INSTANCE`");
+    let condition = match node.host {
+        Host::Disconnected(_) if node.is_ready => return None,
+        Host::Disconnected(_) if node.has_volumes => format!("is disconnected. Bring it back, or {restore}"),
+        Host::Disconnected(_) => {
+            "is disconnected. Bring it back, or deregister it by force to remove the node".to_owned()
+        }
+        Host::Deregistered if node.has_volumes => {
+            format!("has been deregistered. Delete the node's PersistentVolumes, or {restore}")
+        }
+        Host::Draining if node.has_volumes => {
+            format!(
+                "is draining. Move the node's PersistentVolumes with `barque volume move {disk} --to INSTANCE`"
+            )
+        }
+        Host::Active | Host::Draining | Host::Deregistered => return None,
+    };
+    Some(Issue::new(NODE_FAILURE, format!("The instance of the node {} {condition}.", node.name)))
+}
+
+fn task_issue(node: &Node, machine: &Machine, now: Timestamp) -> Option<Issue> {
+    if node.is_ready {
+        return None;
+    }
+    if let Some(task) = failures(machine, now).max_by_key(|task| failed_at(task)) {
+        return Some(launch::failure(task));
+    }
+
+    let task =
+        machine.task.as_ref().filter(|task| now.since_ms(task.times.created_at) >= START_TIMEOUT_MS)?;
+    let message = format!("The node {} is not ready. `barque logs {}` shows its output.", node.name, task.id);
+    Some(Issue::new(NODE_FAILURE, message))
+}
+
+/// Explains why the group is larger than desired, if it is.
+pub(super) fn retained(plan: &Plan, nodes: &[Node]) -> Option<Issue> {
+    let holders = Vec::from_iter(nodes.iter().filter(|node| node.has_volumes).map(|node| node.name.clone()));
+    let message = format!(
+        "The group stays above its desired size, because {} have PersistentVolumes. Delete the claims of one, or raise \
+         the size.",
+        names(&holders)
+    );
+    (plan.retained > 0).then(|| Issue::new(EVICTION_FAILURE, message))
 }
 
 pub(super) fn waiting(nodes: &[Node], desired: usize) -> Issue {
@@ -96,14 +127,13 @@ pub(super) fn waiting(nodes: &[Node], desired: usize) -> Issue {
     )
 }
 
-pub(super) fn eviction_timeout(task: TaskId, remainder: Option<&Remainder>) -> Issue {
-    let name = node_name(task);
+pub(super) fn eviction_timeout(name: &str, remainder: Option<&Remainder>) -> Issue {
     let pods = remainder.map_or_else(|| "its pods".to_owned(), |it| names(&it.pods));
     let message = format!(
         "Failed to evict {pods} from {name} within 15 minutes. Relax their PodDisruptionBudgets, or repeat the update \
          with --force."
     );
-    Issue { resource_ids: vec![name], ..Issue::new(EVICTION_FAILURE, message) }
+    Issue { resource_ids: vec![name.to_owned()], ..Issue::new(EVICTION_FAILURE, message) }
 }
 
 /// Returns the error of an upgrade whose nodes did not start, with the cause that `issues` gives.

@@ -2,7 +2,8 @@
 
 use crate::driver::DriverError;
 use crate::files::FileRequest;
-use barque_model::{TaskId, prefix};
+use crate::stored::ControlPlane;
+use barque_model::prefix;
 
 pub(super) const USER_PREFIX: &str = "system:node:";
 pub(super) const GROUP: &str = "system:nodes";
@@ -10,11 +11,16 @@ pub(super) const GROUP: &str = "system:nodes";
 pub(super) const FILES: [&str; 4] = ["node.sh", "identity", "ca.crt", "client.pem"];
 
 const NAME_PREFIX: &str = "node-";
-/// How many digits of the task's ID a name has.
+/// How many hexadecimal digits a name has.
 const NAME_DIGITS: usize = 16;
 
-pub(super) fn node_name(task: TaskId) -> String {
-    format!("{NAME_PREFIX}{:.NAME_DIGITS$}", task.to_string())
+pub(super) fn new_name() -> String {
+    format!("{NAME_PREFIX}{:0NAME_DIGITS$x}", rand::random::<u64>())
+}
+
+/// Returns the node that a family or a disk of the cluster belongs to. Both are named after it.
+pub(crate) fn node_of<'a>(control_plane: &ControlPlane, resource: &'a str) -> Option<&'a str> {
+    resource.strip_prefix(&control_plane.resource_name("")).filter(|name| name.starts_with(NAME_PREFIX))
 }
 
 /// Returns whether the name is reserved for the nodes of groups.
@@ -26,7 +32,9 @@ pub(super) fn is_node_name(name: &str) -> bool {
 /// Returns one of [`FILES`] for a node's task.
 pub(crate) fn file(request: &FileRequest<'_>) -> Result<Vec<u8>, DriverError> {
     let task = request.task;
-    let name = node_name(request.task.id);
+    let name = node_of(request.control_plane, task.definition.family.as_str());
+    let name = name.ok_or_else(|| DriverError::Unexpected("the task is not a node".to_owned()))?;
+
     let content = match (request.name, task.interface) {
         ("node.sh", _) => include_str!("node.sh").to_owned(),
         ("ca.crt", _) => request.pki.ca_certificate().to_owned(),
@@ -34,7 +42,7 @@ pub(crate) fn file(request: &FileRequest<'_>) -> Result<Vec<u8>, DriverError> {
             request.pki.issue_client(&format!("{USER_PREFIX}{name}"), Some(GROUP), request.now)?
         }
         ("identity", Some(interface)) => format!(
-            "NODE_NAME={name}\nNODE_ADDRESS={}\nPOD_PREFIX={}\nVPC_RANGE={}\nPROVIDER_ID=barque:///{}\nAPI_SERVER='{}'\n",
+            "NODE_NAME={name}\nNODE_ADDRESS={}\nPOD_PREFIX={}\nVPC_RANGE={}\nTASK_ID={}\nAPI_SERVER='{}'\n",
             interface.address,
             prefix::of(interface.address),
             interface.network,

@@ -1,52 +1,42 @@
-//! The task definition of a group, and the start of its tasks.
+//! The task definition of a node, and the start of its task.
 
 use super::{addons, identity, metadata};
 use crate::driver::{ClusterContext, DriverError, Failure, explain};
 use crate::instance_type;
 use crate::stored::{Issue, Nodegroup};
 use barque_model::managed::{NODE_CAPABILITY, NODE_LABEL};
-use barque_model::{Task, TaskDefinition, prefix};
+use barque_model::{Task, TaskDefinition, persistent_volume, prefix};
 use serde_json::{Value, json};
 
 const CONTAINER: &str = "node";
 const VERSION_LABEL: &str = "barque.kubernetes.version";
 const LAUNCH_FAILURE: &str = "AsgInstanceLaunchFailures";
-/// The limit of one RunTask call.
-const COUNT_MAX: usize = 10;
 const CPU_UNITS_PER_VCPU: u32 = 1024;
 /// What a burstable type reserves of each vCPU. It may use all idle CPUs of its instance.
 const BURSTABLE_CPU_UNITS_PER_VCPU: u32 = 128;
-
-/// Returns what the families of all groups of the cluster begin with.
-pub(super) fn family_prefix(context: &ClusterContext) -> String {
-    context.resource_name("node-")
-}
-
-pub(super) fn family(context: &ClusterContext, group: &Nodegroup) -> String {
-    format!("{}{:.8}", family_prefix(context), group.uid)
-}
 
 /// Returns the minor version of Kubernetes that a node's definition runs.
 pub(super) fn version_of(definition: &TaskDefinition) -> Option<&str> {
     definition.spec.container(CONTAINER)?.docker_labels.get(VERSION_LABEL).map(String::as_str)
 }
 
-/// Starts up to `count` nodes. Returns the reason if ECS cannot start them all.
+/// Starts a task for the node `name`. Returns the reason if ECS cannot start it.
 pub(super) async fn launch(
     context: &ClusterContext,
     group: &Nodegroup,
+    name: &str,
     version: &str,
-    count: usize,
 ) -> Result<Option<Issue>, DriverError> {
     let started = async {
-        let definition = context.ensure_task_definition(definition(context, group, version)?).await?;
+        let definition = context.ensure_task_definition(definition(context, group, name, version)?).await?;
         let network = json!({"subnets": group.subnet_ids, "securityGroups": [context.security_group()]});
         let spread = |field: &str| json!({"type": "spread", "field": field});
         let request = json!({
             "cluster": context.ecs_cluster(),
             "taskDefinition": definition,
             "launchType": "EC2",
-            "count": count.min(COUNT_MAX),
+            // Each node has its own family, so the strategy would otherwise spread nothing.
+            "group": context.resource_name(&format!("nodes-{:.8}", group.uid)),
             "networkConfiguration": {"awsvpcConfiguration": network},
             "placementStrategy": [spread("attribute:ecs.availability-zone"), spread("instanceId")],
         });
@@ -98,7 +88,12 @@ pub(super) fn failure(task: &Task) -> Issue {
     Issue::new(code, failure.to_string())
 }
 
-fn definition(context: &ClusterContext, group: &Nodegroup, version: &str) -> Result<Value, DriverError> {
+fn definition(
+    context: &ClusterContext,
+    group: &Nodegroup,
+    name: &str,
+    version: &str,
+) -> Result<Value, DriverError> {
     let size = instance_type::size(&group.instance_type)
         .ok_or_else(|| DriverError::Unexpected(format!("unknown instance type '{}'", group.instance_type)))?;
     let scope = context.master.scope();
@@ -115,13 +110,21 @@ fn definition(context: &ClusterContext, group: &Nodegroup, version: &str) -> Res
     let environment = environment.map(|(name, value)| json!({"name": name, "value": value}));
     let files =
         identity::FILES.map(|name| context.file(&format!("/etc/barque/{name}"), &format!("node/{name}")));
-    // An overlay file system cannot hold the layers of other overlays.
-    let volumes = ["containerd", "kubelet"];
-    let mounts =
-        volumes.map(|name| json!({"sourceVolume": name, "containerPath": format!("/var/lib/{name}")}));
-    let volumes = volumes.map(|name| json!({"name": name}));
+
+    // The disk omits the images, which would make each backup large and slow.
+    let disk = context.resource_name(name);
+    let labels = json!({persistent_volume::LABEL: persistent_volume::EXCLUSIVE});
+    let volumes = json!([
+        {"name": disk, "dockerVolumeConfiguration": {"scope": "shared", "autoprovision": true, "labels": labels}},
+        {"name": "containerd"},
+    ]);
+    let mounts = json!([
+        {"sourceVolume": disk, "containerPath": "/var/lib/barque"},
+        {"sourceVolume": "containerd", "containerPath": "/var/lib/containerd"},
+    ]);
+
     let mut definition = json!({
-        "family": family(context, group),
+        "family": disk,
         "networkMode": "awsvpc",
         "memory": size.memory_mib.to_string(),
         "volumes": volumes,

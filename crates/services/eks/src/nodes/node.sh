@@ -5,11 +5,33 @@
 # REGISTRY_HOSTS and RUN_KUBE_PROXY. The files in $FILES are specific to the task.
 set -euo pipefail
 
-readonly FILES=/etc/barque CONFIG=/run/barque PKI=/run/kubelet/pki
+readonly FILES=/etc/barque CONFIG=/run/barque PKI=/run/kubelet/pki DISK=/var/lib/barque
 readonly AGENT=169.254.170.2 POD_RANGE=100.64.0.0/10
-# Sets NODE_NAME, NODE_ADDRESS, POD_PREFIX, VPC_RANGE, PROVIDER_ID and API_SERVER.
+# Sets NODE_NAME, NODE_ADDRESS, POD_PREFIX, VPC_RANGE, TASK_ID and API_SERVER.
 . "$FILES/identity"
 NODE_ZONE=$(busybox wget -q -O - "$ECS_CONTAINER_METADATA_URI_V4/task" | sed -n 's/.*"AvailabilityZone":"\([^"]*\)".*/\1/p')
+
+# Makes the root file system an overlay of the image and the disk, so that every hostPath outlives the task.
+switch_to_disk() {
+    local root=/tmp/root target mounts
+    # The mounts below these are carried along with them.
+    mounts=$(awk '$5 == "/" { root = $1 } { parent[$5] = $2 } END { for (path in parent) if (parent[path] == root) print path }' \
+        /proc/self/mountinfo | sort)
+    mkdir -p "$root" "$DISK"/{root,work,kubelet,volumes}
+    mount -t overlay -o "lowerdir=/,upperdir=$DISK/root,workdir=$DISK/work,index=off" disk "$root"
+    for target in $mounts; do
+        mount --rbind "$target" "$root$target"
+    done
+
+    # The kubelet cannot measure the use of an overlay.
+    mkdir -p "$root/var/lib/kubelet"
+    mount --bind "$DISK/kubelet" "$root/var/lib/kubelet"
+
+    cd "$root"
+    pivot_root . .
+    umount --lazy .
+    cd /
+}
 
 # The kubelet sets these parameters, which belong to the whole machine, and exits if it cannot.
 shadow_kernel_parameters() {
@@ -103,7 +125,7 @@ configure_kubelet() {
     cat >"$CONFIG/kubelet.yaml" <<YAML
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-providerID: "$PROVIDER_ID"
+providerID: "barque:///$NODE_NAME"
 authentication: {x509: {clientCAFile: $FILES/ca.crt}}
 registerWithTaints: $NODE_TAINTS
 rotateCertificates: true
@@ -154,11 +176,13 @@ supervise() {
 }
 
 trap 'exit 0' TERM INT
+switch_to_disk
 mkdir -p "$CONFIG"
 mount --make-rshared /
 # The machine's kernel log is not the node's.
 ln -sf /dev/null /dev/kmsg
-tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
+# The masters recognize the status of this task by it.
+echo "$TASK_ID" >/etc/machine-id
 shadow_kernel_parameters
 prepare_cgroups
 prepare_network

@@ -1,66 +1,93 @@
-//! The Node objects and the tasks of a cluster's nodes.
+//! The Node objects, PersistentVolumes, tasks and disks of a cluster's nodes.
 
-use super::identity::node_name;
+use super::identity::node_of;
 use super::launch;
 use super::plan::Host;
 use crate::driver::{ClusterContext, DriverError};
-use crate::kubernetes::{self, Client};
+use crate::kubernetes::{self, Client, elements, text};
 use barque_context::{Consistency, OperationError};
-use barque_model::{InstanceStatus, Task, Timestamp};
+use barque_model::{ClusterName, InstanceId, InstanceStatus, Task, Timestamp};
 use barque_state::State;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-/// A task of a node group, which may have stopped.
-pub(super) struct NodeTask {
-    pub(super) task: Arc<Task>,
-    pub(super) name: String,
-    /// The minor version of Kubernetes in its definition.
+/// The label by which a PersistentVolume selects its node.
+pub(super) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
+
+/// What ECS has of a node.
+#[derive(Default)]
+pub(super) struct Machine {
+    /// The task that is meant to run.
+    pub(super) task: Option<Arc<Task>>,
+    /// The earlier tasks, which may still be stopping.
+    pub(super) predecessors: Vec<Arc<Task>>,
+    /// The minor version of Kubernetes that `task` runs.
     pub(super) version: String,
-    pub(super) zone: String,
     pub(super) host: Host,
+    /// The zone of the host; empty if there is none.
+    pub(super) zone: String,
 }
 
 pub(super) struct Observation {
     /// The Node objects by name.
     pub(super) objects: Result<BTreeMap<String, Value>, kubernetes::Error>,
-    pub(super) tasks: Vec<NodeTask>,
+    /// The PersistentVolumes. The list is complete only if `objects` is no error.
+    pub(super) volumes: Vec<Value>,
+    /// The nodes that have a task, a task definition or a disk, by name.
+    pub(super) machines: BTreeMap<String, Machine>,
     pub(super) now: Timestamp,
 }
 
 impl Observation {
     /// Reads the tasks after the objects, so that an object without a task is not that of a new node.
     pub(super) async fn take(context: &ClusterContext, client: &Client) -> Result<Self, DriverError> {
-        let objects = client.get("/api/v1/nodes").await.and_then(|mut list| {
-            // Nodes without an object are stopped without a drain, so a malformed list must not count as empty.
-            let items = list.get_mut("items").and_then(Value::as_array_mut).map(std::mem::take);
-            let items = items.ok_or_else(|| kubernetes::Error::transport("the list is malformed"))?;
-            let named = |object: Value| Some((object["metadata"]["name"].as_str()?.to_owned(), object));
-            Ok(items.into_iter().filter_map(named).collect())
-        });
+        let mut volumes = Vec::new();
+        let objects = async {
+            volumes = client.list("/api/v1/persistentvolumes").await?;
+            let nodes: Vec<Value> = client.list("/api/v1/nodes").await?;
+            Ok(nodes.into_iter().map(|node| (text(&node["metadata"]["name"]).to_owned(), node)).collect())
+        };
+        let objects = objects.await;
+
         let master = &context.master;
         master.ready(Consistency::Linearizable).await.map_err(OperationError::from)?;
         let cluster =
             master.scope().parse_cluster(Some(context.ecs_cluster())).map_err(OperationError::from)?;
-        let prefix = launch::family_prefix(context);
-        let tasks = master.replica().with_state(|state| {
-            let own =
-                state.tasks_of(&cluster).filter(|task| task.definition.family.as_str().starts_with(&prefix));
-            own.map(|task| NodeTask::new(state, task)).collect()
-        });
-        Ok(Self { objects, tasks, now: master.replica().now() })
+
+        let machines = master.replica().with_state(|state| machines(context, state, &cluster));
+        Ok(Self { objects, volumes, machines, now: master.replica().now() })
     }
 
     /// Returns the addresses of the nodes that are meant to run, by name.
     pub(super) fn addresses(&self) -> BTreeMap<String, Ipv4Addr> {
-        let live = self.tasks.iter().filter(|node| !node.task.is_terminating());
-        live.filter_map(|node| Some((node.name.clone(), node.task.held_address()?))).collect()
+        let address = |machine: &Machine| machine.task.as_ref()?.held_address();
+        self.machines.iter().filter_map(|(name, machine)| Some((name.clone(), address(machine)?))).collect()
     }
 
     pub(super) fn object(&self, name: &str) -> Option<&Value> {
         self.objects.as_ref().ok()?.get(name)
+    }
+
+    pub(super) fn task(&self, name: &str) -> Option<&Arc<Task>> {
+        self.machines.get(name)?.task.as_ref()
+    }
+
+    /// Returns whether the node's current task is ready. The object keeps the status of the previous one for a while.
+    pub(super) fn is_ready(&self, name: &str) -> bool {
+        self.object(name).zip(self.task(name)).is_some_and(|(object, task)| {
+            is_ready(object) && object["status"]["nodeInfo"]["machineID"] == task.id.to_string()
+        })
+    }
+
+    /// Returns the PersistentVolumes that only this node can mount.
+    pub(super) fn volumes_on<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Value> {
+        self.volumes.iter().filter(move |volume| node_of_volume(volume) == Some(name))
+    }
+
+    pub(super) fn has_volumes(&self, name: &str) -> bool {
+        self.volumes_on(name).next().is_some()
     }
 
     /// Returns whether any node of the cluster could receive an evicted pod.
@@ -70,27 +97,67 @@ impl Observation {
     }
 }
 
-impl NodeTask {
-    fn new(state: &State, task: &Arc<Task>) -> Self {
-        let instance = state.instance_of(task);
-        let host = match instance {
+impl Machine {
+    /// Returns whether an earlier task has yet to release the disk and the capacity.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.host.is_connected() && self.predecessors.iter().any(|task| !task.is_stopped())
+    }
+
+    fn locate(&mut self, state: &State, home: InstanceId) {
+        let instance = state.instance(home);
+
+        self.zone = instance.map(|instance| instance.zone().to_owned()).unwrap_or_default();
+        self.host = match instance {
+            None => Host::Deregistered,
             Some(instance) if !instance.connected => Host::Disconnected(instance.connectivity_changed_at),
             Some(instance) if instance.status != InstanceStatus::Active => Host::Draining,
-            Some(_) | None => Host::Active,
+            Some(_) => Host::Active,
         };
-        let version =
-            state.task_definition(&task.definition).and_then(|definition| launch::version_of(definition));
-        Self {
-            task: Arc::clone(task),
-            name: node_name(task.id),
-            version: version.unwrap_or_default().to_owned(),
-            zone: instance.map(|instance| instance.zone().to_owned()).unwrap_or_default(),
-            host,
-        }
     }
 }
 
+fn machines(context: &ClusterContext, state: &State, cluster: &ClusterName) -> BTreeMap<String, Machine> {
+    let mut machines = BTreeMap::<String, Machine>::new();
+    let row = &context.control_plane;
+
+    for task in state.tasks_of(cluster) {
+        let Some(name) = node_of(row, task.definition.family.as_str()) else { continue };
+        let machine = machines.entry(name.to_owned()).or_default();
+        if task.is_terminating() {
+            machine.predecessors.push(Arc::clone(task));
+            continue;
+        }
+
+        let version = state.task_definition(&task.definition).and_then(|it| launch::version_of(it));
+        version.unwrap_or_default().clone_into(&mut machine.version);
+        machine.task = Some(Arc::clone(task));
+    }
+
+    for disk in state.volumes_of(cluster) {
+        let Some(name) = node_of(row, disk.key.name()) else { continue };
+        let machine = machines.entry(name.to_owned()).or_default();
+
+        // A disk that no task has created does not bind its node to an instance.
+        if disk.is_provisioned || machine.task.is_some() {
+            machine.locate(state, disk.home);
+        }
+    }
+
+    let families = state.task_definitions(None).map(|definition| definition.id.family.as_str());
+    for name in families.filter_map(|family| node_of(row, family)) {
+        machines.entry(name.to_owned()).or_default();
+    }
+    machines
+}
+
+/// Returns the node to which a PersistentVolume is bound by its affinity.
+pub(super) fn node_of_volume(volume: &Value) -> Option<&str> {
+    let terms = elements(&volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"]);
+    let mut expressions = terms.flat_map(|term| elements(&term["matchExpressions"]));
+
+    expressions.find(|it| it["key"] == HOSTNAME_LABEL && it["operator"] == "In")?["values"][0].as_str()
+}
+
 pub(super) fn is_ready(object: &Value) -> bool {
-    let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    elements(&object["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
